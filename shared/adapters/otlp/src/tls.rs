@@ -242,8 +242,8 @@ fn handshake_error_hint(error: &std::io::Error) -> &'static str {
             " (the sender does not use TLS: its endpoint must begin with https://)"
         }
         Some(rustls::Error::AlertReceived(_)) => {
-            " (the sender does not trust the certificate: give it the CA, and an address that the \
-             certificate names)"
+            " (the sender does not trust the certificate: configure it with the CA and with an \
+             address that the certificate is valid for)"
         }
         _ => "",
     }

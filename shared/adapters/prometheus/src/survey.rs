@@ -86,7 +86,7 @@ impl DiscoveredMetrics {
         let present: Vec<_> = table.into_iter().filter_map(found).collect();
         if present.is_empty() {
             let what =
-                format!("any series of kube-state-metrics, cAdvisor or requests in {SERVER_NAME}");
+                format!("any kube-state-metrics, cAdvisor or request metrics in {SERVER_NAME}");
             return Err(refused.unwrap_or(PortError::NotFound { what }));
         }
         Ok(Self {

@@ -72,7 +72,7 @@ fn plan_action(
             // be a different action.
             if *replicas != read.size && (replicas > from) != (*replicas > read.size) {
                 return Err(format!(
-                    "it has {} instances, not {from} as when this was proposed",
+                    "it has {} instances, but had {from} when the action was proposed",
                     read.size
                 ));
             }

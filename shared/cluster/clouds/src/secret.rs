@@ -17,7 +17,7 @@ pub(crate) async fn read_file(path: &std::path::Path) -> Result<String, String> 
         .len();
     if size > FILE_MAX_BYTES {
         return Err(failed(&format_args!(
-            "{size} bytes are too many for a secret"
+            "the file is too large for a secret ({size} bytes)"
         )));
     }
     let bytes = tokio::fs::read(path).await.map_err(|e| failed(&e))?;

@@ -193,7 +193,7 @@ fn validate_endpoint(what: &str, text: &str) -> Result<(), CloudError> {
     } else {
         Err(CloudError::new(
             what,
-            "expected https://HOST[:PORT]; http only on this machine",
+            "expected https://HOST[:PORT]; http is allowed only on loopback",
         ))
     }
 }

@@ -146,7 +146,7 @@ impl GitOpsExecutor {
             PortError::refused(
                 format!("a change of {service} in git"),
                 format!(
-                    "no entry of the GitOps settings has the namespace {} of {}",
+                    "the GitOps settings have no entry for namespace {} in cluster {}",
                     service.namespace, service.cluster
                 ),
             )
@@ -493,7 +493,7 @@ fn decode_prepared_state(
         serde_json::from_value(before.content.clone()).map_err(|e| damaged(e.to_string()))?;
     if reading.branch != location.mirror.display_name() {
         return Err(damaged(format!(
-            "it was read on {}, and the configuration now says {}",
+            "it was read from {}, but the configured branch is now {}",
             reading.branch,
             location.mirror.display_name()
         )));

@@ -169,7 +169,7 @@ impl JsonClient {
     fn rate_limit_error(&self, pause: Duration) -> PortError {
         let seconds = pause.as_millis().div_ceil(1000);
         self.unavailable_error(&format!(
-            "its rate limit is reached for another {seconds} s"
+            "its rate limit was reached; requests are paused for another {seconds} s"
         ))
     }
 

@@ -189,7 +189,7 @@ fn namespace_mismatch(
             "a kustomization puts {path} into the namespace {other}"
         )),
         None if !manifest.names_namespace && entry.namespaces.len() > 1 => Some(format!(
-            "{path} specifies no namespace, and the folder covers several"
+            "{path} specifies no namespace, and the folder is configured for several namespaces"
         )),
         _ => None,
     })

@@ -58,7 +58,7 @@ pub(super) async fn find_for_secret<O: VersionedStore>(
     let mut found = list_for_secret(objects, secret).await?;
     let why = match found.len() {
         1 => return Ok(found.remove(0)),
-        0 => "no Certificate of cert-manager writes it, so a person must renew it",
+        0 => "no cert-manager Certificate manages it, so it must be renewed manually",
         _ => "several Certificates write it and overwrite each other",
     };
     Err(PortError::refused(

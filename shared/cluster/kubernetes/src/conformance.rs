@@ -490,7 +490,7 @@ async fn refuses_impossible_actions_before_claim<W: TestCluster>(world: &W) {
         }))
         .await;
     assert!(
-        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("a person must")),
+        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("manually")),
         "{answer:?}"
     );
     let mut theirs = world.read(&deployment_ref()).unwrap();

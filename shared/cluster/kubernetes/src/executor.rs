@@ -434,7 +434,7 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                 }
                 // The second write of the renewal may still be on its way.
                 once_fenced = EffectProof::Neither(format!(
-                    "{} was stamped, but no renewal has started",
+                    "{} was annotated with the action's id, but no renewal has started",
                     display_name(at)
                 ));
                 read = Some(current.clone());

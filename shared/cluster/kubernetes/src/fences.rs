@@ -130,7 +130,7 @@ pub(super) async fn fence_namespaces<O: VersionedStore>(
             Err(PortError::Refused { .. }) if !may_write_in(objects, name, workloads).await? => {
                 tracing::warn!(
                     namespace = name,
-                    "STOP sets no fence: Picket may not write here"
+                    "skipping the STOP fence: Picket has no write permission in this namespace"
                 );
                 read_only.push((*name).to_owned());
             }
@@ -197,7 +197,7 @@ async fn verify_fence_is_enforced<O: VersionedStore>(
         let what = format!("the fence of namespace {namespace}");
         return Err(PortError::Unavailable {
             what,
-            why: format!("the API server still accepts token {lower}"),
+            why: format!("the API server still accepts the older fencing token {lower}"),
         });
     }
     // The server accepts a write without a token, so it enforces no tokens. Only the claim and the

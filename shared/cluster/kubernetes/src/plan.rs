@@ -148,7 +148,7 @@ fn action_fields(
             // the direction, this is a different action.
             if (replicas > from) != (u64::from(*replicas) > existing) {
                 return Err(format!(
-                    "it has {existing} replicas, not {from} as when this was proposed"
+                    "it has {existing} replicas, but had {from} when the action was proposed"
                 ));
             }
             let mut fields =
@@ -239,7 +239,8 @@ fn action_fields(
                 .unwrap_or(0);
             if existing != u64::from(*from_max) {
                 return Err(format!(
-                    "its maximum is {existing} replicas, not {from_max} as when this was proposed"
+                    "its maximum is {existing} replicas, but was {from_max} when the action was \
+                     proposed"
                 ));
             }
             FieldsByPointer::from([

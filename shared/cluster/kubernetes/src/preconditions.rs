@@ -33,9 +33,9 @@ pub(super) async fn find_violation<O: VersionedStore>(
                 let by = autoscaler_of(objects, action).await?;
                 let bound = match action.remediation {
                     Remediation::Scale { replicas, from } if replicas < from => {
-                        "minimum would have to fall"
+                        "minimum would have to be lowered"
                     }
-                    _ => "maximum would have to rise",
+                    _ => "maximum would have to be raised",
                 };
                 by.map(|name| format!("{name} sets its replicas; its {bound}"))
             }

@@ -55,7 +55,7 @@ impl ServiceAddress {
             || !is_path
             || !(path.is_empty() || path.starts_with('/'))
         {
-            let why = format!("it must be written {SCHEME}NAMESPACE/SERVICE:PORT");
+            let why = format!("it must have the form {SCHEME}NAMESPACE/SERVICE:PORT");
             return Err(PortError::refused("the address of a Service", why));
         }
         Ok(Self {

@@ -139,7 +139,7 @@ fn unmanaged_reason(
         .iter()
         .find(|(key, _)| AWS_SERVICE_OWNER_TAGS.contains(key))
     {
-        return Some(format!("it belongs to another service of AWS (tag {key})"));
+        return Some(format!("it belongs to another AWS service (tag {key})"));
     }
     // AWS sets the status only while it deletes the group.
     xml::child_text(group, "Status")

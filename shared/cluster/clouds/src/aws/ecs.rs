@@ -79,7 +79,7 @@ fn parse_service(service: &Value) -> Result<AwsResourceState, String> {
         Some(format!("it is {}", sanitize(status)))
     } else if controller != "ECS" {
         Some(format!(
-            "its deployments are made by {}",
+            "it uses the deployment controller {}, not ECS",
             sanitize(controller)
         ))
     } else {

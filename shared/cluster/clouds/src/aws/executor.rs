@@ -377,7 +377,7 @@ impl AwsTarget {
                 FenceStep::NotYet(left_s) => {
                     let why = format!(
                         "the outcome is not known yet: a write signed before the fence may still \
-                         land for {left_s} s"
+                         take effect in the next {left_s} s"
                     );
                     return Err(refusal_error(&self.at, why));
                 }
@@ -405,7 +405,7 @@ impl AwsTarget {
                 EffectProof::Absence
             } else {
                 EffectProof::Neither(format!(
-                    "{} has this action's stamp but does not show its change",
+                    "{} is tagged with this action's id but does not show the action's change",
                     display_name(&self.at)
                 ))
             };

@@ -116,8 +116,8 @@ impl AwsTarget {
                 FenceStep::Passed => return Ok(()),
                 FenceStep::NotYet(left_s) => {
                     let why = format!(
-                        "the fence is set, but a write signed before it may still land for \
-                         {left_s} s"
+                        "the fence is set, but a write signed before it may still take effect in \
+                         the next {left_s} s"
                     );
                     return Err(PortError::Unavailable {
                         what: display_name(&self.at),

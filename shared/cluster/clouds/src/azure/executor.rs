@@ -299,7 +299,7 @@ impl AzureTarget {
             if current.snapshot.action_id.as_deref() == Some(entry.as_str()) {
                 return Ok(if current.failed {
                     EffectProof::Neither(format!(
-                        "the write was accepted, and an operation on {} has failed since",
+                        "the write was accepted, but an operation on {} has since failed",
                         display_name(&self.at)
                     ))
                 } else {

@@ -78,7 +78,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 if violations.iter().all(|v| v.rule == LimitRule::StaleFacts) {
                     return Err(ClaimError::Later(PortError::Unavailable {
                         what: "fresh facts".into(),
-                        why: "the observer's facts are too old for a claim".into(),
+                        why: "the observer's cluster data is too old to start the action".into(),
                     }));
                 }
                 Ok(None)
@@ -260,7 +260,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         for (scope, token) in &body.tokens {
             if !self.ports.journal.raise(scope, *token).await? {
                 return Err(ClaimError::Void(format!(
-                    "a higher token than {token} was seen for {scope}"
+                    "the actuator has already seen a fencing token higher than {token} for {scope}"
                 )));
             }
         }

@@ -89,7 +89,7 @@ fn parse_pull_request(api: &JsonClient, pull: &Value) -> PortResult<PullRequest>
     let number = pull
         .get("number")
         .and_then(Value::as_u64)
-        .ok_or_else(|| api.unavailable_error("a pull request without a number"))?;
+        .ok_or_else(|| api.unavailable_error("the response has no pull request number"))?;
     Ok(PullRequest {
         number,
         url: text_at(pull, "/html_url").to_owned(),

@@ -100,7 +100,7 @@ impl GitHubRepository<'_> {
             .await?;
         Ok(match text_at(&pull, "/mergeable_state") {
             _ if text_at(&pull, "/head/sha") != commit => {
-                CheckStatus::Pending("the request still shows another commit".to_owned())
+                CheckStatus::Pending("the pull request still points to another commit".to_owned())
             }
             "clean" | "has_hooks" => CheckStatus::Passed,
             state => CheckStatus::Pending(format!("its merge state is `{state}`")),

@@ -120,7 +120,7 @@ fn parse_merge_request(api: &JsonClient, merge: &Value) -> PortResult<PullReques
     let number = merge
         .get("iid")
         .and_then(Value::as_u64)
-        .ok_or_else(|| api.unavailable_error("a merge request without a number"))?;
+        .ok_or_else(|| api.unavailable_error("the response has no merge request number"))?;
     Ok(PullRequest {
         number,
         url: text_at(merge, "/web_url").to_owned(),

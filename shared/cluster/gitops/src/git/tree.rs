@@ -114,7 +114,7 @@ impl BranchMirror {
         if entries.len() > FILES_MAX {
             return Err(refused(
                 &self.display_name(),
-                &format!("{} files would have to be read", entries.len()),
+                &format!("there are too many files to read ({})", entries.len()),
             ));
         }
         if let Some(large) = entries.iter().find(|entry| entry.bytes > FILE_MAX_BYTES) {

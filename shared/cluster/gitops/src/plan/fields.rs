@@ -48,7 +48,8 @@ pub(super) fn fields_for_action(
             // be a different action.
             if (replicas > from) != (u64::from(*replicas) > current) {
                 return Err(format!(
-                    "the manifest has {current} replicas, not {from} as when this was proposed"
+                    "the manifest has {current} replicas, but had {from} when the action was \
+                     proposed"
                 ));
             }
             FieldsByPointer::from([("/spec/replicas".to_owned(), json!(replicas))])
@@ -111,8 +112,8 @@ pub(super) fn fields_for_action(
                 .unwrap_or(0);
             if current != u64::from(*from_max) {
                 return Err(format!(
-                    "the manifest allows up to {current} replicas, not {from_max} as when this \
-                     was proposed"
+                    "the manifest allows up to {current} replicas, but allowed {from_max} when the \
+                     action was proposed"
                 ));
             }
             FieldsByPointer::from([

@@ -107,12 +107,12 @@ impl GitOpsEntry {
         check.report_if(
             self.cluster.is_empty(),
             &key("cluster"),
-            "name a cluster of `mesh.clusters`",
+            "must name a cluster of `mesh.clusters`",
         );
         check.report_if(
             self.namespaces.is_empty(),
             &key("namespaces"),
-            "name at least one namespace",
+            "must name at least one namespace",
         );
         for namespace in &self.namespaces {
             check.report_if(
@@ -279,14 +279,14 @@ impl ControllerSettings {
         check.report_if(
             !is_valid_kubernetes_name(&self.application),
             &format!("{at}.application"),
-            "name the Application or Kustomization",
+            "must name the Application or Kustomization",
         );
         let named = is_valid_kubernetes_name(&self.namespace)
             || self.kind == ControllerKind::ArgoCd && self.namespace.is_empty();
         check.report_if(
             !named,
             &format!("{at}.namespace"),
-            "name the namespace of the Application or Kustomization",
+            "must name the namespace of the Application or Kustomization",
         );
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn append_list_item(source: &str, key: &str, text: &str) -> EditResul
         // The dash is before the item.
         let dash = source[..last.start]
             .rfind('-')
-            .ok_or("an item without a dash")?;
+            .ok_or("the list's last item has no leading dash")?;
         let indent = " ".repeat(lines::column(source, dash));
         let lead = if source[..at].ends_with('\n') {
             ""

@@ -343,7 +343,7 @@ async fn rejects_unsupported_changes_with_reason() {
             }),
         ),
         (
-            "has 3 replicas, not 2",
+            "has 3 replicas, but had 2",
             folder("x.yaml"),
             String::new(),
             cart_work(Remediation::Scale {

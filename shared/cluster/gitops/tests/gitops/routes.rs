@@ -242,7 +242,7 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
 #[tokio::test]
 async fn other_errors_do_not_fall_back() {
     let repository = TestRepository::new();
-    let refusal = PortError::refused("x", "it has 7 replicas, not 3 as when this was proposed");
+    let refusal = PortError::refused("x", "it has 7 replicas, but had 3");
     for error in [
         refusal,
         PortError::Unavailable {
