@@ -70,7 +70,7 @@ fn read_text_with_limit(path: &Path) -> anyhow::Result<String> {
         .len();
     if size > FILE_BYTES_MAX {
         bail!(
-            "{}: {size} bytes, at most {FILE_BYTES_MAX} are read",
+            "{}: the file is {size} bytes; the limit is {FILE_BYTES_MAX} bytes",
             path.display()
         );
     }

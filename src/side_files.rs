@@ -98,7 +98,8 @@ pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
     if !chatops.slack_webhook.is_empty() {
         if !settings.slack.webhook.is_empty() {
             bail!(
-                "orchestration.chatops.slack_webhook: {file} names a webhook too; keep one of them"
+                "orchestration.chatops.slack_webhook: {file} also sets a Slack webhook; remove \
+                 one of the two"
             );
         }
         settings.slack.webhook = Secret::new(chatops.slack_webhook.as_str());
@@ -117,7 +118,7 @@ pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
         .find(|one| !one.cluster.is_empty() && !known(&one.cluster))
     {
         bail!(
-            "{file}: answers.silences: mesh.clusters has no `{}`",
+            "{file}: answers.silences: mesh.clusters has no cluster named `{}`",
             one.cluster
         );
     }

@@ -47,7 +47,7 @@ impl GlobalOptions {
     /// Returns an error if the file is missing or wrong.
     pub fn load_wiring(&self) -> anyhow::Result<Wiring> {
         Wiring::load(&self.config_file())
-            .context("give --config FILE, or start `picket demo` first")
+            .context("pass --config FILE, or start `picket demo` first")
     }
 }
 

@@ -72,7 +72,7 @@ fn describe_unfenced_namespaces(report: Option<&StopReport>) -> Option<String> {
         None => Some("confirmed; the audit log lists any namespaces without a fence".to_owned()),
         Some([]) => None,
         Some(namespaces) => Some(format!(
-            "no fence in {}, where Picket may not write",
+            "no fence in {}, where Picket has no write access",
             namespaces.join(", ").escape_debug()
         )),
     }
@@ -92,7 +92,7 @@ mod tests {
             .unwrap();
         assert_eq!(
             describe_unfenced_namespaces(Some(&wait_for_report(&bus, &east, 2).await)).unwrap(),
-            "no fence in default, openshift, where Picket may not write"
+            "no fence in default, openshift, where Picket has no write access"
         );
         assert!(
             timeout(POLL_INTERVAL, wait_for_report(&bus, &east, 3))

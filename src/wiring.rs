@@ -97,7 +97,7 @@ impl Wiring {
         };
         CoordinatorClient::from_pki_dir(self.pki_dir(), principal, endpoints).with_context(|| {
             format!(
-                "no certificate of {principal} in {} (`picket pki init` makes one)",
+                "no certificate for {principal} in {} (`picket pki init` creates one)",
                 self.pki_dir().display()
             )
         })
@@ -123,7 +123,7 @@ impl Wiring {
         clusters.iter().find(|c| c.name == name).with_context(|| {
             let known: Vec<_> = clusters.iter().map(|c| c.name.as_str()).collect();
             format!(
-                "mesh.clusters has no `{name}`; it has: {}",
+                "mesh.clusters has no `{name}`; the configured clusters are: {}",
                 known.join(", ")
             )
         })

@@ -273,7 +273,7 @@ async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Resul
             return Ok(());
         }
         if tokio::time::Instant::now() > until {
-            println!("STOP is set but not confirmed; `picket doctor` shows errors of actuators");
+            println!("STOP is set but not confirmed; `picket doctor` shows any actuator errors");
             return Ok(());
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -162,7 +162,8 @@ async fn migrate_schema(
             .is_ok()
     {
         bail!(
-            "the dashboard uses the store: stop it first, and start the older release afterwards"
+            "the dashboard is using the store: stop the dashboard, run this command again, then \
+             start the older release"
         );
     }
     let store = AnyStore::from_location(place, wiring.clock_fn());
@@ -221,7 +222,8 @@ async fn copy_sqlite_to_postgres(
     );
     if tables.iter().any(|table| table.different > 0) {
         println!(
-            "rows under DIFFERENT were already there with other contents, and were not changed"
+            "rows counted under DIFFERENT already existed with different contents and were not \
+             changed"
         );
     }
     Ok(())
@@ -252,7 +254,7 @@ fn print_store_status(status: &OwnerStatus) -> anyhow::Result<()> {
         );
     }
     match &status.trouble {
-        Some(trouble) => bail!("the store does not work: {trouble}"),
+        Some(trouble) => bail!("the store is not working: {trouble}"),
         None => Ok(()),
     }
 }

@@ -78,7 +78,7 @@ fn parse_cause(text: &str) -> Result<Cause, String> {
     Cause::ALL
         .into_iter()
         .find(|c| c.as_str() == text)
-        .ok_or_else(|| format!("`{text}` is not in the catalogue; there are: {}", known()))
+        .ok_or_else(|| format!("unknown cause `{text}`; expected one of: {}", known()))
 }
 
 async fn read_incidents_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {

@@ -258,13 +258,13 @@ fn print_members(view: &MembersView) {
     );
     if view.is_joint {
         println!(
-            "a change of voters is not complete: both majorities are needed until the next change \
-             completes it"
+            "a change of voters is incomplete: the coordinator needs a majority of both the old \
+             and the new voters until the next membership change completes it"
         );
     }
     if !view.removed.is_empty() {
         println!(
-            "removed, never to be used again: {}",
+            "removed node ids (cannot be reused): {}",
             view.removed
                 .iter()
                 .map(u64::to_string)

@@ -115,8 +115,9 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                 let left_h = due.by.since_ms(status.now) as f64 / 3_600_000.0;
                 let all = status.phases[agent].judgements_due.len();
                 println!(
-                    "{agent}: {all} diagnoses must be judged; {} counts as wrong in {left_h:.0} \
-                     h: picket incident adjudicate {} --correct",
+                    "{agent}: {all} diagnoses need a verdict; {} will count as wrong unless it \
+                     gets one within {left_h:.0} h. If it is correct, run: picket incident \
+                     adjudicate {} --correct",
                     due.incident, due.incident
                 );
             }

@@ -222,7 +222,7 @@ pub async fn run(
                 return super::print_json(&policy);
             }
             println!(
-                "{}: a policy with {} caps, made from version {}",
+                "{}: a policy with {} caps, based on version {}",
                 file.display(),
                 policy.caps.len(),
                 policy.version

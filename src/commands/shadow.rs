@@ -43,7 +43,7 @@ fn parse_agent(text: &str) -> Result<AgentKind, String> {
     AgentKind::ALL
         .into_iter()
         .find(|kind| kind.as_str() == text)
-        .ok_or_else(|| format!("there is no agent `{text}`; there are: {}", known()))
+        .ok_or_else(|| format!("there is no agent `{text}`; expected one of: {}", known()))
 }
 
 /// Runs the command.
@@ -136,7 +136,7 @@ fn print_shadow_report(acts: &[ShadowedAction], agents: &BTreeMap<AgentKind, Age
     table::print(
         header,
         &rows,
-        "in Observe, no agent would have done anything in this time",
+        "no agent in Observe would have acted in this time range",
     );
     if !acts.is_empty() {
         println!();
@@ -176,5 +176,5 @@ fn describe_summary(summary: &AgentSummary) -> String {
         return acted;
     }
     let (same, other) = (format_times(summary.same), format_times(summary.other));
-    format!("{acted}; people did the same {same} and something else {other}")
+    format!("{acted}; operators made the same change {same} and a different change {other}")
 }

@@ -202,7 +202,8 @@ fn lock_folder(folder: &Path) -> anyhow::Result<File> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => bail!(
-            "another `picket up` runs for this cluster; its output shows the dashboard's address"
+            "another `picket up` is already running for this cluster; its output shows the \
+             dashboard's address"
         ),
         Err(TryLockError::Error(error)) => Err(error.into()),
     }

@@ -179,8 +179,9 @@ impl DashboardState {
                     format!("\n{}", mesh.metrics)
                 };
                 format!(
-                    "Page: {} (Picket observes and changes nothing; Ctrl-C ends it){metrics}\nTo \
-                     add telemetry, see {} (Collector), {} (SDKs) or {} (Prometheus)",
+                    "Page: {} (Picket observes and changes nothing; press Ctrl-C to \
+                     stop){metrics}\nTo add telemetry, see {} (Collector), {} (SDKs) or {} \
+                     (Prometheus)",
                     mesh.page,
                     mesh.collector_file.display(),
                     mesh.sdk_file.display(),

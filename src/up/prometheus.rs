@@ -100,8 +100,8 @@ async fn probe_candidates(objects: ApiObjects, namespaces: &[String]) -> SearchR
         (None, Some((at, error))) => SearchResult {
             url: None,
             message: format!(
-                "{at} looks like a Prometheus and cannot be read ({error}); name one with \
-                 --prometheus URL."
+                "{at} looks like a Prometheus server but cannot be read ({error}); specify one \
+                 with --prometheus URL."
             ),
         },
         (None, None) => SearchResult::default(),
@@ -110,8 +110,8 @@ async fn probe_candidates(objects: ApiObjects, namespaces: &[String]) -> SearchR
 
 fn search_result_for(at: &ServiceAddress) -> SearchResult {
     let message = format!(
-        "Metrics come from the Prometheus at {at}, through the API server (--prometheus off \
-         leaves it out)"
+        "Metrics come from the Prometheus at {at}, through the API server (disable this with \
+         --prometheus off)"
     );
     SearchResult {
         url: Some(at.to_string()),

@@ -342,7 +342,7 @@ fn manages_backs_up_and_restores_group() {
     assert!(
         listed.contains("leader")
             && listed.contains("human:operator")
-            && listed.contains("removed, never to be used again: 3"),
+            && listed.contains("removed node ids (cannot be reused): 3"),
         "{listed}"
     );
 

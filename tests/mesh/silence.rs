@@ -73,7 +73,7 @@ async fn reports_hung_components_until_they_resume() {
     for part in ["agent-sre", "gateway"] {
         run.send_signal(part, Signal::SIGSTOP);
     }
-    let says = "2 parts of Picket do not work: gateway, SRE agent.";
+    let says = "2 Picket components are not working: gateway, SRE agent.";
     let seen = run
         .wait_until(
             "the page says who is silent",

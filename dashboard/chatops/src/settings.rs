@@ -197,7 +197,7 @@ impl ChatOpsSettings {
             validator.require(
                 (1..=7 * 24 * 60).contains(&one.minutes),
                 &at("minutes"),
-                "must be between 1 and 10080, a week",
+                "must be between 1 and 10080 (one week)",
             );
         }
     }

@@ -86,7 +86,7 @@ pub fn describe_outage(polled: &PolledState, now: Timestamp) -> String {
                 String::new()
             };
             sentences.push(format!(
-                "{} parts of Picket do not work: {}{more}.",
+                "{} Picket components are not working: {}{more}.",
                 many.len(),
                 named.join(", ")
             ));
@@ -230,7 +230,7 @@ mod tests {
             .to_vec();
         assert_eq!(
             outage_text(many),
-            "4 parts of Picket do not work: gateway, SRE agent, chat and 1 more."
+            "4 Picket components are not working: gateway, SRE agent, chat and 1 more."
         );
     }
 

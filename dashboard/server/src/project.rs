@@ -369,7 +369,7 @@ fn build_headline(
         let stop = &safety.stop;
         text = match stop.open_claims {
             _ if !stop.stopping => {
-                format!("STOP is set: picket changes nothing until a person resumes. {text}")
+                format!("STOP is set: Picket changes nothing until an operator releases it. {text}")
             }
             0 => format!(
                 "STOP is set: the fences of {} are not confirmed yet. {text}",

@@ -166,7 +166,7 @@ fn reports_stopped_after_all_fences_are_confirmed() {
     let line = build_headline(&stopping, &[], &[], None);
     assert!(
         line.text
-            .starts_with("STOP is set: picket changes nothing until a person resumes."),
+            .starts_with("STOP is set: Picket changes nothing until an operator releases it."),
         "{}",
         line.text
     );

@@ -42,7 +42,7 @@ fn parse_step(text: &str) -> Result<MeasureInterval, &'static str> {
     let step = MeasureInterval::ALL
         .into_iter()
         .find(|step| Some(step.ms()) == ms);
-    step.ok_or("the steps are 1m, 10m and 1h")
+    step.ok_or("the step must be 1m, 10m or 1h")
 }
 
 pub async fn print_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<()> {
@@ -75,7 +75,7 @@ pub async fn print_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Res
     table::print(
         ["SERIES", "TIME", "COUNT", "MEAN", "MIN", "P95", "MAX"],
         &measures.iter().map(row).collect::<Vec<_>>(),
-        &format!("no measures of {} in this time and step", args.workload),
+        &format!("no measures of {} for this period and step", args.workload),
     );
     Ok(())
 }
@@ -144,7 +144,7 @@ pub async fn print_audit_records(wiring: &Wiring, args: &AuditArgs) -> anyhow::R
     table::print(
         ["TIME", "CLUSTER", "NUMBER", "EVENT", "SUBJECT"],
         &all.into_iter().map(row).collect::<Vec<_>>(),
-        "no audit records in this time",
+        "no audit records in this time range",
     );
     Ok(())
 }

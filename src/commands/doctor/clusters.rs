@@ -45,7 +45,7 @@ async fn check_prometheus(cluster: &Cluster) -> CheckResult {
     {
         Ok(Some(age_s)) if age_s <= SAMPLE_AGE_MAX_S => CheckResult::ok(
             name,
-            format!("it answers; its newest sample is {age_s:.0} s old"),
+            format!("reachable; its newest sample is {age_s:.0} s old"),
         ),
         Ok(Some(age_s)) => CheckResult::warning(
             name,
@@ -80,7 +80,7 @@ async fn check_protected_workloads(cluster: &Cluster) -> CheckResult {
         Ok(missing) => CheckResult::warning(
             name,
             format!(
-                "the observer may not {}: every action needs approval",
+                "the observer lacks permission to {}, so every action needs approval",
                 missing.join(", ")
             ),
             "apply deploy/kubernetes/rbac.yaml",
@@ -115,7 +115,7 @@ async fn check_watch_access(cluster: &Cluster) -> CheckResult {
         Ok(missing) => CheckResult::warning(
             name,
             format!(
-                "the observer may not {}: it lists the whole cluster at each reading",
+                "the observer lacks permission to {}, so it lists the whole cluster on every poll",
                 missing.join(", ")
             ),
             "apply deploy/kubernetes/rbac.yaml",
@@ -182,7 +182,10 @@ async fn check_write_access(cluster: &Cluster) -> CheckResult {
         ),
         Ok(rights) => CheckResult::warning(
             name,
-            format!("the actuator may not {}", rights.missing.join(", ")),
+            format!(
+                "the actuator lacks permission to {}",
+                rights.missing.join(", ")
+            ),
             "actions that need these permissions are refused before they are claimed; apply \
              deploy/kubernetes/rbac.yaml to allow them",
         ),
@@ -215,7 +218,7 @@ async fn check_fencing(cluster: &Cluster) -> CheckResult {
         ),
         Ok(FenceEnforcement::Unknown) => CheckResult::warning(
             name,
-            "the actuator has access to no deployment to test fencing on",
+            "fencing was not tested, because the actuator cannot access any deployment",
             "grant the permissions above, or run this again after creating a deployment",
         ),
         Err(why) => CheckResult::failed(

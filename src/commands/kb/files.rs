@@ -153,7 +153,7 @@ impl TempClone {
 impl Drop for TempClone {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.parent) {
-            tracing::warn!(%error, folder = %self.parent.display(), "the clone was not removed");
+            tracing::warn!(%error, folder = %self.parent.display(), "cannot remove the temporary clone");
         }
     }
 }

@@ -265,7 +265,7 @@ impl<B: Bus + 'static> DiagnosisSender for SilenceProposer<B> {
         if alerts.is_empty() {
             return Err(PortError::NotFound {
                 what: format!(
-                    "an alert of {} that fires and is not silenced",
+                    "a firing alert for {} that is not already silenced",
                     incident.service
                 ),
             });

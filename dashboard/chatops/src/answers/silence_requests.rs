@@ -53,7 +53,7 @@ impl SilenceRequest {
         let refused = |why: String| PortError::refused("the confirmation", why);
         if self.signature.is_empty() {
             return Err(refused(
-                "it is not signed; use `picket` of this release to confirm".to_owned(),
+                "it is not signed; confirm it with this release of `picket`".to_owned(),
             ));
         }
         match signer_of(&self.bytes_to_sign(), &self.signature) {

@@ -175,7 +175,7 @@ pub fn parse_interaction(
     // The parser's message may quote the payload, so report only the position.
     let payload: InteractionPayload = serde_json::from_str(&payload).map_err(|e| {
         PayloadError::Malformed(format!(
-            "not the JSON of an interaction (column {})",
+            "it is not valid JSON for a Slack interaction (column {})",
             e.column()
         ))
     })?;
@@ -212,7 +212,7 @@ pub fn parse_interaction(
     let value = action
         .value
         .clone()
-        .ok_or_else(|| malformed("a button without a value"))?;
+        .ok_or_else(|| malformed("the button has no value"))?;
     let action_ts = action
         .action_ts
         .clone()

@@ -283,7 +283,7 @@ impl<A: Approver> PressHandler<A> {
                     }
                     ButtonAction::Silence => Err(PortError::refused(
                         "the ledger",
-                        "a silence is not one of its entries",
+                        "a silence is not a ledger entry",
                     )),
                 }
             };
