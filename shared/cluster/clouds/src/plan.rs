@@ -292,7 +292,7 @@ mod tests {
         );
         for (work, word) in [
             (scale_work(3, 2), "already"),
-            (scale_work(2, 1), "not 1"),
+            (scale_work(2, 1), "but had 1"),
             (scale_work(11, 3), "bounds"),
         ] {
             assert!(

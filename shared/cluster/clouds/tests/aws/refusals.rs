@@ -28,7 +28,7 @@ async fn prepare_rejects_impossible_actions() {
                     replicas: 2,
                     from: 1,
                 },
-                "not 1",
+                "but had 1",
             ),
             (
                 Remediation::Rollback { to_revision: 1 },

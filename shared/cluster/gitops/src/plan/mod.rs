@@ -127,7 +127,7 @@ pub(crate) fn ensure_supported(action: &Action) -> EditResult<()> {
         (None, _)
         | (_, Remediation::ExpandVolume { .. } | Remediation::SetReplicaBounds { .. }) => Ok(()),
         (Some(kind), _) => Err(format!(
-            "Picket cannot change a {kind} through git; edit its manifest yourself"
+            "Picket does not change a {kind} through git; edit its manifest yourself"
         )),
     }
 }
