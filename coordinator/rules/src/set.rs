@@ -7,17 +7,17 @@ use picket_core::rules::{RULES_BYTES_MAX, RuleAnswer, RuleQuestion};
 /// Why rules were rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
-    #[error("{bytes} bytes of rules; {RULES_BYTES_MAX} are allowed")]
+    #[error("the rules are {bytes} bytes long; the limit is {RULES_BYTES_MAX}")]
     TooLong {
         /// The length of the rules.
         bytes: usize,
     },
     /// The text is not valid Cedar.
-    #[error("this is not Cedar: {0}")]
+    #[error("the rules are not valid Cedar: {0}")]
     Unreadable(String),
     /// The rules do not fit the schema, for example because of a misspelt
     /// attribute or an unknown action.
-    #[error("the rules do not fit picket's schema: {0}")]
+    #[error("the rules do not match Picket's schema: {0}")]
     Unfit(String),
     /// A rule is a template. Templates are rejected because nothing here fills in their slots.
     #[error("rule {0} is a template; replace its slots with values")]

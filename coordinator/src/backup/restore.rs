@@ -87,7 +87,7 @@ pub fn restore(
     if dir_has_entries(&group.data_dir)? {
         let dir = group.data_dir.display();
         return wrong(format!(
-            "{dir} is not empty: a node's data is never overwritten; name an empty folder, or \
+            "{dir} is not empty: a node's data is never overwritten; use an empty folder, or \
              move it away"
         ));
     }

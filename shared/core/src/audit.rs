@@ -58,7 +58,7 @@ impl AuditRecord {
 /// Why a chain is not valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BrokenChain {
-    #[error("record {seq} was changed: its content does not hash to what it says")]
+    #[error("record {seq} was changed: its content does not match its hash")]
     Changed {
         /// Position of the record.
         seq: u64,

@@ -67,7 +67,7 @@ pub enum ClaimError {
     #[error(transparent)]
     Signature(#[from] SignatureError),
     /// The confirmation is for another entry, digest, epoch or token.
-    #[error("the confirmation is of {0}, not of this permit")]
+    #[error("the confirmation is for {0} and does not match this permit")]
     Other(EntryId),
 }
 

@@ -52,7 +52,7 @@ pub struct ModelReply {
 pub enum UnusableReason {
     #[error("it declined to answer")]
     Refused,
-    #[error("its answer was cut off at the limit of tokens")]
+    #[error("its answer was cut off at the token limit")]
     Truncated,
     #[error("its answer is not in the requested format: {why}")]
     Malformed {
@@ -67,7 +67,7 @@ pub enum UnusableReason {
         why: String,
     },
     /// The answer cites nothing, evidence that does not exist, or no evidence for its cause.
-    #[error("it cites no evidence for what it says")]
+    #[error("it cites no evidence for its answer")]
     Uncited,
     /// The service graph, the times, key evidence or runbooks contradict the answer.
     #[error("the cluster's state contradicts its answer: {why}")]
@@ -94,10 +94,10 @@ pub enum UnusableReason {
     #[error("its server's answer is too long")]
     TooLong,
     /// The call could have exceeded the spending cap for one hour.
-    #[error("the spend cap of the hour is used up")]
+    #[error("the hourly spend cap has been reached")]
     HourSpent,
     /// The call could have exceeded the spending cap for the incident.
-    #[error("the spend cap of the incident is used up")]
+    #[error("the spend cap for this incident has been reached")]
     IncidentSpent,
 }
 

@@ -86,25 +86,25 @@ impl Part {
     #[must_use]
     pub fn describe_outage_effect(&self) -> String {
         match self {
-            Self::Bus => "no telemetry and no news of incidents arrive".to_owned(),
+            Self::Bus => "no telemetry or incident updates arrive".to_owned(),
             Self::Gateway => "no new telemetry arrives".to_owned(),
             Self::Observer { cluster } => {
-                format!("{cluster} is not watched, and nothing is changed there")
+                format!("{cluster} is not watched, so Picket takes no actions there")
             }
             Self::Agent {
                 kind: AgentKind::Sre,
-            } => "new faults are not found".to_owned(),
+            } => "new faults are not detected".to_owned(),
             Self::Agent {
                 kind: AgentKind::FinOps,
-            } => "new waste is not found".to_owned(),
+            } => "new waste is not detected".to_owned(),
             Self::Agent {
                 kind: AgentKind::SecOps,
-            } => "new threats are not found".to_owned(),
+            } => "new threats are not detected".to_owned(),
             Self::Coordinator { .. } => {
-                "the coordinator can lose fewer of its other nodes".to_owned()
+                "the coordinator tolerates fewer additional node failures".to_owned()
             }
-            Self::Actuator { cluster } => format!("nothing can be changed in {cluster}"),
-            Self::Dashboard => "the page and its buttons do not work".to_owned(),
+            Self::Actuator { cluster } => format!("no actions can run in {cluster}"),
+            Self::Dashboard => "the web UI and its controls are unavailable".to_owned(),
             Self::Chat => "no messages or approval requests are sent to chat".to_owned(),
         }
     }

@@ -49,9 +49,9 @@ pub struct Permit {
 pub enum SignatureError {
     #[error("the signature is malformed")]
     Malformed,
-    #[error("the signature is not the coordinator's")]
+    #[error("the signature does not match the coordinator's key")]
     NotTheirs,
-    #[error("the digest does not match the work")]
+    #[error("the digest does not match the permitted action")]
     Digest,
 }
 

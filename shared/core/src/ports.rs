@@ -323,9 +323,9 @@ pub trait Coordinator: Send + Sync {
 
 /// Turns texts into vectors.
 pub trait Embedder: Send + Sync {
-    /// Returns one [`Embedding`] per text, in order. Deterministic. Both parts MUST come from a
-    /// single pass of the model, because queries wait for it. Punctuation and the model's special
-    /// tokens MUST NOT be included.
+    /// Returns one [`Embedding`] per text, in order. Deterministic. [`Embedding::whole`] and
+    /// [`Embedding::tokens`] MUST come from a single pass of the model, because queries wait for
+    /// the result. `tokens` MUST NOT include punctuation or the model's special tokens.
     fn embed_tokens(&self, texts: &[String]) -> PortResult<Vec<Embedding>>;
     /// Returns one unit vector of [`Embedder::dimension`] entries per text, in order.
     fn embed(&self, texts: &[String]) -> PortResult<Vec<Vec<f32>>> {

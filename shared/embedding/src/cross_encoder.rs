@@ -152,7 +152,7 @@ impl PairScorer for CrossEncoder {
         let refused = |why: String| PortError::refused("scoring passages", why);
         if passages.len() > PASSAGES_MAX {
             return Err(refused(format!(
-                "{} passages in one call, at most {PASSAGES_MAX} are scored",
+                "cannot score {} passages in one call; the limit is {PASSAGES_MAX}",
                 passages.len()
             )));
         }

@@ -24,7 +24,7 @@ impl<'a> Weights<'a> {
             .map_err(|e| format!("{name}: {e}"))?;
         if tensor.dims() != shape {
             return Err(format!(
-                "{name} has shape {:?}, the configuration asks for {shape:?}",
+                "{name} has shape {:?}, but the configuration requires {shape:?}",
                 tensor.dims()
             ));
         }

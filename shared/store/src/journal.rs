@@ -110,7 +110,7 @@ impl Journal {
                 Err(error) => {
                     let aside = self.path.with_extension("damaged");
                     let to = aside.display();
-                    tracing::error!(%error, %to, "moved a damaged line of the store's journal");
+                    tracing::error!(%error, %to, "moved a damaged journal line to another file");
                     let moved = OpenOptions::new()
                         .create(true)
                         .append(true)

@@ -106,7 +106,8 @@ impl Timing {
             self.actuator_deadline_ms() >= self.write_timeout.ms(),
             "act_deadline",
             format!(
-                "{} leaves the actuator {} ms, less than one write ({})",
+                "{} leaves the actuator only {} ms to start a write, which is less than \
+                 write_timeout ({})",
                 self.act_deadline,
                 self.actuator_deadline_ms(),
                 self.write_timeout
@@ -117,8 +118,8 @@ impl Timing {
             lease_ttl_ms >= lease_min,
             "permit_ttl",
             format!(
-                "the lease TTL of {lease_ttl_ms} ms is below permit_ttl + claim timeout + clock \
-                 jump = {lease_min} ms"
+                "the lease TTL of {lease_ttl_ms} ms (distributed_locks.ttl_seconds) must be at \
+                 least permit_ttl + 2 * message_delay + clock_jump ({lease_min} ms)"
             ),
         );
         let claim_path = self.message_delay.ms() * 2
@@ -130,8 +131,8 @@ impl Timing {
             self.permit_ttl.ms() >= claim_path,
             "permit_ttl",
             format!(
-                "{} is shorter than watch, audit, outer lock, election and claim together \
-                 ({claim_path} ms)",
+                "{} is shorter than the time needed to claim a permit: 4 * message_delay + \
+                 write_timeout + election + the time to acquire an outer lock ({claim_path} ms)",
                 self.permit_ttl
             ),
         );
@@ -141,7 +142,8 @@ impl Timing {
             self.evidence_ttl.ms() >= evidence_min,
             "evidence_ttl",
             format!(
-                "{} is shorter than refresh + permit + claim ({evidence_min} ms)",
+                "{} is shorter than refresh_ttl + permit_ttl + 2 * message_delay + clock_jump \
+                 ({evidence_min} ms)",
                 self.evidence_ttl
             ),
         );
@@ -150,7 +152,7 @@ impl Timing {
             self.facts_ttl.ms() >= facts_min,
             "facts_ttl",
             format!(
-                "{} is shorter than two facts periods, delivery and an election ({facts_min} ms)",
+                "{} is shorter than 2 * facts_period + message_delay + election ({facts_min} ms)",
                 self.facts_ttl
             ),
         );
@@ -160,7 +162,7 @@ impl Timing {
             self.journal_age.ms() >= journal_min,
             "journal_age",
             format!(
-                "{} is shorter than two backup periods plus act_deadline ({journal_min} ms)",
+                "{} is shorter than 2 * backup_period + act_deadline ({journal_min} ms)",
                 self.journal_age
             ),
         );

@@ -31,7 +31,10 @@ impl PostgresStore {
                 .map_err(failed)?
             {
                 None => refuse("it does not exist: create it with CREATE ROLE"),
-                Some(row) if row.get(1) => refuse("it runs the migrations: name another role"),
+                Some(row) if row.get(1) => refuse(
+                    "this connection uses it to run the migrations, so it already has full \
+                     access: grant access to a different role",
+                ),
                 Some(row) => client
                     .batch_execute(&grant_statements(row.get(0), access))
                     .await

@@ -27,7 +27,7 @@ const TABLE_HEADER_HTML: &str = "<th>Entry<th>Time<th>Agent<th>Would have done<t
 pub fn render_shadow_html(acts: &[ShadowedAction], period: &str) -> String {
     let mut page = format!("{PAGE_HEAD_HTML}<p>{}</p>\n", escaped(period));
     if acts.is_empty() {
-        return page + "<p>No agent would have done anything in this time.</p>\n";
+        return page + "<p>No agent would have acted in this period.</p>\n";
     }
     for (agent, summary) in summarize_by_agent(acts) {
         let figures = summary.describe_statistics().map(render_figure).concat();

@@ -77,12 +77,12 @@ impl fmt::Display for ActualOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ChangedByPeople { what, agrees: true } => {
-                write!(f, "people did the same: {what}")
+                write!(f, "an operator made the same change: {what}")
             }
             Self::ChangedByPeople {
                 what,
                 agrees: false,
-            } => write!(f, "people did something else: {what}"),
+            } => write!(f, "an operator made a different change: {what}"),
             Self::Ended { after_s } => write!(
                 f,
                 "it ended after {}, reason unknown",
@@ -247,7 +247,7 @@ mod tests {
         assert_eq!(lines.len(), 3);
         assert!(
             lines[1].ends_with(",not known")
-                && lines[2].ends_with(",people did the same: rolled it back,true,9"),
+                && lines[2].ends_with(",an operator made the same change: rolled it back,true,9"),
             "{lines:?}"
         );
         assert!(
