@@ -9,7 +9,7 @@ use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 /// Returns a reason if Picket never changes workloads of this kind.
 pub(crate) fn unsupported_workload_kind_reason(service: &ServiceId) -> Option<String> {
     (service.kind() == Some(DEPLOYMENT_CONFIG))
-        .then(|| "OpenShift DeploymentConfigs are left to their owners".to_owned())
+        .then(|| "Picket does not modify OpenShift DeploymentConfigs".to_owned())
 }
 
 /// Returns why the action should not be proposed now.

@@ -22,7 +22,7 @@ pub enum KnowledgeError {
         why: String,
     },
     /// The document is longer than [`DOCUMENT_MAX_BYTES`].
-    #[error("{document} has {bytes} bytes, {DOCUMENT_MAX_BYTES} are allowed: split it")]
+    #[error("{document} is {bytes} bytes, over the limit of {DOCUMENT_MAX_BYTES}; split it")]
     TooLong {
         document: String,
         /// The document's length.

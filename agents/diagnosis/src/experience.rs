@@ -39,8 +39,8 @@ pub(crate) fn reject_repeated_failure(
             let (remedy, cause, service) = (p.remedy, cause_description(p.cause), &p.service.name);
             let (failures, incident) = (p.failures_in_a_row, &p.incident);
             Err(HypothesisRejection::Contradicted(format!(
-                "{remedy} did not help against {cause} on {service} the last {failures} times \
-                 ({incident}: {})",
+                "{remedy} did not help with {cause} on {service} the last {failures} times it was \
+                 tried ({incident}: {})",
                 p.outcome
             )))
         }

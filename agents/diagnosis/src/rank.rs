@@ -116,7 +116,7 @@ pub fn rank_services(incident: &Incident, context: &DiagnosisContext) -> Vec<Ran
                     context,
                 ) {
                     score += RECENT_CHANGE_BONUS;
-                    reasons.push(format!("it was changed shortly before: {}", change.what));
+                    reasons.push(format!("it was changed recently: {}", change.what));
                 }
             }
             RankedService {

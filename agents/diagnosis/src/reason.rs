@@ -201,7 +201,7 @@ fn score_cause_on_service<'a>(
         }
         let why = place.reasons.join("; ");
         let text = format!(
-            "{} ranks {:.0} % as the root on the service graph{}{why}",
+            "{} scores {:.0} % as the root cause in the service graph{}{why}",
             service.name,
             place.score * 100.0,
             if why.is_empty() { "" } else { ": " }
@@ -330,7 +330,7 @@ fn unexplained_symptoms(
             found.push((
                 weight,
                 format!(
-                    "{} on {} would not explain: {} shows {}",
+                    "{} on {} would not explain this symptom of {}: {}",
                     cause_description(cause),
                     service.name,
                     at.name,

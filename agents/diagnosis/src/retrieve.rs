@@ -67,7 +67,7 @@ impl Retriever {
             if by_id.insert(document.id.clone(), number).is_some() {
                 return Err(PortError::refused(
                     "knowledge base",
-                    format!("two documents are called {}", document.id),
+                    format!("two documents have the id {}", document.id),
                 ));
             }
         }

@@ -22,7 +22,7 @@ pub fn describe_cause(
     let outcome = match action {
         Some(action) if takes_all => {
             format!(
-                "I propose to {}, which takes all its pods at once: its update strategy says so",
+                "I propose to {}, which stops all its pods at once because of its update strategy",
                 action.sentence()
             )
         }
@@ -104,19 +104,19 @@ pub fn describe_abstention(
         }
         Abstention::Ambiguous { between: [a, b] } if a == b => {
             format!(
-                "{} could lie in more than one service",
+                "the cause, {}, could be in any of several services",
                 cause_description(*a)
             )
         }
         Abstention::Ambiguous { between: [a, b] } => format!(
-            "{} and {} explain it about as well",
+            "{} and {} are about equally likely",
             cause_description(*a),
             cause_description(*b)
         ),
         Abstention::Contradicted { why } => format!("the best explanation is contradicted: {why}"),
         Abstention::SelfHealing { why } => format!("it may resolve by itself: {why}"),
         Abstention::Stale => "the evidence is too old to act on".to_owned(),
-        Abstention::AwaitingOpinion => "models are being asked about what I found".to_owned(),
+        Abstention::AwaitingOpinion => "models are still reviewing my diagnosis".to_owned(),
         Abstention::TooEarly { why } => why.clone(),
         Abstention::LeftToPerson => "there is no remedy for it in the catalogue".to_owned(),
     };

@@ -82,12 +82,12 @@ pub fn validate_hypothesis(
         }
         if &action.service != service {
             return contradicted(format!(
-                "the action is on {}, the cause on {service}",
+                "the action is on {}, but the cause is in {service}",
                 action.service
             ));
         }
         if !cause.remedies().contains(&action.kind()) {
-            return contradicted(format!("{} is no remedy for {cause}", action.kind()));
+            return contradicted(format!("{} is not a remedy for {cause}", action.kind()));
         }
     }
     supporting_documents(cause, action, passages)
@@ -208,7 +208,7 @@ fn check_onset_order(
     let late = began.since_ms(latest);
     if late > window_ms(CAUSE_LAG_MAX_MS, 2, service, context) {
         return Err(HypothesisRejection::Contradicted(format!(
-            "{service} degraded {} s after {caller}, which calls it: an effect does not come first",
+            "{service} degraded {} s after its caller {caller}, too late to be the cause",
             late / 1000
         )));
     }

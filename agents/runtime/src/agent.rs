@@ -264,7 +264,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .is_denied_for(incident, *cause, action, |other| {
                 self.cases.contains_key(other)
             });
-        denied.then(|| format!("a person has denied this remedy: {}", action.sentence()))
+        denied.then(|| format!("an operator denied this remedy: {}", action.sentence()))
     }
 
     /// Returns why an agent with non-urgent findings (`AgentProfile::patient`) must not act now.
@@ -284,14 +284,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .and_then(|view| view.open_incident_of_other_agent(self.profile.kind))
         {
             return Some(format!(
-                "waits: {} has an open incident",
+                "waiting for the open incident on {} to end",
                 other_incident.service
             ));
         }
         let busy = self.cases.iter().find(|(other, case)| {
             *other != id && &case.incident.service.cluster == cluster && case.is_in_flight()
         });
-        busy.map(|(_, case)| format!("waits for the action on {}", case.incident.service))
+        busy.map(|(_, case)| format!("waiting for the action on {}", case.incident.service))
     }
 
     async fn propose(

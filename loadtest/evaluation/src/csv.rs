@@ -47,7 +47,7 @@ impl CsvTable {
             Some(row) => Err(table.error_at(
                 row,
                 &format!(
-                    "{} cells where the first line has {width}",
+                    "this line has {} cells, but the first line has {width}",
                     table.rows[row].len()
                 ),
             )),

@@ -80,8 +80,8 @@ impl fmt::Display for PhaseReport {
         let coverage = self.coverage * 100.0;
         write!(
             f,
-            "  {agent} is in {phase}: {correct} of {episodes} episodes right (at least {low:.3}), \
-             a cause named in {coverage:.0} %"
+            "  {agent} is in {phase}: {correct} of {episodes} episodes correct (accuracy at least \
+             {low:.3}), a cause was named in {coverage:.0} %"
         )?;
         for step in &self.steps {
             write!(f, "; {} after {:.0} s", step.to, step.at_s)?;

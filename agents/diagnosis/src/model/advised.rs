@@ -204,7 +204,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
         let (failures, last) = state.failures[place];
         if failures >= CONSECUTIVE_FAILURES_MAX && now.since_ms(last) < BACKOFF_MS {
             let why = format!(
-                "its server failed {failures} times in a row and is left alone for a minute"
+                "its server failed {failures} times in a row, so requests are paused for a minute"
             );
             return ModelCallState::Finished(Err(UnusableReason::Unavailable { why }));
         }

@@ -116,7 +116,7 @@ fn describe_opinion(opinion: &ModelOpinion) -> String {
         ModelAgreement::Pending => format!("{model} is being asked"),
         ModelAgreement::Agrees => format!("{model} agrees"),
         ModelAgreement::Compatible { cause, service } => format!(
-            "{model} sees {} on {} besides",
+            "{model} also sees {} on {}",
             cause_description(*cause),
             service.name
         ),

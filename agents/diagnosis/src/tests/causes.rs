@@ -493,7 +493,7 @@ fn warns_if_rollback_stops_all_pods_at_once() {
     let (diagnosis, remedy) = assert_cause(&scene, Cause::BadDeployment, "index");
     assert_eq!(remedy, Some(Remediation::Rollback { to_revision: 3 }));
     assert!(
-        diagnosis.sentence.contains("takes all its pods at once"),
+        diagnosis.sentence.contains("stops all its pods at once"),
         "{}",
         diagnosis.sentence
     );

@@ -157,5 +157,5 @@ fn proposes_no_action_for_openshift_deployment_config() {
     let scene = IncidentScene::new(1000)
         .with_rollout(config, 850)
         .with_symptom(config, Symptom::CrashLoop, 870);
-    assert_outcome(&scene, false, "DeploymentConfigs are left to their owners");
+    assert_outcome(&scene, false, "does not modify OpenShift DeploymentConfigs");
 }

@@ -283,7 +283,9 @@ fn models_get_identical_independent_requests() {
     assert_eq!(shown(&first), shown(&second));
     let data = shown(&second)[0].data.clone();
     assert!(
-        !data.contains("first") && !data.contains("ranks") && !data.contains("would not explain"),
+        !data.contains("first")
+            && !data.contains("% as the root cause")
+            && !data.contains("would not explain"),
         "{data}"
     );
     assert_eq!(

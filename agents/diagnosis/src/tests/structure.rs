@@ -168,7 +168,7 @@ fn rejects_hypothesis_that_contradicts_incident_or_runbooks() {
             Some(&wrong_kind),
             &rollback_runbook_passages(),
         ),
-        "is no remedy for bad_deployment",
+        "is not a remedy for bad_deployment",
     );
     assert_contradicted(
         validate_in_scene(
@@ -233,7 +233,7 @@ fn rejects_cause_that_began_after_its_effect() {
             None,
             &rollback_runbook_passages(),
         ),
-        "an effect does not come first",
+        "too late to be the cause",
     );
     let why = late.expect_abstention();
     assert!(

@@ -144,7 +144,7 @@ fn read_series_rows(path: &Path) -> Result<Vec<(Timestamp, f64)>, DatasetError> 
     };
     let rows: Vec<_> = (1..table.rows.len()).map(row).collect::<Result<_, _>>()?;
     if rows.iter().all(|(_, value)| value.is_nan()) {
-        return Err(table.error_at(0, "no value below the column `value`"));
+        return Err(table.error_at(0, "no values in the column `value`"));
     }
     Ok(rows)
 }

@@ -203,7 +203,7 @@ fn read_faults(
         if step < 0.0 || step as usize >= grid.rows {
             return Err(wrong(
                 0,
-                format!("the fault at {at} lies outside the metrics"),
+                format!("the fault at {at} is outside the metrics' time range"),
             ));
         }
         let what = format!("{at} {} {pod}", get("inject_type")?);

@@ -78,7 +78,7 @@ fn parse_metrics(table: &CsvTable) -> Result<MetricsTable, DatasetError> {
     if table.rows.len() < 4 {
         return Err(table.error_at(
             table.rows.len().saturating_sub(1),
-            "three header rows and readings are expected",
+            "expected three header rows followed by readings",
         ));
     }
     // The time column may have its name in a row of its own.

@@ -26,7 +26,7 @@ fn describe_deviation(deviation: &Deviation) -> String {
         .map(|step| format!(", first at step +{step}"))
         .unwrap_or_default();
     format!(
-        "{:.1} times what 98 % of normal windows stay under{onset}",
+        "{:.1} times the 98th percentile of normal windows{onset}",
         deviation.sigma
     )
 }
@@ -69,7 +69,7 @@ pub(crate) fn explain_suspect(
     let callees: Vec<_> = graph.callees(node).filter(deviating).collect();
     if sign.is_some_and(|s| s.symptom.is_significant()) && !callees.is_empty() {
         sentences.push(format!(
-            "{:.0} % of the blame stays here, the rest goes to what it calls: {}",
+            "{:.0} % of the deviation is attributed to this node, the rest to its callees: {}",
             blame * 100.0,
             callees.join(", ")
         ));

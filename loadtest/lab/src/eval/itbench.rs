@@ -73,11 +73,11 @@ fn format_table(report: &ItBenchReport) -> String {
         ),
         ("alerts", report.alerts.to_string()),
         (
-            "without a symptom, left out",
+            "alerts skipped: unknown symptom",
             report.alerts_unknown.to_string(),
         ),
         (
-            "on no service, left out",
+            "alerts skipped: no service",
             report.alerts_unplaced.to_string(),
         ),
     ];

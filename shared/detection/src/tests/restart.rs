@@ -27,8 +27,8 @@ pub fn restarted_detector(from: &Detector) -> Detector {
     detector
 }
 
-/// Reports CPU use in these minutes of a day. A job runs from 02:00 to 02:10 if `has_job`. Returns
-/// whether the detector found the use high.
+/// Feeds the detector a CPU sample every 30 s during `minutes` of `day`, and returns whether it
+/// raised `CpuHigh`. If `has_job` is true, the samples include a spike from 02:00 to 02:10.
 fn raises_cpu_alarm(detector: &mut Detector, day: i64, minutes: Range<i64>, has_job: bool) -> bool {
     let alarms = (minutes.start * 2..minutes.end * 2).filter(|half| {
         let at = Timestamp((20_000 + day) * 86_400_000 + half * 30_000);

@@ -111,7 +111,7 @@ fn merge_affected_workloads(
             String::new()
         };
         node.evidence.push(format!(
-            "It takes down {}: {}{more}",
+            "This affects {}: {}{more}",
             pluralise(affected.len(), "workload"),
             named.join(", ")
         ));

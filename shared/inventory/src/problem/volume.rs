@@ -35,7 +35,7 @@ pub fn find_volume_claim_problems<'a>(
                 };
                 (
                     with_reason(
-                        format!("PersistentVolumeClaim {} is refused by {class}", key.1),
+                        format!("PersistentVolumeClaim {} was rejected by {class}", key.1),
                         &event.message,
                     ),
                     Impact::AtRisk,

@@ -148,7 +148,7 @@ fn controller_problem(
                     found(
                         ProblemReason::QuotaExceeded,
                         with_reason(
-                            format!("{of} are not created, ResourceQuota {quota} is used up"),
+                            format!("{of} cannot be created: ResourceQuota {quota} is used up"),
                             &why,
                         ),
                         next,
@@ -195,7 +195,7 @@ fn controller_problem(
         workload.namespace
     );
     let what = format!(
-        "the rollout makes no progress, {} of {} pods are new",
+        "the rollout is stuck with {} of {} pods updated",
         controller.updated, controller.desired
     );
     found(
@@ -297,7 +297,7 @@ fn suggest_next_step(workload: &ProblemSubject, finding: &PodProblem<'_>) -> Str
         }
         ProblemReason::UnboundVolume => {
             format!(
-                "See why the claim gets no volume: kubectl -n {namespace} describe pvc {}",
+                "See why the claim is not bound: kubectl -n {namespace} describe pvc {}",
                 finding.pod.claims.join(" ")
             )
         }

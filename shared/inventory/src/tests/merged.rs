@@ -66,7 +66,7 @@ fn failed_node_is_reported_as_one_problem() {
     );
     assert_eq!(
         problem.evidence,
-        ["It takes down 1 workload: shop/Deployment/cart"]
+        ["This affects 1 workload: shop/Deployment/cart"]
     );
     assert_eq!(cluster.problems().len(), 1);
 }
@@ -81,7 +81,7 @@ fn reports_exhausted_quota() {
     let (_, reason, summary) = cluster.expect_single_problem();
     assert_eq!(reason, "QuotaExceeded");
     assert!(
-        summary.starts_with("2 of 2 pods are not created, ResourceQuota small is used up"),
+        summary.starts_with("2 of 2 pods cannot be created: ResourceQuota small is used up"),
         "{summary}"
     );
 }
