@@ -210,7 +210,7 @@ mod tests {
         );
         assert_eq!(
             outage_text(vec![part_state(sre.clone(), PartHealth::Silent, 130)]),
-            "The SRE agent has been silent for 2 min: new faults are not found."
+            "The SRE agent has been silent for 2 min: new faults are not detected."
         );
         let failing = outage_text(vec![part_state(
             Part::Observer {

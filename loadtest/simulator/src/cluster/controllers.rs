@@ -1,7 +1,7 @@
 //! Simulates the controllers of a Kubernetes cluster for rollouts, containers and
 //! network policies.
 
-use super::pod::{ContainerPhase, Pod, PodEffect};
+use super::pod::{ContainerPhase, Pod, PodFaultEffects};
 use super::{LogLine, SimCluster};
 use crate::objects::{self, DeploymentView, POD_TEMPLATE_HASH, REVISION_ANNOTATION};
 use crate::store::ObjectKey;
@@ -428,7 +428,7 @@ impl SimCluster {
             cpu_s: 0.0,
             requests: 0.0,
             connections: 0.0,
-            effect: PodEffect::NONE,
+            effect: PodFaultEffects::NONE,
             server: BTreeMap::new(),
             client: BTreeMap::new(),
         };

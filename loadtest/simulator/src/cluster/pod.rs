@@ -20,7 +20,7 @@ pub enum ContainerPhase {
 
 /// The effects of faults on a pod. They are recomputed every second.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub struct PodEffect {
+pub struct PodFaultEffects {
     /// Factor for the pod's own latency.
     pub latency_factor: f64,
     /// Share of requests that fail in the pod itself.
@@ -35,7 +35,7 @@ pub struct PodEffect {
     pub memory_step_bytes: f64,
 }
 
-impl PodEffect {
+impl PodFaultEffects {
     /// No fault. A few requests in a thousand still fail.
     pub const NONE: Self = Self {
         latency_factor: 1.0,
@@ -90,7 +90,7 @@ pub struct Pod {
     /// Number of connections in use.
     pub connections: f64,
     /// The effects of faults in the current second.
-    pub effect: PodEffect,
+    pub effect: PodFaultEffects,
     /// Received requests by status code.
     pub server: BTreeMap<u16, Histogram>,
     /// Calls by callee (index of the service) and status code.

@@ -3,7 +3,7 @@
 
 use super::SimCluster;
 use super::service::{DEFAULT_ERROR_MESSAGE, ServiceEffect, Traffic};
-use crate::cluster::pod::PodEffect;
+use crate::cluster::pod::PodFaultEffects;
 use crate::topology::Program;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
@@ -82,7 +82,7 @@ impl SimCluster {
         for service in &mut self.services {
             service.link = std::mem::replace(&mut service.effect, ServiceEffect::NONE).calls;
             for pod in &mut service.pods {
-                pod.effect = PodEffect::NONE;
+                pod.effect = PodFaultEffects::NONE;
                 pod.cpu_s += pod.cpu;
             }
         }

@@ -3,7 +3,7 @@
 use super::lifecycle::ActiveFault;
 use super::{FaultKind, RemedyOutcome};
 use crate::cluster::SimCluster;
-use crate::cluster::pod::{Pod, PodEffect};
+use crate::cluster::pod::{Pod, PodFaultEffects};
 use crate::store::hash_text;
 
 /// Seconds until a filling volume is full.
@@ -11,7 +11,7 @@ const DISK_FULL_AFTER_S: f64 = 220.0;
 /// Seconds until a leak reaches the limit.
 const LEAK_FULL_AFTER_S: f64 = 80.0;
 
-fn apply_stuck_process(effect: &mut PodEffect, strength: f64) {
+fn apply_stuck_process(effect: &mut PodFaultEffects, strength: f64) {
     effect.latency_factor *= 14.0 * strength;
     effect.errors += 0.14 * strength;
     effect.cpu_factor *= 0.3;

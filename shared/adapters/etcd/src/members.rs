@@ -35,7 +35,9 @@ impl EtcdMembers {
         timeout: Duration,
     ) -> Result<Self, EtcdError> {
         if endpoints.is_empty() {
-            return Err(EtcdError("no etcd endpoint is configured; set at least one".to_owned()));
+            return Err(EtcdError(
+                "no etcd endpoint is configured; set at least one".to_owned(),
+            ));
         }
         let client = match client {
             EtcdClient::Json => JsonClient::new(access).map(Client::Json),

@@ -162,7 +162,7 @@ async fn unmanaged_certificate_pages_with_its_expiry_and_workload() {
     let labels = [("tlscheck.x509.cn", "invoices-tls")];
     let time_left = invoices.otlp_gauge("tlscheck.time_left", 3 * 86_400, &labels);
     invoices.mesh.send_telemetry_for(&time_left, 90).await;
-    for expected in ["billing/invoices", "3 days", "a person must renew it"] {
+    for expected in ["billing/invoices", "3 days", "must be renewed manually"] {
         assert_contains(&invoices.mesh.pages(), expected);
     }
 }

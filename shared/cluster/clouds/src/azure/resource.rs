@@ -187,7 +187,10 @@ fn parse_agent_pool(body: &Value) -> Result<AzureResourceState, String> {
             None,
         )
     } else if text("type") == "VirtualMachines" {
-        (Some("its node count is set separately for each VM size"), None)
+        (
+            Some("its node count is set separately for each VM size"),
+            None,
+        )
     } else {
         (None, stopped.then_some("it is stopped"))
     };
