@@ -169,6 +169,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-loadtest",
         ],
     ),
+    ("picket-shared-features", &[]),
     ("xtask", &[]),
 ];
 
