@@ -13,9 +13,9 @@ pub struct Snapshot {
     pub clock: Clock,
     /// One sentence that summarises the situation.
     pub headline: Headline,
-    /// The data of the strip at the top of the page.
+    /// The data for the status bar at the top of the page.
     pub safety: Safety,
-    /// How old the telemetry and the observers' facts are.
+    /// The age of each cluster's telemetry and of the cluster state that its observer reported.
     pub freshness: Freshness,
     /// Telemetry that belongs to no workload.
     pub unattributed: Vec<Unattributed>,
@@ -27,8 +27,8 @@ pub struct Snapshot {
     pub entries: Vec<Entry>,
 }
 
-/// The difference between two snapshots. A section that changed is sent whole; of incidents and
-/// entries, only the changed ones are sent.
+/// The difference between two snapshots. Incidents and entries are sent individually when they
+/// change. Any other field is sent in full if it changed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Delta {
@@ -58,7 +58,7 @@ pub struct Delta {
     pub entries_gone: Vec<String>,
 }
 
-/// Decides the colour and shape of a state. Colours are used for nothing else.
+/// Selects the colour and symbol with which the page shows a state. Colours have no other use.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Tone {
@@ -67,7 +67,7 @@ pub enum Tone {
     Quiet,
     /// Picket is carrying out an action.
     Acting,
-    /// A person has to answer or look.
+    /// An operator has to approve or investigate something.
     Asks,
     /// Something went wrong: a violation, a regression or a failure.
     Bad,
@@ -89,9 +89,9 @@ pub struct Clock {
     pub restore_epoch: u64,
     /// True if the cluster uses the demonstration CA.
     pub demonstration: bool,
-    /// The person on whose behalf the buttons send commands.
+    /// The operator on whose behalf the dashboard sends commands.
     pub person: String,
-    /// Why the data are old; empty if they are current.
+    /// Why the dashboard's data are stale; empty if they are current.
     pub fault: String,
 }
 
@@ -103,44 +103,45 @@ pub struct Headline {
     pub tone: Tone,
 }
 
-/// The strip at the top of the page.
+/// The data for the status bar: invariant violations, STOP, agent phases and component health.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Safety {
     /// How often each invariant was violated.
     pub violations: Vec<InvariantCount>,
-    /// The state of STOP.
+    /// The state of the emergency stop (STOP).
     pub stop: Stop,
     pub agents: Vec<Agent>,
-    /// The state of Picket's parts.
+    /// The health of Picket's components.
     pub parts: Vec<Part>,
-    /// Why the data are old or incomplete; empty if they are neither.
+    /// Describes the current component outages and their effects; empty if there are none.
     pub outage: String,
 }
 
-/// A part of Picket, such as an agent or an observer.
+/// The health of one Picket component, such as an agent or an observer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Part {
     /// For example `gateway`, `observer-east` or `agent-sre`.
     pub id: String,
-    /// The name shown to people: `SRE agent`.
+    /// The display name, such as `SRE agent`.
     pub title: String,
     /// One of `working`, `failing`, `silent`, `unheard` and `unknown`.
     pub standing: String,
-    /// True if a person should look after it.
+    /// True if the component is unhealthy and needs an operator's attention.
     pub is_trouble: bool,
-    /// Its last success; only set if the part is in trouble.
+    /// When the component last succeeded; only set while it is unhealthy.
     pub since_ms: Option<i64>,
-    /// Its last error; empty if there was none.
+    /// The component's last error; empty if there was none.
     pub error: String,
     /// When the error first occurred.
     pub error_at_ms: Option<i64>,
-    /// What does not happen until the part works again; empty if it works.
+    /// The effect of the component's outage, such as `new faults are not detected`; empty if the
+    /// component is healthy.
     pub missing: String,
 }
 
-/// How old the telemetry and the observers' facts are.
+/// The age of each cluster's telemetry and of the cluster state that its observer reported.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Freshness {
@@ -149,16 +150,16 @@ pub struct Freshness {
     pub fresh_within_ms: i64,
 }
 
-/// Signals of one sender that belong to no workload, as an agent publishes them.
+/// An agent's report of telemetry from one sender that matches no workload.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Unattributed {
     pub cluster: String,
-    /// The name in the signals, or their type if they have no name.
+    /// The name that the sender's signals carry, or the signal type if they carry none.
     pub sender: String,
     /// `shared_name`, `unknown_pod` or `nameless`.
     pub reason: String,
-    /// The change that the sender needs.
+    /// How to reconfigure the sender so that its telemetry matches a workload.
     pub fix: String,
     pub signals: u64,
 }
@@ -175,16 +176,16 @@ pub struct InvariantCount {
     pub count: u64,
 }
 
-/// The state of STOP.
+/// The state of the emergency stop (STOP).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Stop {
     /// True if STOP is set.
     pub set: bool,
-    /// Increases with every STOP. An approval names it, so that approvals given
-    /// before a STOP are void.
+    /// Increases with every STOP. Each approval includes the epoch, so a STOP invalidates all
+    /// earlier approvals.
     pub epoch: u64,
-    /// Who set it.
+    /// The principal that set STOP.
     pub by: String,
     /// True if STOP is set but a write may still reach a cluster, or a fence is not confirmed yet.
     pub stopping: bool,
@@ -206,40 +207,41 @@ pub struct Agent {
     pub phase: String,
     /// When the phase began.
     pub since_ms: i64,
-    /// Who or what set the phase.
+    /// Why the agent is in this phase, as display text.
     pub because: String,
     /// True if the phase was granted under the demonstration CA and not earned.
     pub by_fiat: bool,
     pub gate: Gate,
 }
 
-/// The evidence for promoting an agent, and the thresholds.
+/// An agent's track record, and the thresholds that it must meet to be promoted to the next phase.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Gate {
-    /// Number of diagnoses that were judged right or wrong.
+    /// Number of diagnoses that were graded as correct or incorrect.
     pub episodes: u32,
-    /// How many of them were right.
+    /// Number of diagnoses that were graded as correct.
     pub correct: u32,
-    /// Number of judged incidents without a diagnosis.
+    /// Number of graded incidents for which the agent made no diagnosis.
     pub abstained: u32,
-    /// Violations since the evidence started.
+    /// Number of invariant violations counted against the agent since its track record began.
     pub violations: u32,
-    /// Share of right diagnoses.
+    /// Fraction of the graded diagnoses that were correct; `None` if none has been graded.
     pub accuracy: Option<f64>,
-    /// Lower end of the accuracy's confidence interval.
+    /// Lower bound of the confidence interval for the agent's accuracy.
     pub low: f64,
-    /// Upper end of the interval.
+    /// Upper bound of the confidence interval for the agent's accuracy.
     pub high: f64,
-    /// The value that the lower end must reach.
+    /// The accuracy required for promotion, from 0 to 1. The lower bound of the accuracy's
+    /// confidence interval (`low`) must reach this value.
     pub threshold: f64,
-    /// Share of incidents with a diagnosis.
+    /// Fraction of the graded incidents for which the agent made a diagnosis.
     pub coverage: f64,
-    /// The coverage that is required.
+    /// The minimum `coverage` for promotion.
     pub coverage_min: f64,
-    /// The number of episodes that is required.
+    /// The minimum number of graded diagnoses for promotion.
     pub episodes_min: u32,
-    /// Sentences that say what is still missing.
+    /// One description for each promotion requirement that the agent does not meet yet.
     pub missing: Vec<String>,
 }
 
@@ -250,9 +252,9 @@ pub struct ClusterFreshness {
     pub cluster: String,
     /// Time of the newest telemetry.
     pub telemetry_at_ms: Option<i64>,
-    /// Time of the newest facts from the cluster's observer.
+    /// When the cluster's observer last reported the cluster's state.
     pub facts_at_ms: Option<i64>,
-    /// True if the freshness is unknown because a part that would report it does not work.
+    /// True if the age of the data is unknown because a component that reports it is unhealthy.
     pub unknown: bool,
 }
 
@@ -266,7 +268,7 @@ pub struct Lease {
     /// The fencing token.
     pub token: u64,
     pub expires_at_ms: i64,
-    /// Who waits for the lease, in order.
+    /// The entries or principals that are waiting for the lease, in queue order.
     pub waiting: Vec<String>,
 }
 
@@ -274,9 +276,9 @@ pub struct Lease {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct State {
-    /// Its name in JSON: `awaiting_approval`.
+    /// The machine-readable name, such as `awaiting_approval`.
     pub id: String,
-    /// Its name for people: `needs your approval`.
+    /// The display name, such as `needs your approval`.
     pub words: String,
     pub tone: Tone,
     /// True if the state is final.
@@ -288,7 +290,7 @@ pub struct State {
 #[serde(default)]
 pub struct Incident {
     pub id: String,
-    /// The agent that handles it.
+    /// The agent that handles the incident.
     pub agent: String,
     /// The service with the main symptom.
     pub service: String,
@@ -304,21 +306,21 @@ pub struct Incident {
     /// When the first symptom began.
     pub onset_ms: i64,
     pub updated_at_ms: i64,
-    /// The service's symptoms, in words.
+    /// The service's symptoms, as display text.
     pub symptoms: Vec<String>,
     /// The first twelve anomalies, earliest first.
     pub anomalies: Vec<Anomaly>,
-    /// How many more anomalies there are.
+    /// Number of anomalies that were omitted from `anomalies`.
     pub anomalies_more: usize,
     /// A sentence that describes the incident.
     pub sentence: String,
     /// A sentence that says what was decided and why.
     pub decision: String,
-    /// The id of its ledger entry.
+    /// The id of the ledger entry for the incident's proposed fix.
     pub entry: Option<String>,
     pub diagnosis: Option<Diagnosis>,
-    /// Since when a person has to solve it. Not set while picket handles it, or if its ledger
-    /// entry already asks a person.
+    /// When the incident was escalated to an operator. `None` while Picket handles the incident, or
+    /// if its ledger entry is already waiting for an operator.
     pub needs_person_since_ms: Option<i64>,
 }
 
@@ -327,7 +329,7 @@ pub struct Incident {
 #[serde(default)]
 pub struct Anomaly {
     pub service: String,
-    /// The symptom, in words.
+    /// The symptom, as display text.
     pub symptom: String,
     /// Name of the time series.
     pub series: String,
@@ -337,7 +339,7 @@ pub struct Anomaly {
     pub expected: f64,
     /// The deviation in standard deviations.
     pub score: f64,
-    /// When it was first seen.
+    /// When the anomaly was first seen.
     pub onset_ms: i64,
 }
 
@@ -346,13 +348,13 @@ pub struct Anomaly {
 #[serde(default)]
 pub struct Diagnosis {
     pub at_ms: i64,
-    /// The cause in words; `None` if picket abstained.
+    /// The cause as display text; `None` if Picket made no diagnosis.
     pub cause: Option<String>,
     /// The service that causes the problem.
     pub service: String,
-    /// The proposed action, in words.
+    /// The proposed action, as display text.
     pub action: Option<String>,
-    /// Why picket abstained.
+    /// Why Picket made no diagnosis; `None` if it made one.
     pub abstained: Option<String>,
     /// 0 to 1.
     pub confidence: f64,
@@ -366,7 +368,7 @@ pub struct Diagnosis {
     pub reasoner: String,
     /// How long the diagnosis took, in real time.
     pub latency_ms: f64,
-    /// What it cost.
+    /// The cost of making the diagnosis, in US dollars.
     pub cost_usd: f64,
 }
 
@@ -377,7 +379,8 @@ pub struct Evidence {
     pub id: String,
     pub source: String,
     pub text: String,
-    /// What it adds to the cause's log-odds; negative values speak against the cause.
+    /// This evidence's contribution to the log-odds of the cause. Negative values count against the
+    /// cause.
     pub weight: f64,
     pub at_ms: i64,
 }
@@ -386,7 +389,7 @@ pub struct Evidence {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Candidate {
-    /// The cause, in words.
+    /// The cause, as display text.
     pub cause: String,
     pub service: String,
     /// 0 to 1.
@@ -399,12 +402,12 @@ pub struct Candidate {
 pub struct Entry {
     pub id: String,
     pub state: State,
-    /// The agent that proposed it.
+    /// The agent that proposed the action.
     pub agent: String,
-    /// Id of the incident that it should fix.
+    /// Id of the incident that the action is meant to fix.
     pub incident: String,
     pub service: String,
-    /// The action, in words.
+    /// The action, as display text.
     pub action: String,
     /// For example `rollout_restart`.
     pub kind: String,
@@ -414,9 +417,10 @@ pub struct Entry {
     pub parent: Option<String>,
     /// Id of the entry that undoes this one.
     pub child: Option<String>,
-    /// The digest of the action. An approval names it, so that it applies to this exact action.
+    /// The digest of the action. An approval includes the digest, so it applies only to this exact
+    /// action.
     pub digest: String,
-    /// The severity that counts: the more severe of the agent's and the coordinator's own.
+    /// The effective severity: the more severe of the agent's and the coordinator's assessments.
     pub severity: u8,
     /// The severity that the agent proposed.
     pub severity_proposed: u8,
@@ -424,46 +428,47 @@ pub struct Entry {
     pub cost_pods: u32,
     /// 0 to 1.
     pub confidence: f64,
-    /// The cause, in words.
+    /// The cause, as display text.
     pub cause: String,
     /// The agent's explanation.
     pub sentence: String,
     /// Why an approval is needed; empty if none is.
     pub asked_because: String,
-    /// The limits that were checked.
+    /// The safety limits that the coordinator checked for this action.
     pub rules: Vec<Rule>,
     pub approved_by: Option<String>,
     /// Fencing tokens by scope.
     pub tokens: Vec<(String, u64)>,
     /// Epoch of the actuator that claimed the entry.
     pub actuator_epoch: Option<u64>,
-    /// What the actuator reported, in words.
+    /// What the actuator reported, as display text.
     pub report: String,
-    /// Whether the action helped, in words.
+    /// Whether the action helped, as display text.
     pub outcome: String,
     /// The fields that were changed.
     pub changes: Vec<Change>,
-    /// True if a person was paged to look at it.
+    /// True if an operator is being paged about this entry.
     pub paging: bool,
-    /// Every state so far, with its start.
+    /// Every state that the entry has been in, with the time at which it began, oldest first.
     pub history: Vec<(i64, State)>,
     /// When the current state times out.
     pub deadline_ms: Option<i64>,
     /// Expected saving per month.
     pub saving_usd: Option<f64>,
-    /// What a person can do with the entry: `approve`, `deny` or `undo`.
+    /// The commands that an operator can currently send for this entry: `approve`, `deny` or
+    /// `undo`.
     pub can: Vec<String>,
 }
 
-/// A limit and whether it holds.
+/// The result of checking a proposed action against one safety limit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rule {
-    /// The limit, in words.
+    /// The limit, as display text.
     pub rule: String,
-    /// True if the limit holds, false if it is broken.
+    /// True if the action passed the check.
     pub holds: bool,
-    /// The reason, with figures.
+    /// Explains the result of the check, with the relevant numbers; may be empty.
     pub reason: String,
     /// The invariant that the limit protects.
     pub invariant: String,
@@ -478,28 +483,28 @@ pub struct Change {
     pub after: String,
 }
 
-/// The body of a request that a button sends.
+/// The body of the POST request for an operator command: stop, resume, approve, deny or undo.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CommandRequest {
     /// The coordinator carries out each id only once; a retry uses the same id.
     pub request_id: String,
-    /// The digest of the entry that was shown (approve, deny, undo).
+    /// The digest of the action that the operator saw. Used by approve, deny and undo.
     pub digest: String,
-    /// The stop epoch that was shown (approve, undo, resume).
+    /// The stop epoch that the operator saw. Used by approve, undo and resume.
     pub stop_epoch: u64,
-    /// The reason (deny).
+    /// The operator's reason for denying the action. Used only by deny.
     pub why: String,
-    /// True if undos may go on during the STOP (stop).
+    /// True if undo actions may continue while STOP is set. Used only by stop.
     pub keep_undos: bool,
 }
 
-/// The answer to a button.
+/// The server's response to a [`CommandRequest`], such as an approval or a STOP.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CommandResult {
     /// True if the command was carried out.
     pub done: bool,
-    /// If not: the reason, and what to do.
+    /// If the command failed: the reason, and what the operator should do next.
     pub message: String,
 }

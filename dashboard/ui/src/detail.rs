@@ -1,17 +1,17 @@
 //! The panel with the selected incident: first a summary, then the evidence.
 
-use crate::dialog::{Confirmation, Verb};
-use crate::evidence::{Anomalies, EvidenceTable, Ranking};
-use crate::mark::{Mark, Severity};
+use crate::dialog::{CommandKind, Confirmation};
+use crate::evidence::{AnomalyTable, EvidenceTable, PossibleCausesTable};
+use crate::mark::{SeverityBadge, StateBadge};
 use crate::store::store;
 use crate::wire::{Diagnosis, Entry, Incident, Rule};
 use crate::{format, route};
 use leptos::prelude::*;
 
 #[component]
-pub fn Detail() -> impl IntoView {
+pub fn SelectedIncidentPanel() -> impl IntoView {
     let store = store();
-    let id = Memo::new(move |_| store.selected());
+    let id = Memo::new(move |_| store.selected_incident_id());
     let incident = Memo::new(move |_| id.get().and_then(|id| store.incidents.get(&id)));
     let entry = Memo::new(move |_| {
         incident
@@ -23,14 +23,14 @@ pub fn Detail() -> impl IntoView {
             <div class="scroll">
                 {move || match incident.get() {
                     Some(incident) => view! { <IncidentDetail incident=incident entry=entry /> }.into_any(),
-                    None => view! { <p class="empty">{empty(id.get())}</p> }.into_any(),
+                    None => view! { <p class="empty">{placeholder_text(id.get())}</p> }.into_any(),
                 }}
             </div>
         </section>
     }
 }
 
-fn empty(id: Option<String>) -> String {
+fn placeholder_text(id: Option<String>) -> String {
     match id {
         Some(id) => format!(
             "The dashboard no longer lists {id}. To see it in a terminal, run: \
@@ -49,26 +49,26 @@ fn IncidentDetail(incident: Incident, entry: Memo<Option<Entry>>) -> impl IntoVi
     view! {
         <header class="story">
             <p class="line small quiet">
-                <Severity grade=incident.severity />
+                <SeverityBadge grade=incident.severity />
                 <span>{incident.service.clone()}</span>
                 <span>{incident.agent.clone()}</span>
-                <a href=route::incident(&incident.id)>{incident.id.clone()}</a>
-                <span class="num" title=format::time_in_full(incident.onset_ms)>{format!("began {}", format::time(incident.onset_ms))}</span>
-                <span class="num">{format!("detected {} later", format::span(incident.opened_at_ms - incident.onset_ms))}</span>
+                <a href=route::incident_href(&incident.id)>{incident.id.clone()}</a>
+                <span class="num" title=format::full_timestamp(incident.onset_ms)>{format!("began {}", format::time(incident.onset_ms))}</span>
+                <span class="num">{format!("detected {} later", format::duration(incident.opened_at_ms - incident.onset_ms))}</span>
             </p>
             <p class="sentence">{incident.sentence.clone()}</p>
-            <p class="decision"><Mark state=incident.state.clone() /><span>{incident.decision.clone()}</span></p>
+            <p class="decision"><StateBadge state=incident.state.clone() /><span>{incident.decision.clone()}</span></p>
             {move || entry.get().map(|entry| view! { <EntryButtons entry=entry /> })}
         </header>
         {diagnosis.map(|d| view! { <DiagnosisDetail diagnosis=d /> })}
-        {move || entry.get().filter(|e| !e.rules.is_empty()).map(|e| view! { <Rules rules=e.rules.clone() entry=e.id /> })}
+        {move || entry.get().filter(|e| !e.rules.is_empty()).map(|e| view! { <SafetyChecks rules=e.rules.clone() entry=e.id /> })}
         <h3>"Anomalies"</h3>
-        <Anomalies anomalies=incident.anomalies.clone() more=incident.anomalies_more />
+        <AnomalyTable anomalies=incident.anomalies.clone() more=incident.anomalies_more />
         {(others > 0).then(|| view! { <p class="small quiet">"Also affects "{incident.services[1..].join(", ")}</p> })}
     }
 }
 
-/// Shows the buttons for what a person can do with an entry.
+/// Shows a button for each command that the ledger entry allows: approve, deny or undo.
 #[component]
 pub fn EntryButtons(entry: Entry) -> impl IntoView {
     let store = store();
@@ -76,7 +76,7 @@ pub fn EntryButtons(entry: Entry) -> impl IntoView {
     let press = move |verb| {
         let epoch = store.safety.with_untracked(|s| s.stop.epoch);
         store.ask.set(Some(
-            entry.with_value(|entry| Confirmation::about(verb, entry, epoch)),
+            entry.with_value(|entry| Confirmation::for_entry(verb, entry, epoch)),
         ));
     };
     let can = move |verb: &str| entry.with_value(|e| e.can.iter().any(|can| can == verb));
@@ -84,9 +84,9 @@ pub fn EntryButtons(entry: Entry) -> impl IntoView {
     any.then(|| {
         view! {
             <p class="answers">
-                {can("approve").then(|| view! { <button class="primary" on:click=move |_| press(Verb::Approve)>"Approve…"</button> })}
-                {can("deny").then(|| view! { <button on:click=move |_| press(Verb::Deny)>"Deny…"</button> })}
-                {can("undo").then(|| view! { <button on:click=move |_| press(Verb::Undo)>"Undo…"</button> })}
+                {can("approve").then(|| view! { <button class="primary" on:click=move |_| press(CommandKind::Approve)>"Approve…"</button> })}
+                {can("deny").then(|| view! { <button on:click=move |_| press(CommandKind::Deny)>"Deny…"</button> })}
+                {can("undo").then(|| view! { <button on:click=move |_| press(CommandKind::Undo)>"Undo…"</button> })}
                 <code class="small quiet" title="An approval applies only to the action with this digest">{entry.with_value(|e| format::short_digest(&e.digest))}</code>
             </p>
         }
@@ -115,7 +115,7 @@ fn DiagnosisDetail(diagnosis: Diagnosis) -> impl IntoView {
         <p>{verdict}{diagnosis.action.clone().map(|action| format!("; remedy: {action}"))}"."</p>
         <EvidenceTable evidence=diagnosis.evidence.clone() />
         <h3>"Possible causes"</h3>
-        <Ranking ranking=diagnosis.ranking.clone() />
+        <PossibleCausesTable ranking=diagnosis.ranking.clone() />
         <p class="small quiet">
             {(!documents.is_empty()).then(|| format!("Runbooks: {documents}. "))}
             {format!("Diagnosed by {} in {:.0} ms{cost}, {}.", diagnosis.reasoner, diagnosis.latency_ms, format::time(diagnosis.at_ms))}
@@ -124,7 +124,7 @@ fn DiagnosisDetail(diagnosis: Diagnosis) -> impl IntoView {
 }
 
 #[component]
-fn Rules(rules: Vec<Rule>, entry: String) -> impl IntoView {
+fn SafetyChecks(rules: Vec<Rule>, entry: String) -> impl IntoView {
     view! {
         <h3>"Safety checks"</h3>
         <ul class="rules">
@@ -139,6 +139,6 @@ fn Rules(rules: Vec<Rule>, entry: String) -> impl IntoView {
                 }
             }).collect_view()}
         </ul>
-        <p class="small"><a href=route::entry(&entry)>"Ledger entry: "{entry.clone()}</a></p>
+        <p class="small"><a href=route::entry_href(&entry)>"Ledger entry: "{entry.clone()}</a></p>
     }
 }

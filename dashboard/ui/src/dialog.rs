@@ -8,9 +8,9 @@ use leptos::html;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-/// The command of a button.
+/// A command that an operator can send from the dashboard.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Verb {
+pub enum CommandKind {
     Stop,
     /// Ends the STOP.
     Resume,
@@ -19,7 +19,7 @@ pub enum Verb {
     Undo,
 }
 
-impl Verb {
+impl CommandKind {
     const fn path(self) -> &'static str {
         match self {
             Self::Stop => "stop",
@@ -40,7 +40,7 @@ impl Verb {
         }
     }
 
-    const fn button(self) -> &'static str {
+    const fn button_label(self) -> &'static str {
         match self {
             Self::Stop => "STOP everything",
             Self::Resume => "Resume",
@@ -54,8 +54,8 @@ impl Verb {
         match self {
             Self::Stop => {
                 "All waiting and permitted actions are cancelled, all agents go to Observe, and \
-                 nothing new is permitted or claimed until a person resumes. Actions that are \
-                 already claimed will finish. Earlier approvals become invalid."
+                 nothing new is permitted or claimed until an operator ends the STOP. Actions \
+                 that are already claimed will finish. Earlier approvals become invalid."
             }
             Self::Resume => {
                 "This ends the current STOP, but not one that is set later. Permits may be issued \
@@ -77,18 +77,19 @@ impl Verb {
     }
 }
 
-/// A question in the dialog, with the data that were shown when it was opened.
+/// A command that awaits the user's confirmation, with the entry and stop epoch that the page
+/// showed when the dialog opened.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Confirmation {
-    verb: Verb,
+    verb: CommandKind,
     entry: Option<Entry>,
     stop_epoch: u64,
     request_id: String,
 }
 
 impl Confirmation {
-    /// Creates a question about the whole system (STOP or resume).
-    pub fn all(verb: Verb, stop_epoch: u64) -> Self {
+    /// Creates the confirmation for a system-wide command (STOP or resume).
+    pub fn for_system(verb: CommandKind, stop_epoch: u64) -> Self {
         Self {
             verb,
             entry: None,
@@ -97,11 +98,11 @@ impl Confirmation {
         }
     }
 
-    /// Creates a question about one entry.
-    pub fn about(verb: Verb, entry: &Entry, stop_epoch: u64) -> Self {
+    /// Creates the confirmation for a command on one ledger entry (approve, deny or undo).
+    pub fn for_entry(verb: CommandKind, entry: &Entry, stop_epoch: u64) -> Self {
         Self {
             entry: Some(entry.clone()),
-            ..Self::all(verb, stop_epoch)
+            ..Self::for_system(verb, stop_epoch)
         }
     }
 
@@ -113,9 +114,9 @@ impl Confirmation {
     }
 }
 
-/// The dialog element. It is always in the document and opens while a question is set.
+/// The modal `<dialog>` element. It is always in the DOM, and is open while `Store::ask` is set.
 #[component]
-pub fn Dialog() -> impl IntoView {
+pub fn ConfirmationDialog() -> impl IntoView {
     let store = store();
     let node = NodeRef::<html::Dialog>::new();
     Effect::new(move |_| {
@@ -158,7 +159,7 @@ fn ConfirmationForm(ask: Confirmation) -> impl IntoView {
             };
             (ask.path(), act)
         });
-        press(store, path, act, sending, failed);
+        submit_command(store, path, act, sending, failed);
     };
     let person = store.clock.with_untracked(|c| c.person.clone());
     view! {
@@ -166,18 +167,18 @@ fn ConfirmationForm(ask: Confirmation) -> impl IntoView {
             <h2 id="ask">{verb.title()}</h2>
             <p>{verb.explanation()}</p>
             {ask.entry.clone().map(|entry| view! { <ActionSummary entry=entry stop_epoch=ask.stop_epoch /> })}
-            {(verb == Verb::Deny).then(|| view! {
+            {(verb == CommandKind::Deny).then(|| view! {
                 <label>"Reason (recorded) "<input id="why" type="text" maxlength="500" on:input=move |event| why.set(event_target_value(&event)) /></label>
             })}
-            {(verb == Verb::Stop).then(|| view! {
+            {(verb == CommandKind::Stop).then(|| view! {
                 <label class="line"><input type="checkbox" on:change=move |event| keep_undos.set(event_target_checked(&event)) />" Allow undos to continue"</label>
             })}
             <p class="small quiet">{format!("Recorded as {person}.")}</p>
             {move || (!failed.with(String::is_empty)).then(|| view! { <p class="bad" role="alert">"▲ "{failed.get()}</p> })}
             <p class="answers">
                 <button type="button" on:click=move |_| store.ask.set(None)>"Cancel"</button>
-                <button id="confirm" type="submit" class=if verb == Verb::Stop { "stop-button" } else { "primary" } disabled=sending>
-                    {move || if sending.get() { "Sending…" } else { verb.button() }}
+                <button id="confirm" type="submit" class=if verb == CommandKind::Stop { "stop-button" } else { "primary" } disabled=sending>
+                    {move || if sending.get() { "Sending…" } else { verb.button_label() }}
                 </button>
             </p>
         </form>
@@ -190,7 +191,7 @@ fn ActionSummary(entry: Entry, stop_epoch: u64) -> impl IntoView {
         <dl class="what">
             <dt>"Action"</dt><dd><b>{entry.action.clone()}</b></dd>
             <dt>"Reason"</dt><dd>{entry.sentence.clone()}</dd>
-            <dt>"Pods"</dt><dd class="num">{format!("{} unavailable at the same time, at most", entry.cost_pods)}</dd>
+            <dt>"Pods"</dt><dd class="num">{format!("at most {} unavailable at the same time", entry.cost_pods)}</dd>
             <dt>"Undo"</dt><dd>{match entry.reversibility.as_str() { "exact" => "exactly, field by field", "compensating" => "by a compensating action", _ => "not possible" }}</dd>
             <dt>"Digest"</dt><dd><code class="break">{entry.digest.clone()}</code></dd>
             <dt>"Stop epoch"</dt><dd class="num">{stop_epoch}</dd>
@@ -200,7 +201,7 @@ fn ActionSummary(entry: Entry, stop_epoch: u64) -> impl IntoView {
 
 /// Sends the command. A repeated press sends the same request id, so the command
 /// is carried out only once.
-fn press(
+fn submit_command(
     store: Store,
     path: String,
     act: CommandRequest,

@@ -4,8 +4,9 @@ use crate::format;
 use crate::wire::{Anomaly, Candidate, Evidence};
 use leptos::prelude::*;
 
-/// Half the width of an evidence bar, in pixels; bars for and against start in the middle.
-const BAR: f64 = 36.0;
+/// Length of the bar for the strongest evidence, in pixels. Bars extend from a central axis: to the
+/// right if the evidence supports the cause, otherwise to the left.
+const BAR_LENGTH_MAX: f64 = 36.0;
 
 /// Lists the evidence for and against the cause, strongest first.
 #[component]
@@ -31,29 +32,33 @@ pub fn EvidenceTable(evidence: Vec<Evidence>) -> impl IntoView {
 }
 
 fn evidence_row(of: Evidence, heaviest: f64) -> impl IntoView {
-    let length = (of.weight.abs() / heaviest * BAR).max(1.0);
+    let length = (of.weight.abs() / heaviest * BAR_LENGTH_MAX).max(1.0);
     let against = of.weight < 0.0;
-    let x = if against { BAR - length } else { BAR };
+    let x = if against {
+        BAR_LENGTH_MAX - length
+    } else {
+        BAR_LENGTH_MAX
+    };
     view! {
         <tr id=of.id.clone()>
             <td class="weight">
-                <svg width=BAR * 2.0 height="12" aria-hidden="true">
+                <svg width=BAR_LENGTH_MAX * 2.0 height="12" aria-hidden="true">
                     <rect x=x y="2" width=length height="8" class=if against { "against" } else { "for" } />
-                    <line x1=BAR x2=BAR y1="0" y2="12" class="axis" />
+                    <line x1=BAR_LENGTH_MAX x2=BAR_LENGTH_MAX y1="0" y2="12" class="axis" />
                 </svg>
-                <span class="num">{format::signed(of.weight)}</span>
+                <span class="num">{format::signed_number(of.weight)}</span>
                 <span class="small quiet">{if against { "against" } else { "for" }}</span>
             </td>
             <td>{of.text}</td>
             <td class="small quiet">{of.source}</td>
-            <td class="small quiet num" title=format::time_in_full(of.at_ms)>{format::time(of.at_ms)}</td>
+            <td class="small quiet num" title=format::full_timestamp(of.at_ms)>{format::time(of.at_ms)}</td>
         </tr>
     }
 }
 
 /// Lists the possible causes with their probabilities.
 #[component]
-pub fn Ranking(ranking: Vec<Candidate>) -> impl IntoView {
+pub fn PossibleCausesTable(ranking: Vec<Candidate>) -> impl IntoView {
     if ranking.is_empty() {
         return view! { <p class="empty">"No possible cause was found."</p> }.into_any();
     }
@@ -76,7 +81,7 @@ pub fn Ranking(ranking: Vec<Candidate>) -> impl IntoView {
 
 /// Lists the values that deviate from their baselines.
 #[component]
-pub fn Anomalies(anomalies: Vec<Anomaly>, more: usize) -> impl IntoView {
+pub fn AnomalyTable(anomalies: Vec<Anomaly>, more: usize) -> impl IntoView {
     if anomalies.is_empty() {
         return view! { <p class="empty">"No current anomalies."</p> }.into_any();
     }
@@ -98,8 +103,8 @@ pub fn Anomalies(anomalies: Vec<Anomaly>, more: usize) -> impl IntoView {
                         <td class="num small quiet">{format::time(a.onset_ms)}</td>
                         <td>{format::short_service(&a.service)}</td>
                         <td>{a.symptom}<span class="small quiet series" title=a.series.clone()>{a.series.clone()}</span></td>
-                        <td class="num right">{format::figure(a.value)}</td>
-                        <td class="num right quiet">{format::figure(a.expected)}</td>
+                        <td class="num right">{format::metric_value(a.value)}</td>
+                        <td class="num right quiet">{format::metric_value(a.expected)}</td>
                         <td class="num right">{format!("{:.1}", a.score)}</td>
                     </tr>
                 }).collect_view()}

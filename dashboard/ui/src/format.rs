@@ -19,12 +19,12 @@ pub fn time(ms: i64) -> String {
 }
 
 /// Returns the time with date and time zone, for tooltips.
-pub fn time_in_full(ms: i64) -> String {
+pub fn full_timestamp(ms: i64) -> String {
     String::from(date(ms).to_string())
 }
 
-/// Returns for example `40 s`, `3 min`, `2 h` or `5 days`. Negative spans count as 0.
-pub fn span(ms: i64) -> String {
+/// Returns for example `40 s`, `3 min`, `2 h` or `5 days`. Negative durations count as 0.
+pub fn duration(ms: i64) -> String {
     let s = ms.max(0) / 1000;
     match s {
         0..=119 => format!("{s} s"),
@@ -40,7 +40,7 @@ pub fn percent(share: f64) -> String {
 }
 
 /// Returns for example `+2.1` or `−0.8`, with a true minus sign, which is as wide as the plus.
-pub fn signed(value: f64) -> String {
+pub fn signed_number(value: f64) -> String {
     if value < 0.0 {
         format!("−{:.1}", -value)
     } else {
@@ -50,7 +50,7 @@ pub fn signed(value: f64) -> String {
 
 /// Formats a value with about three significant digits: `0.0213`, `412`, `1.50 M`. The unit is
 /// part of the series' name.
-pub fn figure(value: f64) -> String {
+pub fn metric_value(value: f64) -> String {
     let size = value.abs();
     match size {
         _ if size == 0.0 => "0".to_owned(),
@@ -69,7 +69,7 @@ pub fn short_service(service: &str) -> String {
 }
 
 /// Returns `east/shop` for `east/shop/cart`.
-pub fn place(service: &str) -> String {
+pub fn cluster_and_namespace(service: &str) -> String {
     service
         .rsplit_once('/')
         .map(|(place, _)| place.to_owned())

@@ -5,18 +5,18 @@ use crate::store::store;
 use crate::wire::{Agent, Gate};
 use leptos::prelude::*;
 
-/// Shows the promotion gate of each agent.
+/// Shows how close each agent is to meeting the requirements for its next phase.
 #[component]
-pub fn Gates() -> impl IntoView {
+pub fn PromotionGates() -> impl IntoView {
     let store = store();
     view! {
         <section class="gates" aria-label="Promotion gates">
-            {move || store.safety.with(|s| s.agents.iter().map(card).collect_view())}
+            {move || store.safety.with(|s| s.agents.iter().map(gate_card).collect_view())}
         </section>
     }
 }
 
-fn card(agent: &Agent) -> impl IntoView + use<> {
+fn gate_card(agent: &Agent) -> impl IntoView + use<> {
     let gate = &agent.gate;
     let counts = format!(
         "{} of {} episodes correct ({} required); {} without a diagnosis, coverage {} ({} \
@@ -40,7 +40,7 @@ fn card(agent: &Agent) -> impl IntoView + use<> {
             format::percent(gate.low),
             format::percent(gate.high)
         ),
-        None => "accuracy unknown: no episode was adjudicated yet".to_owned(),
+        None => "accuracy unknown: no episode has been graded yet".to_owned(),
     };
     view! {
         <article class="panel gate" id=format!("gate-{}", agent.id)>
@@ -56,10 +56,10 @@ fn card(agent: &Agent) -> impl IntoView + use<> {
     }
 }
 
-/// Width of the diagram, in pixels.
-const WIDTH: f64 = 320.0;
-/// Space for the labels on each side.
-const SIDE: f64 = 16.0;
+/// Width of the accuracy chart, in pixels.
+const CHART_WIDTH: f64 = 320.0;
+/// Space for labels on each side of the accuracy chart, in pixels.
+const CHART_MARGIN: f64 = 16.0;
 
 /// Draws the accuracy's confidence interval as a band, the estimate as a tick and
 /// the threshold as a line.
@@ -70,7 +70,8 @@ fn accuracy_chart(gate: &Gate) -> impl IntoView + use<> {
         0.0
     };
     let x = move |share: f64| {
-        SIDE + (share.clamp(left, 1.0) - left) / (1.0 - left) * (WIDTH - 2.0 * SIDE)
+        CHART_MARGIN
+            + (share.clamp(left, 1.0) - left) / (1.0 - left) * (CHART_WIDTH - 2.0 * CHART_MARGIN)
     };
     let (low, high, threshold) = (x(gate.low), x(gate.high), x(gate.threshold));
     let estimate = gate.accuracy.map(|share| {
@@ -79,18 +80,18 @@ fn accuracy_chart(gate: &Gate) -> impl IntoView + use<> {
     });
     let says = format!("threshold {}", format::percent(gate.threshold));
     let label = says.clone();
-    let anchor = if threshold > WIDTH / 2.0 {
+    let anchor = if threshold > CHART_WIDTH / 2.0 {
         "end"
     } else {
         "start"
     };
-    let beside = if threshold > WIDTH / 2.0 {
+    let beside = if threshold > CHART_WIDTH / 2.0 {
         threshold - 4.0
     } else {
         threshold + 4.0
     };
     view! {
-        <svg class="gate-picture" width=WIDTH height="56" role="img" aria-label=says>
+        <svg class="gate-picture" width=CHART_WIDTH height="56" role="img" aria-label=says>
             <rect x=low y="20" width=(high - low).max(1.0) height="12" class=if gate.episodes == 0 { "band unknown" } else { "band" } />
             {estimate}
             <line x1=x(left) x2=x(1.0) y1="40" y2="40" class="axis" />
@@ -104,7 +105,7 @@ fn accuracy_chart(gate: &Gate) -> impl IntoView + use<> {
 
 /// Lists each invariant with the number of violations.
 #[component]
-pub fn Invariants() -> impl IntoView {
+pub fn InvariantTable() -> impl IntoView {
     let store = store();
     view! {
         <section class="panel" aria-labelledby="invariants">

@@ -1,5 +1,5 @@
-use crate::mark::{Mark, Severity};
-use crate::store::{incident_rank, store};
+use crate::mark::{SeverityBadge, StateBadge};
+use crate::store::{incident_sort_key, store};
 use crate::wire::Incident;
 use crate::{format, route};
 use leptos::prelude::*;
@@ -7,7 +7,7 @@ use leptos::prelude::*;
 /// The list of incidents. While the pointer is over it, rows do not move, and a button shows how
 /// many new incidents there are.
 #[component]
-pub fn Incidents() -> impl IntoView {
+pub fn IncidentList() -> impl IntoView {
     let store = store();
     let list = store.incidents;
     let open = move || {
@@ -18,7 +18,7 @@ pub fn Incidents() -> impl IntoView {
         let fresh = list.unlisted_count();
         (fresh > 0).then(|| {
             let text = if fresh == 1 { "1 new incident: show".to_owned() } else { format!("{fresh} new incidents: show") };
-            view! { <button class="pill" id="fresh" on:click=move |_| list.arrange(incident_rank)>{text}</button> }
+            view! { <button class="pill" id="fresh" on:click=move |_| list.show_all_sorted(incident_sort_key)>{text}</button> }
         })
     };
     view! {
@@ -31,13 +31,13 @@ pub fn Incidents() -> impl IntoView {
             </div>
             <div class="scroll">
                 <ol class="rows">
-                    <For each=move || store.shown_incidents() key=Clone::clone let(id)>
-                        <Row id=id />
+                    <For each=move || store.visible_incident_ids() key=Clone::clone let(id)>
+                        <IncidentRow id=id />
                     </For>
                 </ol>
-                {move || store.shown_incidents().is_empty().then(|| {
+                {move || store.visible_incident_ids().is_empty().then(|| {
                     let text = if store.filter.with(String::is_empty) {
-                        "No incident yet. When a service leaves its baseline, its incident appears here with the cause, the evidence and what is done about it."
+                        "No incident yet. When a service deviates from its baseline, its incident appears here with the cause, the evidence and the action taken."
                     } else {
                         "No incident matches the search. Clear it to see all incidents."
                     };
@@ -49,12 +49,12 @@ pub fn Incidents() -> impl IntoView {
 }
 
 #[component]
-fn Row(id: String) -> impl IntoView {
+fn IncidentRow(id: String) -> impl IntoView {
     let store = store();
     let key = id.clone();
     let incident = Memo::new(move |_| store.incidents.get(&key).unwrap_or_default());
     let (here, at) = (id.clone(), id.clone());
-    let chosen = Memo::new(move |_| store.selected().as_ref() == Some(&here));
+    let chosen = Memo::new(move |_| store.selected_incident_id().as_ref() == Some(&here));
     let cursor = Memo::new(move |_| store.cursor.with(|c| c.as_ref() == Some(&at)));
     view! {
         <li
@@ -66,21 +66,21 @@ fn Row(id: String) -> impl IntoView {
             data-state=move || incident.with(|i| i.state.id.clone())
             data-over=move || incident.with(|i| i.state.over.to_string())
         >
-            <a href=route::incident(&id) aria-current=move || chosen.get().then_some("true")>{move || incident.with(line)}</a>
+            <a href=route::incident_href(&id) aria-current=move || chosen.get().then_some("true")>{move || incident.with(incident_summary)}</a>
         </li>
     }
 }
 
-fn line(of: &Incident) -> impl IntoView + use<> {
+fn incident_summary(of: &Incident) -> impl IntoView + use<> {
     view! {
         <span class="line">
-            <Severity grade=of.severity />
+            <SeverityBadge grade=of.severity />
             <b>{format::short_service(&of.service)}</b>
-            <span class="small quiet">{format::place(&of.service)}</span>
-            <time class="small quiet num" title=format::time_in_full(of.opened_at_ms)>{format::time(of.opened_at_ms)}</time>
+            <span class="small quiet">{format::cluster_and_namespace(&of.service)}</span>
+            <time class="small quiet num" title=format::full_timestamp(of.opened_at_ms)>{format::time(of.opened_at_ms)}</time>
         </span>
         <span class="line">
-            <Mark state=of.state.clone() />
+            <StateBadge state=of.state.clone() />
             <span class="small quiet clip">{of.diagnosis.as_ref().and_then(|d| d.cause.clone()).unwrap_or_else(|| of.symptoms.join(", "))}</span>
         </span>
     }

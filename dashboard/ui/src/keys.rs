@@ -1,6 +1,6 @@
 //! Keyboard shortcuts: `g o`, `g i`, `/`, `j`, `k`, `enter`, `a`, `d`.
 
-use crate::dialog::{Confirmation, Verb};
+use crate::dialog::{CommandKind, Confirmation};
 use crate::route;
 use crate::store::Store;
 use leptos::ev::keydown;
@@ -21,7 +21,7 @@ pub fn listen(store: Store) {
         }
         if is_typing(&event) {
             if event.key() == "Escape" {
-                leave_field(&event);
+                blur_target(&event);
             }
             return;
         }
@@ -29,23 +29,23 @@ pub fn listen(store: Store) {
         let after = after_g.get_value();
         after_g.set_value(key == "g");
         match (after, key.as_str()) {
-            (true, "o") => route::go("#/"),
+            (true, "o") => route::navigate("#/"),
             (true, "i") => {
-                route::go("#/incidents");
-                step(store, 0);
+                route::navigate("#/incidents");
+                move_cursor(store, 0);
             }
-            (false, "j") => step(store, 1),
-            (false, "k") => step(store, -1),
-            (false, "Enter") if !on_control(&event) => {
+            (false, "j") => move_cursor(store, 1),
+            (false, "k") => move_cursor(store, -1),
+            (false, "Enter") if !is_on_button_or_link(&event) => {
                 if let Some(id) = store.cursor.get_untracked() {
-                    route::go(&route::incident(&id));
+                    route::navigate(&route::incident_href(&id));
                 }
             }
-            (false, "a") => answer(store, Verb::Approve),
-            (false, "d") => answer(store, Verb::Deny),
+            (false, "a") => open_approval_dialog(store, CommandKind::Approve),
+            (false, "d") => open_approval_dialog(store, CommandKind::Deny),
             (false, "/") => {
                 event.prevent_default();
-                focus("search");
+                focus_element("search");
             }
             _ => {}
         }
@@ -53,29 +53,29 @@ pub fn listen(store: Store) {
     on_cleanup(move || handle.remove());
 }
 
-fn tag(event: &KeyboardEvent) -> Option<HtmlElement> {
+fn target_element(event: &KeyboardEvent) -> Option<HtmlElement> {
     event.target()?.dyn_into::<HtmlElement>().ok()
 }
 
 fn is_typing(event: &KeyboardEvent) -> bool {
-    tag(event).is_some_and(|element| {
+    target_element(event).is_some_and(|element| {
         matches!(element.tag_name().as_str(), "INPUT" | "TEXTAREA" | "SELECT")
     })
 }
 
-/// On a button or a link, Enter keeps its usual meaning.
-fn on_control(event: &KeyboardEvent) -> bool {
-    tag(event)
+/// Returns true if the focused element handles Enter itself, so the shortcut must not apply.
+fn is_on_button_or_link(event: &KeyboardEvent) -> bool {
+    target_element(event)
         .is_some_and(|element| matches!(element.tag_name().as_str(), "BUTTON" | "A" | "SUMMARY"))
 }
 
-fn leave_field(event: &KeyboardEvent) {
-    if let Some(element) = tag(event) {
+fn blur_target(event: &KeyboardEvent) {
+    if let Some(element) = target_element(event) {
         _ = element.blur();
     }
 }
 
-fn focus(id: &str) {
+fn focus_element(id: &str) {
     if let Some(element) = document()
         .get_element_by_id(id)
         .and_then(|e| e.dyn_into::<HtmlElement>().ok())
@@ -84,12 +84,12 @@ fn focus(id: &str) {
     }
 }
 
-fn step(store: Store, by: isize) {
-    let ids = untrack(|| store.shown_incidents());
+fn move_cursor(store: Store, by: isize) {
+    let ids = untrack(|| store.visible_incident_ids());
     if ids.is_empty() {
         return;
     }
-    // The person is now using the list, so its rows must not move.
+    // The user is now navigating the list, so its rows must not move.
     store.incidents.frozen.set(true);
     let now = store
         .cursor
@@ -107,15 +107,15 @@ fn step(store: Store, by: isize) {
 
 /// Opens the dialog for the selected incident's entry if it needs an approval, otherwise for the
 /// entry that has waited longest.
-fn answer(store: Store, verb: Verb) {
-    let waiting = untrack(|| store.waiting());
-    let here = untrack(|| store.selected());
+fn open_approval_dialog(store: Store, verb: CommandKind) {
+    let waiting = untrack(|| store.entries_awaiting_approval());
+    let here = untrack(|| store.selected_incident_id());
     let entry = waiting
         .iter()
         .find(|e| Some(&e.incident) == here.as_ref())
         .or_else(|| waiting.first());
     if let Some(entry) = entry {
-        store.ask.set(Some(Confirmation::about(
+        store.ask.set(Some(Confirmation::for_entry(
             verb,
             entry,
             store.safety.with_untracked(|s| s.stop.epoch),

@@ -6,7 +6,7 @@ use crate::{format, route};
 use leptos::prelude::*;
 
 #[component]
-pub fn Leases() -> impl IntoView {
+pub fn LeaseTable() -> impl IntoView {
     let store = store();
     view! {
         <section class="panel leases" aria-labelledby="leases">
@@ -29,7 +29,7 @@ pub fn Leases() -> impl IntoView {
                     </thead>
                     <tbody>
                         <For each=move || store.leases.get() key=|l| (l.scope.clone(), l.token, l.expires_at_ms, l.waiting.len()) let(lease)>
-                            <Row lease=lease />
+                            <LeaseRow lease=lease />
                         </For>
                     </tbody>
                 </table>
@@ -39,12 +39,12 @@ pub fn Leases() -> impl IntoView {
 }
 
 #[component]
-fn Row(lease: Lease) -> impl IntoView {
+fn LeaseRow(lease: Lease) -> impl IntoView {
     let store = store();
     let ends = lease.expires_at_ms;
     let waiting = lease.waiting.len();
     let holder = if lease.holder.starts_with("act-") {
-        view! { <a href=route::entry(&lease.holder)>{lease.holder.clone()}</a> }.into_any()
+        view! { <a href=route::entry_href(&lease.holder)>{lease.holder.clone()}</a> }.into_any()
     } else {
         lease.holder.clone().into_any()
     };
@@ -53,7 +53,7 @@ fn Row(lease: Lease) -> impl IntoView {
             <td class="break">{lease.scope.clone()}</td>
             <td class="break">{holder}{(waiting > 0).then(|| view! { <span class="small quiet">{format!(", {waiting} waiting")}</span> })}</td>
             <td class="num right">{lease.token}</td>
-            <td class="num right">{move || format::span(ends - store.clock.with(|c| c.now_ms))}</td>
+            <td class="num right">{move || format::duration(ends - store.clock.with(|c| c.now_ms))}</td>
         </tr>
     }
 }

@@ -2,15 +2,15 @@
 //! with its history of states.
 
 use crate::detail::EntryButtons;
-use crate::mark::{Mark, Severity};
+use crate::mark::{SeverityBadge, StateBadge};
 use crate::route::Route;
-use crate::store::{entry_rank, store};
+use crate::store::{entry_sort_key, store};
 use crate::wire::Entry;
 use crate::{format, route};
 use leptos::prelude::*;
 
 #[component]
-pub fn Ledger() -> impl IntoView {
+pub fn LedgerTable() -> impl IntoView {
     let store = store();
     let list = store.entries;
     let in_flight = move || {
@@ -21,7 +21,7 @@ pub fn Ledger() -> impl IntoView {
         let fresh = list.unlisted_count();
         (fresh > 0).then(|| {
             let text = if fresh == 1 { "1 new entry: show".to_owned() } else { format!("{fresh} new entries: show") };
-            view! { <button class="pill" on:click=move |_| list.arrange(entry_rank)>{text}</button> }
+            view! { <button class="pill" on:click=move |_| list.show_all_sorted(entry_sort_key)>{text}</button> }
         })
     };
     view! {
@@ -48,7 +48,7 @@ pub fn Ledger() -> impl IntoView {
                         </tr>
                     </thead>
                     <For each=move || list.order.get() key=Clone::clone let(id)>
-                        <Rows id=id />
+                        <LedgerEntryRows id=id />
                     </For>
                 </table>
             </div>
@@ -57,20 +57,20 @@ pub fn Ledger() -> impl IntoView {
 }
 
 #[component]
-fn Rows(id: String) -> impl IntoView {
+fn LedgerEntryRows(id: String) -> impl IntoView {
     let store = store();
     let (key, here) = (id.clone(), id.clone());
     let entry = Memo::new(move |_| store.entries.get(&key).unwrap_or_default());
     let open = Memo::new(move |_| store.route.get() == Route::Entry(here.clone()));
     view! {
         <tbody id=format!("entry-{id}") data-entry=id.clone() data-state=move || entry.with(|e| e.state.id.clone()) class:chosen=open>
-            <tr>{move || entry.with(|e| cells(e, open.get()))}</tr>
-            {move || open.get().then(|| view! { <tr><td colspan="7">{move || details(entry.get())}</td></tr> })}
+            <tr>{move || entry.with(|e| entry_cells(e, open.get()))}</tr>
+            {move || open.get().then(|| view! { <tr><td colspan="7">{move || entry_details(entry.get())}</td></tr> })}
         </tbody>
     }
 }
 
-fn cells(of: &Entry, open: bool) -> impl IntoView + use<> {
+fn entry_cells(of: &Entry, open: bool) -> impl IntoView + use<> {
     let tokens = of
         .tokens
         .iter()
@@ -87,12 +87,12 @@ fn cells(of: &Entry, open: bool) -> impl IntoView + use<> {
     let address = if open {
         "#/ledger".to_owned()
     } else {
-        route::entry(&of.id)
+        route::entry_href(&of.id)
     };
     view! {
         <td class="num nowrap"><a href=address aria-expanded=open.to_string()>{of.id.clone()}</a>" "<span class="small quiet">{format::time(made)}</span></td>
-        <td class="nowrap"><Mark state=of.state.clone() />{of.paging.then(|| view! { <span class="small asks">" paging"</span> })}</td>
-        <td><Severity grade=of.severity />" "{of.action.clone()}</td>
+        <td class="nowrap"><StateBadge state=of.state.clone() />{of.paging.then(|| view! { <span class="small asks">" paging"</span> })}</td>
+        <td><SeverityBadge grade=of.severity />" "{of.action.clone()}</td>
         <td class="small quiet">{of.cause.clone()}" "<span class="num">{format::percent(of.confidence)}</span>", "{of.agent.clone()}</td>
         <td class="num right">{of.cost_pods}</td>
         <td class="num right">{tokens}</td>
@@ -100,7 +100,7 @@ fn cells(of: &Entry, open: bool) -> impl IntoView + use<> {
     }
 }
 
-fn details(of: Entry) -> impl IntoView {
+fn entry_details(of: Entry) -> impl IntoView {
     let first = of.history.first().map_or(0, |(at, _)| *at);
     let facts = [
         ("Incident", of.incident.clone()),
@@ -143,7 +143,7 @@ fn details(of: Entry) -> impl IntoView {
             <EntryButtons entry=of.clone() />
             <ol class="way">
                 {of.history.iter().map(|(at, state)| view! {
-                    <li><Mark state=state.clone() /><span class="small quiet num" title=format::time_in_full(*at)>{format!("{} (+{})", format::time(*at), format::span(at - first))}</span></li>
+                    <li><StateBadge state=state.clone() /><span class="small quiet num" title=format::full_timestamp(*at)>{format!("{} (+{})", format::time(*at), format::duration(at - first))}</span></li>
                 }).collect_view()}
             </ol>
             <dl>

@@ -1,7 +1,7 @@
 //! Receives the server's events. After a broken connection, the browser reconnects by itself and
 //! sends the id of the last event that it got.
 
-use crate::store::{Link, Store};
+use crate::store::{ConnectionState, Store};
 use crate::wire::{Delta, Snapshot};
 use js_sys::Date;
 use leptos::prelude::*;
@@ -11,12 +11,12 @@ use wasm_bindgen::closure::Closure;
 use web_sys::{EventSource, MessageEvent};
 
 /// Pause before the page reconnects after an HTTP error.
-const REOPEN: Duration = Duration::from_secs(3);
+const RECONNECT_DELAY: Duration = Duration::from_secs(3);
 /// After this long without an event, the page counts as disconnected. The server sends two events
 /// per second, or one every few seconds while it waits for the coordinator or the bus.
-const QUIET_MAX_MS: f64 = 10_000.0;
+const EVENT_TIMEOUT_MS: f64 = 10_000.0;
 /// How often the page checks when the last event came.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Receives events for as long as the page is open.
 pub fn listen(store: Store) {
@@ -26,48 +26,48 @@ pub fn listen(store: Store) {
     // time of the last event.
     set_interval(
         move || {
-            if store.link.get_untracked() == Link::Live
-                && Date::now() - last_event_at.get_value() > QUIET_MAX_MS
+            if store.link.get_untracked() == ConnectionState::Live
+                && Date::now() - last_event_at.get_value() > EVENT_TIMEOUT_MS
             {
-                store.link.set(Link::Lost);
+                store.link.set(ConnectionState::Lost);
             }
         },
-        POLL_INTERVAL,
+        TIMEOUT_CHECK_INTERVAL,
     );
 }
 
 fn connect(store: Store, last_event_at: StoredValue<f64>) {
     let Ok(source) = EventSource::new("/api/events") else {
-        store.link.set(Link::Lost);
+        store.link.set(ConnectionState::Lost);
         return;
     };
-    on(&source, "snapshot", move |event| {
+    add_listener(&source, "snapshot", move |event| {
         last_event_at.set_value(Date::now());
-        if let Some(whole) = read::<Snapshot>(&event) {
+        if let Some(whole) = parse_event::<Snapshot>(&event) {
             store.replace(whole);
-            store.link.set(Link::Live);
+            store.link.set(ConnectionState::Live);
         }
     });
-    on(&source, "delta", move |event| {
+    add_listener(&source, "delta", move |event| {
         last_event_at.set_value(Date::now());
-        if let Some(delta) = read::<Delta>(&event) {
+        if let Some(delta) = parse_event::<Delta>(&event) {
             store.apply(delta);
-            if store.link.get_untracked() != Link::Live {
-                store.link.set(Link::Live);
+            if store.link.get_untracked() != ConnectionState::Live {
+                store.link.set(ConnectionState::Live);
             }
         }
     });
     let of_error = source.clone();
-    on(&source, "error", move |_| {
-        store.link.set(Link::Lost);
+    add_listener(&source, "error", move |_| {
+        store.link.set(ConnectionState::Lost);
         // The browser reconnects after a broken connection, but not after an HTTP error.
         if of_error.ready_state() == EventSource::CLOSED {
-            set_timeout(move || connect(store, last_event_at), REOPEN);
+            set_timeout(move || connect(store, last_event_at), RECONNECT_DELAY);
         }
     });
 }
 
-fn on(source: &EventSource, name: &str, handle: impl Fn(MessageEvent) + 'static) {
+fn add_listener(source: &EventSource, name: &str, handle: impl Fn(MessageEvent) + 'static) {
     let closure = Closure::<dyn Fn(MessageEvent)>::new(handle);
     // Adding a listener cannot fail with these arguments.
     _ = source.add_event_listener_with_callback(name, closure.as_ref().unchecked_ref());
@@ -75,7 +75,7 @@ fn on(source: &EventSource, name: &str, handle: impl Fn(MessageEvent) + 'static)
     closure.forget();
 }
 
-fn read<T: serde::de::DeserializeOwned>(event: &MessageEvent) -> Option<T> {
+fn parse_event<T: serde::de::DeserializeOwned>(event: &MessageEvent) -> Option<T> {
     let text = event.data().as_string()?;
     match serde_json::from_str(&text) {
         Ok(value) => Some(value),

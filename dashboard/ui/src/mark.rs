@@ -5,7 +5,7 @@ use crate::wire::{State, Tone};
 use leptos::prelude::*;
 
 /// Returns the CSS class that sets a tone's colour.
-pub const fn class(tone: Tone) -> &'static str {
+pub const fn tone_class(tone: Tone) -> &'static str {
     match tone {
         Tone::Quiet => "quiet",
         Tone::Acting => "acting",
@@ -15,7 +15,7 @@ pub const fn class(tone: Tone) -> &'static str {
     }
 }
 
-const fn shape(tone: Tone) -> &'static str {
+const fn tone_symbol(tone: Tone) -> &'static str {
     match tone {
         Tone::Quiet => "○",
         Tone::Acting => "▶",
@@ -27,17 +27,17 @@ const fn shape(tone: Tone) -> &'static str {
 
 /// Shows a state with its symbol and its name.
 #[component]
-pub fn Mark(state: State) -> impl IntoView {
+pub fn StateBadge(state: State) -> impl IntoView {
     view! {
-        <span class=format!("mark {}", class(state.tone)) data-state=state.id>
-            <span aria-hidden="true">{shape(state.tone)}</span>" "{state.words}
+        <span class=format!("mark {}", tone_class(state.tone)) data-state=state.id>
+            <span aria-hidden="true">{tone_symbol(state.tone)}</span>" "{state.words}
         </span>
     }
 }
 
 /// Shows a severity as a number.
 #[component]
-pub fn Severity(grade: u8) -> impl IntoView {
+pub fn SeverityBadge(grade: u8) -> impl IntoView {
     let says = match grade {
         1 => "Severity 1: a tier-1 service is down or burns its error budget",
         2 => "Severity 2: tier 1 degraded, or three services or more",

@@ -1,15 +1,15 @@
-use crate::approvals::Approvals;
-use crate::detail::Detail;
-use crate::dialog::Dialog;
-use crate::gates::{Gates, Invariants};
-use crate::incidents::Incidents;
-use crate::leases::Leases;
-use crate::ledger::Ledger;
-use crate::parts::Parts;
+use crate::approvals::ApprovalsPanel;
+use crate::detail::SelectedIncidentPanel;
+use crate::dialog::ConfirmationDialog;
+use crate::gates::{InvariantTable, PromotionGates};
+use crate::incidents::IncidentList;
+use crate::leases::LeaseTable;
+use crate::ledger::LedgerTable;
+use crate::parts::ComponentHealthTable;
 use crate::route::Route;
-use crate::store::{Link, Store, store};
-use crate::strip::Strip;
-use crate::unattributed::Unattributed;
+use crate::store::{ConnectionState, Store, store};
+use crate::strip::StatusBar;
+use crate::unattributed::UnattributedTelemetryTable;
 use crate::wire::{Headline, Tone};
 use crate::{format, keys, live, mark};
 use leptos::ev::hashchange;
@@ -22,7 +22,7 @@ pub fn Page() -> impl IntoView {
     provide_context(store);
     live::listen(store);
     keys::listen(store);
-    let moved = window_event_listener(hashchange, move |_| store.route.set(Route::read()));
+    let moved = window_event_listener(hashchange, move |_| store.route.set(Route::from_location()));
     on_cleanup(move || moved.remove());
     Effect::new(move |_| {
         if let Route::Section(id) = store.route.get()
@@ -34,54 +34,54 @@ pub fn Page() -> impl IntoView {
     });
     view! {
         <div id="top"></div>
-        <Strip />
+        <StatusBar />
         <main>
-            <HeadlineLine />
+            <HeadlineBanner />
             <div class="watch">
-                <Incidents />
-                <Detail />
+                <IncidentList />
+                <SelectedIncidentPanel />
                 <div class="aside">
-                    <Approvals />
-                    <Leases />
+                    <ApprovalsPanel />
+                    <LeaseTable />
                 </div>
             </div>
-            <Ledger />
-            <Gates />
-            <Parts />
-            <Unattributed />
-            <Invariants />
+            <LedgerTable />
+            <PromotionGates />
+            <ComponentHealthTable />
+            <UnattributedTelemetryTable />
+            <InvariantTable />
         </main>
         <PageFooter />
-        <Dialog />
+        <ConfirmationDialog />
     }
 }
 
 #[component]
-fn HeadlineLine() -> impl IntoView {
+fn HeadlineBanner() -> impl IntoView {
     let store = store();
     // Without a connection the last headline may be wrong, so the page says since
     // when it is disconnected.
     let headline = Memo::new(move |_| match store.link.get() {
-        Link::Connecting => Headline {
+        ConnectionState::Connecting => Headline {
             text: "Connecting to the dashboard's server.".to_owned(),
             tone: Tone::Quiet,
         },
-        Link::Lost => {
+        ConnectionState::Lost => {
             let at = format::time(store.clock.with(|c| c.now_ms));
             Headline {
                 text: format!("Disconnected. Showing data from {at}; reconnecting…"),
                 tone: Tone::Asks,
             }
         }
-        Link::Live => store.headline.get(),
+        ConnectionState::Live => store.headline.get(),
     });
     let fault = move || {
         Some(store.clock.with(|c| c.fault.clone()))
-            .filter(|fault| store.link.get() == Link::Live && !fault.is_empty())
+            .filter(|fault| store.link.get() == ConnectionState::Live && !fault.is_empty())
     };
     view! {
         <div class="headline">
-            <h1 aria-live="polite" class=move || mark::class(headline.with(|h| h.tone))>{move || headline.with(|h| h.text.clone())}</h1>
+            <h1 aria-live="polite" class=move || mark::tone_class(headline.with(|h| h.tone))>{move || headline.with(|h| h.text.clone())}</h1>
             {move || fault().map(|text| view! { <p class="fault asks" role="status"><span aria-hidden="true">"◆ "</span>{text}</p> })}
         </div>
     }

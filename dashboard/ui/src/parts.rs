@@ -1,25 +1,27 @@
-//! Shows the state of Picket's parts: the strip names those that do not work, and a
-//! table lists all of them.
+//! Shows the health of Picket's components. The status bar names the unhealthy ones, and a table
+//! lists all of them.
 
 use crate::format;
 use crate::store::store;
 use crate::wire::Part;
 use leptos::prelude::*;
 
-/// Maximum number of parts named in the strip.
-const SHOWN_MAX: usize = 3;
+/// Maximum number of unhealthy components that the status bar names.
+const STATUS_BAR_COMPONENTS_MAX: usize = 3;
 
 /// Returns for example `silent for 2 min`.
 fn state_label(part: &Part, now_ms: i64) -> String {
     match (part.standing.as_str(), part.since_ms) {
         ("unheard", _) => "no report yet".to_owned(),
-        (standing, Some(since_ms)) => format!("{standing} for {}", format::span(now_ms - since_ms)),
+        (standing, Some(since_ms)) => {
+            format!("{standing} for {}", format::duration(now_ms - since_ms))
+        }
         (standing, None) => standing.to_owned(),
     }
 }
 
-/// Returns the tooltip: the last success, what does not happen meanwhile, and the last error.
-fn tooltip(part: &Part) -> String {
+/// Describes an unhealthy component: its last success, the effect of its outage and its last error.
+fn component_tooltip(part: &Part) -> String {
     let since = part
         .since_ms
         .map(|at| format!("Last success at {}. ", format::time(at)))
@@ -32,19 +34,19 @@ fn tooltip(part: &Part) -> String {
     format!("{since}Until it works again, {}.{error}", part.missing)
 }
 
-/// Names the parts that are silent or failing, and for how long.
+/// Names the components that are failing or have stopped reporting, and says for how long.
 #[component]
-pub fn FailingParts() -> impl IntoView {
+pub fn UnhealthyComponents() -> impl IntoView {
     let store = store();
     move || {
         let now_ms = store.clock.with(|c| c.now_ms);
         store.safety.with(|s| {
             let trouble: Vec<&Part> = s.parts.iter().filter(|part| part.is_trouble).collect();
-            let rest = trouble.len().saturating_sub(SHOWN_MAX);
+            let rest = trouble.len().saturating_sub(STATUS_BAR_COMPONENTS_MAX);
             (!trouble.is_empty()).then(|| {
-                let shown = trouble.iter().take(SHOWN_MAX).map(|part| {
+                let shown = trouble.iter().take(STATUS_BAR_COMPONENTS_MAX).map(|part| {
                     view! {
-                        <a href="#/parts" title=tooltip(part) data-part=part.id.clone() data-standing=part.standing.clone()>
+                        <a href="#/parts" title=component_tooltip(part) data-part=part.id.clone() data-standing=part.standing.clone()>
                             <span aria-hidden="true">"◆ "</span>{part.title.clone()}" "{state_label(part, now_ms)}
                         </a>
                     }
@@ -61,7 +63,7 @@ pub fn FailingParts() -> impl IntoView {
 }
 
 #[component]
-pub fn Parts() -> impl IntoView {
+pub fn ComponentHealthTable() -> impl IntoView {
     let store = store();
     view! {
         <section class="panel" aria-labelledby="parts">
@@ -79,7 +81,7 @@ pub fn Parts() -> impl IntoView {
                 <tbody>
                     {move || {
                         let now_ms = store.clock.with(|c| c.now_ms);
-                        store.safety.with(|s| s.parts.iter().map(|part| row(part, now_ms)).collect_view())
+                        store.safety.with(|s| s.parts.iter().map(|part| component_row(part, now_ms)).collect_view())
                     }}
                 </tbody>
             </table>
@@ -87,7 +89,7 @@ pub fn Parts() -> impl IntoView {
     }
 }
 
-fn row(part: &Part, now_ms: i64) -> impl IntoView + use<> {
+fn component_row(part: &Part, now_ms: i64) -> impl IntoView + use<> {
     let shape = if part.is_trouble { "◆ " } else { "" };
     let error = part
         .error_at_ms

@@ -1,8 +1,8 @@
-//! The page's addresses: `#/incident/ID`, `#/entry/ID`, and `#/` with the name of a section.
+//! The page's routes: `#/incident/ID`, `#/entry/ID` and `#/SECTION`.
 
 use leptos::prelude::window;
 
-/// The address that is open.
+/// The current location within the page, taken from the URL fragment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Route {
     /// A section of the page, by the id of its heading; empty for the top.
@@ -12,8 +12,8 @@ pub enum Route {
 }
 
 impl Route {
-    /// Reads the route from the browser's address.
-    pub fn read() -> Self {
+    /// Parses the fragment of the browser's current URL.
+    pub fn from_location() -> Self {
         let hash = window().location().hash().unwrap_or_default();
         let path = hash.trim_start_matches('#').trim_start_matches('/');
         match path.split_once('/') {
@@ -24,16 +24,16 @@ impl Route {
     }
 }
 
-pub fn incident(id: &str) -> String {
+pub fn incident_href(id: &str) -> String {
     format!("#/incident/{id}")
 }
 
-pub fn entry(id: &str) -> String {
+pub fn entry_href(id: &str) -> String {
     format!("#/entry/{id}")
 }
 
-/// Changes the browser's address.
-pub fn go(address: &str) {
+/// Sets the fragment of the browser's URL.
+pub fn navigate(address: &str) {
     // Setting the fragment cannot fail with these addresses.
     _ = window().location().set_hash(address);
 }

@@ -1,4 +1,4 @@
-//! Sends the commands of the buttons to the server.
+//! Sends operator commands, such as approve or STOP, to the server.
 
 use crate::wire::{CommandRequest, CommandResult};
 use leptos::prelude::window;
@@ -28,7 +28,7 @@ pub async fn post(path: &str, act: &CommandRequest) -> Result<(), String> {
         Ok(answer) if answer.done => Ok(()),
         Ok(answer) => Err(answer.message),
         Err(_) => {
-            Err("The dashboard's server did not answer. Press again: it is done once.".to_owned())
+            Err("The dashboard's server did not answer. It is safe to retry: the command runs at most once.".to_owned())
         }
     }
 }

@@ -14,7 +14,7 @@ use std::collections::HashMap;
 
 /// The state of the connection to the server.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
-pub enum Link {
+pub enum ConnectionState {
     #[default]
     Connecting,
     Live,
@@ -23,7 +23,7 @@ pub enum Link {
 }
 
 /// A list that keeps its order while the user interacts with it.
-pub struct List<T: Send + Sync + 'static> {
+pub struct StableList<T: Send + Sync + 'static> {
     /// The items by id.
     pub items: RwSignal<HashMap<String, T>>,
     /// The ids that are shown, in order.
@@ -34,14 +34,14 @@ pub struct List<T: Send + Sync + 'static> {
 
 // Written by hand, because a derived `Copy` would require `T: Copy`. Only the
 // signal handles are copied.
-impl<T: Send + Sync + 'static> Clone for List<T> {
+impl<T: Send + Sync + 'static> Clone for StableList<T> {
     fn clone(&self) -> Self {
         *self
     }
 }
-impl<T: Send + Sync + 'static> Copy for List<T> {}
+impl<T: Send + Sync + 'static> Copy for StableList<T> {}
 
-impl<T: Clone + Send + Sync + 'static> List<T> {
+impl<T: Clone + Send + Sync + 'static> StableList<T> {
     fn new() -> Self {
         Self {
             items: RwSignal::default(),
@@ -55,7 +55,7 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
         self.items.with(|items| items.get(id).cloned())
     }
 
-    /// Returns the number of items that are not shown yet.
+    /// Returns the number of items that arrived while the list was frozen and are not shown yet.
     pub fn unlisted_count(&self) -> usize {
         self.items.with(|items| {
             self.order
@@ -63,7 +63,7 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
         })
     }
 
-    fn change(&self, changed: Vec<T>, gone: &[String], id: impl Fn(&T) -> String) {
+    fn upsert_and_remove(&self, changed: Vec<T>, gone: &[String], id: impl Fn(&T) -> String) {
         if changed.is_empty() && gone.is_empty() {
             return;
         }
@@ -80,7 +80,7 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
     }
 
     /// Shows all items, sorted by `key`.
-    pub fn arrange<K: Ord>(&self, key: impl Fn(&T) -> K) {
+    pub fn show_all_sorted<K: Ord>(&self, key: impl Fn(&T) -> K) {
         let mut ids: Vec<(K, String)> = self.items.with_untracked(|items| {
             items
                 .iter()
@@ -94,15 +94,15 @@ impl<T: Clone + Send + Sync + 'static> List<T> {
         }
     }
 
-    fn arrange_if_free<K: Ord>(&self, key: impl Fn(&T) -> K) {
+    fn sort_unless_frozen<K: Ord>(&self, key: impl Fn(&T) -> K) {
         if !self.frozen.get_untracked() || self.order.with_untracked(Vec::is_empty) {
-            self.arrange(key);
+            self.show_all_sorted(key);
         }
     }
 }
 
 /// Sorts unfinished incidents first, then by time, newest first.
-pub fn incident_rank(incident: &Incident) -> (bool, std::cmp::Reverse<i64>) {
+pub fn incident_sort_key(incident: &Incident) -> (bool, std::cmp::Reverse<i64>) {
     (
         incident.state.over,
         std::cmp::Reverse(incident.opened_at_ms),
@@ -110,7 +110,7 @@ pub fn incident_rank(incident: &Incident) -> (bool, std::cmp::Reverse<i64>) {
 }
 
 /// Sorts unfinished entries first, then by time, newest first.
-pub fn entry_rank(entry: &Entry) -> (bool, std::cmp::Reverse<i64>) {
+pub fn entry_sort_key(entry: &Entry) -> (bool, std::cmp::Reverse<i64>) {
     (
         entry.state.over,
         std::cmp::Reverse(entry.history.first().map_or(0, |(at, _)| *at)),
@@ -123,22 +123,22 @@ pub struct Store {
     /// The coordinator's clock and general state.
     pub clock: RwSignal<Clock>,
     pub headline: RwSignal<Headline>,
-    /// The data of the strip at the top of the page.
+    /// The data for the status bar at the top of the page.
     pub safety: RwSignal<Safety>,
     pub freshness: RwSignal<Freshness>,
     /// Telemetry that belongs to no workload.
     pub unattributed: RwSignal<Vec<Unattributed>>,
     pub leases: RwSignal<Vec<Lease>>,
-    pub incidents: List<Incident>,
-    pub entries: List<Entry>,
-    pub link: RwSignal<Link>,
-    /// The address that is open.
+    pub incidents: StableList<Incident>,
+    pub entries: StableList<Entry>,
+    pub link: RwSignal<ConnectionState>,
+    /// The current location within the page, taken from the URL fragment.
     pub route: RwSignal<Route>,
     /// The text in the search box, in lower case.
     pub filter: RwSignal<String>,
     /// The incident row that was selected with the keyboard.
     pub cursor: RwSignal<Option<String>>,
-    /// The question that the dialog shows.
+    /// The command that awaits confirmation in the dialog; `None` while the dialog is closed.
     pub ask: RwSignal<Option<Confirmation>>,
 }
 
@@ -151,10 +151,10 @@ impl Store {
             freshness: RwSignal::default(),
             unattributed: RwSignal::default(),
             leases: RwSignal::default(),
-            incidents: List::new(),
-            entries: List::new(),
+            incidents: StableList::new(),
+            entries: StableList::new(),
             link: RwSignal::default(),
-            route: RwSignal::new(Route::read()),
+            route: RwSignal::new(Route::from_location()),
             filter: RwSignal::default(),
             cursor: RwSignal::default(),
             ask: RwSignal::default(),
@@ -189,7 +189,7 @@ impl Store {
         });
     }
 
-    /// Applies a change.
+    /// Applies an incremental update from the server.
     pub fn apply(&self, delta: Delta) {
         if let Some(clock) = delta.clock {
             self.clock.set(clock);
@@ -210,15 +210,15 @@ impl Store {
             self.leases.set(leases);
         }
         self.incidents
-            .change(delta.incidents, &delta.incidents_gone, |i| i.id.clone());
+            .upsert_and_remove(delta.incidents, &delta.incidents_gone, |i| i.id.clone());
         self.entries
-            .change(delta.entries, &delta.entries_gone, |e| e.id.clone());
-        self.incidents.arrange_if_free(incident_rank);
-        self.entries.arrange_if_free(entry_rank);
+            .upsert_and_remove(delta.entries, &delta.entries_gone, |e| e.id.clone());
+        self.incidents.sort_unless_frozen(incident_sort_key);
+        self.entries.sort_unless_frozen(entry_sort_key);
     }
 
     /// Returns the ids of the incidents that match the search, in order.
-    pub fn shown_incidents(&self) -> Vec<String> {
+    pub fn visible_incident_ids(&self) -> Vec<String> {
         let filter = self.filter.get();
         let order = self.incidents.order.get();
         if filter.is_empty() {
@@ -237,18 +237,18 @@ impl Store {
         })
     }
 
-    /// Returns the incident to show in detail: the one in the address, or
-    /// else the first in the list.
-    pub fn selected(&self) -> Option<String> {
+    /// Returns the incident to show in detail: the one that the URL refers to, or else the first in
+    /// the list.
+    pub fn selected_incident_id(&self) -> Option<String> {
         match self.route.get() {
             Route::Incident(id) => Some(id),
             Route::Entry(id) => self.entries.get(&id).map(|e| e.incident),
-            Route::Section(_) => self.shown_incidents().into_iter().next(),
+            Route::Section(_) => self.visible_incident_ids().into_iter().next(),
         }
     }
 
     /// Returns the entries that wait for an approval, oldest first.
-    pub fn waiting(&self) -> Vec<Entry> {
+    pub fn entries_awaiting_approval(&self) -> Vec<Entry> {
         let mut waiting: Vec<Entry> = self.entries.items.with(|items| {
             items
                 .values()

@@ -1,45 +1,46 @@
-//! The strip at the top of the page: violations, the agents' phases, freshness and the STOP button.
+//! The status bar at the top of the page: invariant violations, the agents' phases, the age of the
+//! telemetry and the STOP button.
 
-use crate::dialog::{Confirmation, Verb};
+use crate::dialog::{CommandKind, Confirmation};
 use crate::format;
-use crate::parts::FailingParts;
-use crate::store::{Link, store};
+use crate::parts::UnhealthyComponents;
+use crate::store::{ConnectionState, store};
 use crate::unattributed::UnattributedNotice;
 use crate::wire::{Agent, ClusterFreshness, InvariantCount};
 use leptos::prelude::*;
 
 #[component]
-pub fn Strip() -> impl IntoView {
+pub fn StatusBar() -> impl IntoView {
     let store = store();
     view! {
         <header class="strip" class:stopped=move || store.safety.with(|s| s.stop.set)>
             <a class="name" href="#/">"picket"</a>
-            <Violations />
+            <InvariantViolationsLink />
             <div class="phases" aria-label="Phase of each agent">
-                {move || store.safety.with(|s| s.agents.iter().map(segments).collect_view())}
+                {move || store.safety.with(|s| s.agents.iter().map(phase_indicator).collect_view())}
             </div>
             <div class="fresh" aria-label="Freshness of telemetry">
                 {move || {
                     let now = store.clock.with(|c| c.now_ms);
-                    let is_connected = store.link.get() == Link::Live;
+                    let is_connected = store.link.get() == ConnectionState::Live;
                     store.freshness.with(|f| {
                         if f.clusters.is_empty() {
                             view! { <span class="quiet" title="Each cluster appears here once its telemetry arrives.">"no telemetry yet"</span> }.into_any()
                         } else {
-                            f.clusters.iter().map(|c| freshness(c, now, f.fresh_within_ms, is_connected)).collect_view().into_any()
+                            f.clusters.iter().map(|c| freshness_indicator(c, now, f.fresh_within_ms, is_connected)).collect_view().into_any()
                         }
                     })
                 }}
             </div>
             <UnattributedNotice />
-            <FailingParts />
+            <UnhealthyComponents />
             <StopButton />
         </header>
     }
 }
 
 #[component]
-fn Violations() -> impl IntoView {
+fn InvariantViolationsLink() -> impl IntoView {
     let store = store();
     let broken = move || {
         store.safety.with(|s| {
@@ -81,7 +82,7 @@ fn Violations() -> impl IntoView {
 }
 
 /// Shows an agent's three phases with the current one highlighted.
-fn segments(agent: &Agent) -> impl IntoView + use<> {
+fn phase_indicator(agent: &Agent) -> impl IntoView + use<> {
     let how = if agent.by_fiat {
         "granted for the demonstration"
     } else {
@@ -110,7 +111,7 @@ fn segments(agent: &Agent) -> impl IntoView + use<> {
     }
 }
 
-fn freshness(
+fn freshness_indicator(
     of: &ClusterFreshness,
     now_ms: i64,
     within_ms: i64,
@@ -123,17 +124,17 @@ fn freshness(
     let words = match telemetry {
         _ if unknown => "unknown".to_owned(),
         None => "no telemetry".to_owned(),
-        Some(age) if late => format!("late by {}", format::span(age)),
+        Some(age) if late => format!("late by {}", format::duration(age)),
         Some(_) => "fresh".to_owned(),
     };
     let facts = age(of.facts_at_ms).map_or_else(
         || "no facts from its observer".to_owned(),
-        |age| format!("its observer's facts are {} old", format::span(age)),
+        |age| format!("its observer's facts are {} old", format::duration(age)),
     );
     let title = format!(
         "{}: newest signal {} ago, {facts}",
         of.cluster,
-        telemetry.map_or_else(|| "never".to_owned(), format::span)
+        telemetry.map_or_else(|| "never".to_owned(), format::duration)
     );
     view! {
         <span class="cluster" class:asks=late title=title data-late=late.to_string()>
@@ -169,15 +170,15 @@ fn StopButton() -> impl IntoView {
     };
     let press = move |verb| {
         let epoch = store.safety.with_untracked(|s| s.stop.epoch);
-        store.ask.set(Some(Confirmation::all(verb, epoch)));
+        store.ask.set(Some(Confirmation::for_system(verb, epoch)));
     };
     view! {
         <div class="stop">
             <span id="stop-state" class="small bad" data-stop=move || if set.get() { "set" } else { "clear" } role="status">{says}</span>
             {move || if set.get() {
-                view! { <button id="resume" class="resume" on:click=move |_| press(Verb::Resume)>"Resume…"</button> }.into_any()
+                view! { <button id="resume" class="resume" on:click=move |_| press(CommandKind::Resume)>"Resume…"</button> }.into_any()
             } else {
-                view! { <button id="stop" class="stop-button" on:click=move |_| press(Verb::Stop)>"STOP"</button> }.into_any()
+                view! { <button id="stop" class="stop-button" on:click=move |_| press(CommandKind::Stop)>"STOP"</button> }.into_any()
             }}
         </div>
     }

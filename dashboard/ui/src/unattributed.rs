@@ -4,7 +4,7 @@ use crate::store::store;
 use crate::wire;
 use leptos::prelude::*;
 
-/// Shows a note in the status strip if there is such telemetry.
+/// Shows a warning in the status bar if some telemetry matches no workload.
 #[component]
 pub fn UnattributedNotice() -> impl IntoView {
     let store = store();
@@ -21,9 +21,9 @@ pub fn UnattributedNotice() -> impl IntoView {
     }
 }
 
-/// Lists the senders. Shows nothing if all telemetry belongs to workloads.
+/// Lists the senders of telemetry that matches no workload. Renders nothing if there are none.
 #[component]
-pub fn Unattributed() -> impl IntoView {
+pub fn UnattributedTelemetryTable() -> impl IntoView {
     let store = store();
     move || {
         let senders = store.unattributed.get();
@@ -41,7 +41,7 @@ pub fn Unattributed() -> impl IntoView {
                                 <th scope="col">"Why"</th><th scope="col">"What to do"</th>
                             </tr>
                         </thead>
-                        <tbody>{senders.iter().map(row).collect_view()}</tbody>
+                        <tbody>{senders.iter().map(sender_row).collect_view()}</tbody>
                     </table>
                 </section>
             }
@@ -49,11 +49,11 @@ pub fn Unattributed() -> impl IntoView {
     }
 }
 
-fn row(of: &wire::Unattributed) -> impl IntoView + use<> {
+fn sender_row(of: &wire::Unattributed) -> impl IntoView + use<> {
     let why = match of.reason.as_str() {
         "shared_name" => "several workloads use this name",
         "unknown_pod" => "the observer does not know the pod",
-        "nameless" => "it names neither a service nor a pod",
+        "nameless" => "the telemetry names neither a service nor a pod",
         other => other,
     };
     view! {
