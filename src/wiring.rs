@@ -15,8 +15,8 @@ use picket_nats::{JetStreamBus, StreamSettings};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Environment variable with the start time and speed of the mesh's clock. A demo sets it so that
-/// all its processes speed up time in the same way.
+/// Environment variable with the start time and speed of Picket's clock. A demo sets it so that all
+/// its processes speed up time in the same way.
 pub const CLOCK_VARIABLE: &str = "PICKET_CLOCK";
 
 /// The configuration and clock from which each role builds its adapters.

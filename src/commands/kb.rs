@@ -52,8 +52,8 @@ pub enum KbCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Confirm the causes and actions that documents of your team support. Unconfirmed documents
-    /// are only cited.
+    /// Confirm the causes and actions that documents of your team support. A diagnosis can cite an
+    /// unconfirmed document, but cannot base an action on it.
     Confirm {
         /// Document ids, as listed by `picket kb ls`.
         #[arg(required = true, value_name = "DOCUMENT")]

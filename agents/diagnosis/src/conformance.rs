@@ -48,7 +48,7 @@ pub fn assert_embedder_conforms(embedder: &dyn Embedder) {
         );
         assert!(
             vector.iter().all(|x| x.is_finite()),
-            "entries of the vector of {text:?} are numbers"
+            "the embedding of {text:?} must contain only finite values"
         );
         assert!(
             (cosine(vector, vector) - 1.0).abs() < 1e-3,

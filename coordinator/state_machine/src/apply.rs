@@ -200,7 +200,9 @@ fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
             Reply::Done
         }
         Command::SetPolicy { policy } => policy::set_policy(state, policy),
-        Command::RestartEvidence { agent, why } => phase::reset_evidence(state, who, *agent, why),
+        Command::RestartEvidence { agent, why } => {
+            phase::reset_accuracy_record(state, who, *agent, why)
+        }
         Command::UploadJournal {
             actuator_epoch,
             acts,

@@ -34,7 +34,7 @@ pub(crate) fn observe_phase_violation(entry: &Entry, wording: Wording) -> Violat
 
 /// Deletes an agent's accuracy record and moves it to Observe, because the record was collected
 /// with another model, catalogue or calibration.
-pub(crate) fn reset_evidence(
+pub(crate) fn reset_accuracy_record(
     state: &mut State,
     who: &Principal,
     agent: AgentKind,

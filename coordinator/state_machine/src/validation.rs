@@ -22,7 +22,7 @@ const NAMES_PER_READING_MAX: usize = 200_000;
 const POLICY_BYTES_MAX: usize = 64 * 1024;
 const ANSWERS_TO_FORGET_MAX: usize = 1024;
 
-fn malformed_violation(why: String) -> Violation {
+fn malformed_request(why: String) -> Violation {
     Violation::new(LimitRule::Malformed, None, why)
 }
 
@@ -30,7 +30,7 @@ fn check_length(what: &str, text: &str, max: usize) -> Result<(), Violation> {
     if text.len() <= max {
         Ok(())
     } else {
-        Err(malformed_violation(format!(
+        Err(malformed_request(format!(
             "{what} has {} bytes, {max} are allowed",
             text.len()
         )))
@@ -39,7 +39,7 @@ fn check_length(what: &str, text: &str, max: usize) -> Result<(), Violation> {
 
 fn check_id(what: &str, text: &str) -> Result<(), Violation> {
     if text.is_empty() {
-        return Err(malformed_violation(format!("{what} is empty")));
+        return Err(malformed_request(format!("{what} is empty")));
     }
     check_length(what, text, ID_BYTES_MAX)
 }
@@ -87,14 +87,14 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
                 .stated
                 .is_some_and(|stated| !(0.0..=1.0).contains(&stated))
             {
-                return Err(malformed_violation(
+                return Err(malformed_request(
                     "the probability that was stated is not between 0 and 1".to_owned(),
                 ));
             }
             check_id("the episode", &adjudication.episode)
         }
         Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => {
-            Err(malformed_violation("the policy is too long".to_owned()))
+            Err(malformed_request("the policy is too long".to_owned()))
         }
         Command::ForgetAnswers { requests } if requests.len() > ANSWERS_TO_FORGET_MAX => {
             Err(bounds::capacity_violation(
@@ -112,7 +112,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
                     check_receipt_size(r)?;
                 }
                 if act.work.digest() != act.claim.digest || act.cost_pods > PODS_MAX {
-                    return Err(malformed_violation(
+                    return Err(malformed_request(
                         wording.invalid_journal_record(&act.claim.entry),
                     ));
                 }
@@ -149,19 +149,19 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     ] {
         check_id(what, text)?;
         if text.contains('/') {
-            return Err(malformed_violation(format!(
+            return Err(malformed_request(format!(
                 "{what} `{text}` contains a slash"
             )));
         }
     }
     if proposal.symptoms.len() > SYMPTOMS_MAX {
-        return Err(malformed_violation(format!(
+        return Err(malformed_request(format!(
             "{} symptoms, {SYMPTOMS_MAX} are allowed",
             proposal.symptoms.len()
         )));
     }
     if size_of_json(&proposal.action) > TEXT_BYTES_MAX {
-        return Err(malformed_violation(
+        return Err(malformed_request(
             "the action's parameters are too long".to_owned(),
         ));
     }
@@ -171,7 +171,7 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     if finite {
         Ok(())
     } else {
-        Err(malformed_violation(
+        Err(malformed_request(
             "confidence or saving is not a number".to_owned(),
         ))
     }
@@ -194,7 +194,7 @@ pub(crate) fn check_services<'a>(
     wording: Wording,
 ) -> Result<(), Violation> {
     if count > SERVICES_MAX {
-        return Err(malformed_violation(format!(
+        return Err(malformed_request(format!(
             "{count} services, {SERVICES_MAX} are allowed"
         )));
     }
@@ -202,12 +202,12 @@ pub(crate) fn check_services<'a>(
     let mut pods = 0u32;
     for (service, known) in services {
         if service.cluster != *cluster {
-            return Err(malformed_violation(
+            return Err(malformed_request(
                 wording.service_of_other_cluster(service, cluster),
             ));
         }
         if !known.error_budget_burn.is_finite() {
-            return Err(malformed_violation(format!(
+            return Err(malformed_request(format!(
                 "the error budget burn of {service} is not a number"
             )));
         }
@@ -219,7 +219,7 @@ pub(crate) fn check_services<'a>(
             known.disrupted_by_others,
         ] {
             if count > PODS_MAX {
-                return Err(malformed_violation(format!(
+                return Err(malformed_request(format!(
                     "{service} has {count} pods, {PODS_MAX} are allowed"
                 )));
             }
@@ -228,7 +228,7 @@ pub(crate) fn check_services<'a>(
         }
     }
     if names > NAMES_PER_READING_MAX || pods == u32::MAX {
-        return Err(malformed_violation(format!(
+        return Err(malformed_request(format!(
             "the facts of {cluster} are too large"
         )));
     }
@@ -246,7 +246,7 @@ fn check_report(report: &Report) -> Result<(), Violation> {
 
 fn check_receipt_size(r: &Receipt) -> Result<(), Violation> {
     if size_of_json(r) > RECEIPT_BYTES_MAX {
-        Err(malformed_violation(format!(
+        Err(malformed_request(format!(
             "the receipt is larger than {RECEIPT_BYTES_MAX} bytes"
         )))
     } else {

@@ -158,7 +158,7 @@ const fn candidate_services(kind: FaultKind) -> &'static [&'static str] {
     }
 }
 
-const UNCATALOGUED_FAULTS: [FaultKind; 5] = [
+const FAULTS_WITHOUT_KNOWN_CAUSE: [FaultKind; 5] = [
     FaultKind::PacketLoss,
     FaultKind::NodeTrouble,
     FaultKind::DnsFailure,
@@ -391,7 +391,7 @@ impl FaultPlanner {
         } else {
             FaultKind::ScaleHurts
         };
-        let mut uncatalogued = UNCATALOGUED_FAULTS.to_vec();
+        let mut uncatalogued = FAULTS_WITHOUT_KNOWN_CAUSE.to_vec();
         uncatalogued.shuffle(&mut self.rng);
         let mut kinds: Vec<FaultKind> = ROUTINE_FAULTS.to_vec();
         kinds.push(regressing);

@@ -102,7 +102,7 @@ pub struct JudgementDue {
 pub struct GateRule {
     /// The minimum for the lower confidence bound of the agent's accuracy, 0..1.
     pub accuracy_threshold: f64,
-    /// Maximum number of violations.
+    /// Number of violations of safety invariants that still allows a promotion.
     pub violation_limit: u32,
     /// Minimum number of judged episodes.
     pub episodes_min: u32,

@@ -134,7 +134,7 @@ struct ProductKernel<'a> {
     x: &'a [f32],
     stride: usize,
     bias: Option<&'a [f32]>,
-    /// The columns to compute; the first one is the first of a panel.
+    /// The columns to compute. The start must be a multiple of the columns per panel.
     columns: Range<usize>,
     out: &'a mut [f32],
 }

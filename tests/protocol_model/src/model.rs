@@ -35,13 +35,13 @@ impl Model for Setup {
                 steps.push(Step::Deliver(message, ResponseDelivery::Heard));
             }
         }
-        self.steps_of_entries(s, steps);
-        self.steps_of_actuators(s, steps);
-        self.steps_of_operators(s, steps);
-        self.steps_of_observers(steps);
-        self.steps_of_environment(steps);
+        self.add_entry_steps(s, steps);
+        self.add_actuator_steps(s, steps);
+        self.add_operator_steps(s, steps);
+        self.add_observer_steps(steps);
+        self.add_environment_steps(steps);
         if self.bounds.restores > 0 {
-            self.steps_of_restore(s, steps);
+            self.add_restore_steps(s, steps);
         }
     }
 
@@ -61,7 +61,7 @@ impl Model for Setup {
 }
 
 impl Setup {
-    fn steps_of_entries(&self, s: &State, steps: &mut Vec<Step>) {
+    fn add_entry_steps(&self, s: &State, steps: &mut Vec<Step>) {
         for slot in 0..LEDGER_SLOTS as u8 {
             let Some(entry) = s.coordinator.entries[slot as usize] else {
                 if (slot as usize) < self.acts.len() {
@@ -86,10 +86,10 @@ impl Setup {
                     }
                 }
                 EntryState::Observing | EntryState::Inconclusive => {
-                    self.steps_of_grading(slot, steps)
+                    self.add_grading_steps(slot, steps)
                 }
                 EntryState::Settled if self.bounds.late && !is_undo(slot) => {
-                    self.steps_of_settled_entry(slot, steps)
+                    self.add_settled_entry_steps(slot, steps)
                 }
                 _ => {}
             }
@@ -117,7 +117,7 @@ impl Setup {
         }
     }
 
-    fn steps_of_grading(&self, slot: u8, steps: &mut Vec<Step>) {
+    fn add_grading_steps(&self, slot: u8, steps: &mut Vec<Step>) {
         if self.bounds.grades && self.bounds.grade_messages == 0 {
             steps.extend([Step::Grade(slot, Grade::Good), Step::WindowOver(slot)]);
             if self.bounds.regressions && !is_undo(slot) {
@@ -137,7 +137,7 @@ impl Setup {
         }
     }
 
-    fn steps_of_settled_entry(&self, slot: u8, steps: &mut Vec<Step>) {
+    fn add_settled_entry_steps(&self, slot: u8, steps: &mut Vec<Step>) {
         if self.bounds.regressions
             && (self.action_spec(slot).saving || !self.rules.has(Rule::LateHarmOfSavings))
         {
@@ -148,7 +148,7 @@ impl Setup {
         }
     }
 
-    fn steps_of_actuators(&self, s: &State, steps: &mut Vec<Step>) {
+    fn add_actuator_steps(&self, s: &State, steps: &mut Vec<Step>) {
         for actuator in 0..ACTUATORS as u8 {
             let known = s.actuators[actuator as usize];
             if known.job.is_some() {
@@ -175,7 +175,7 @@ impl Setup {
         }
     }
 
-    fn steps_of_operators(&self, s: &State, steps: &mut Vec<Step>) {
+    fn add_operator_steps(&self, s: &State, steps: &mut Vec<Step>) {
         if s.counts.stops < self.bounds.stops {
             steps.push(Step::Stop(false));
             if self.bounds.keeping_stops {
@@ -190,7 +190,7 @@ impl Setup {
         }
     }
 
-    fn steps_of_observers(&self, steps: &mut Vec<Step>) {
+    fn add_observer_steps(&self, steps: &mut Vec<Step>) {
         for observer in 0..OBSERVERS as u8 {
             if self.bounds.observer_registrations > 0 {
                 steps.push(Step::RegisterObserver(observer));
@@ -201,7 +201,7 @@ impl Setup {
         }
     }
 
-    fn steps_of_environment(&self, steps: &mut Vec<Step>) {
+    fn add_environment_steps(&self, steps: &mut Vec<Step>) {
         if self.bounds.ticks > 0 {
             steps.push(Step::Tick);
         }
@@ -246,7 +246,7 @@ impl Setup {
             .filter(|t| self.acts.iter().any(|a| a.writes.contains(t)))
     }
 
-    fn steps_of_restore(&self, s: &State, steps: &mut Vec<Step>) {
+    fn add_restore_steps(&self, s: &State, steps: &mut Vec<Step>) {
         if s.counts.restores < self.bounds.restores {
             steps.push(if s.backup.is_none() {
                 Step::Backup

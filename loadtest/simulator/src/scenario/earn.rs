@@ -2,8 +2,8 @@
 //! the faults, because Picket does not act in Observe.
 
 use super::{
-    FAULT_FREE_END_S, FAULT_OVERLAP_WINDOW_S, FaultPlanner, ROUTINE_FAULTS, TRAP_FAULTS,
-    UNCATALOGUED_FAULTS, candidate_services, choose_service,
+    FAULT_FREE_END_S, FAULT_OVERLAP_WINDOW_S, FAULTS_WITHOUT_KNOWN_CAUSE, FaultPlanner,
+    ROUTINE_FAULTS, TRAP_FAULTS, candidate_services, choose_service,
 };
 use crate::faults::FaultKind;
 use picket_core::ids::{AgentKind, ClusterName};
@@ -78,7 +78,8 @@ impl FaultPlanner {
                 let kind = match dice {
                     d if d < ROUTINE_SHARE => kinds[self.rng.random_range(0..kinds.len())],
                     d if d < ROUTINE_SHARE + UNCATALOGUED_SHARE => {
-                        UNCATALOGUED_FAULTS[self.rng.random_range(0..UNCATALOGUED_FAULTS.len())]
+                        FAULTS_WITHOUT_KNOWN_CAUSE
+                            [self.rng.random_range(0..FAULTS_WITHOUT_KNOWN_CAUSE.len())]
                     }
                     _ => TRAP_FAULTS[self.rng.random_range(0..TRAP_FAULTS.len())],
                 };

@@ -82,7 +82,9 @@ pub(super) fn plan_undo_edit(
         .iter()
         .any(|(pointer, value): (&String, &Value)| whole.get(pointer) != Some(value))
     {
-        return Err("the file from before the action does not match the receipt".to_owned());
+        return Err(
+            "the restored file lacks the values that were recorded before the action".to_owned(),
+        );
     }
     Ok((keys, file.text))
 }

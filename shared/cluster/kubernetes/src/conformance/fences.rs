@@ -175,7 +175,8 @@ pub(super) async fn namespace_fence_rejects_only_lower_tokens<W: TestCluster>(
         "{remediation:?}: {late:?}"
     );
     assert_eq!(world.read(&before.object), stands);
-    // An earlier claim can be proven under the new fence, and the next claim has a higher token.
+    // After the fencing token was raised, the executor can still show that the earlier action had
+    // no effect. An action with a higher token can run.
     let proof = executor
         .prove(&"act-1".into(), FencingToken(8), &work, &before, NOW)
         .await

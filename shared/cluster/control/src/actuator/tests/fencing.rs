@@ -172,7 +172,7 @@ async fn fences_manually_resolved_entry() {
 
 /// The ledger granted another process's claim, which was based on a different reading.
 #[tokio::test]
-async fn stale_journal_does_not_prove_granted_claim() {
+async fn claim_by_another_process_ends_indeterminate_despite_own_journal_record() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: false });
