@@ -5,7 +5,7 @@ use crate::answers::answer_log::AnswerLog;
 use crate::answers::answerer::{DiagnosisNotifier, NotifierIntervals};
 use crate::answers::grafana::GrafanaAnnotations;
 use crate::answers::settings::AnswerSettings;
-use crate::answers::silence::{AlertServiceLookup, SilenceManager, SilenceProposer};
+use crate::answers::silence::{AlertServiceLookup, AlertSilencer, SilenceProposer};
 use crate::answers::silence_requests::{SignatureVerifier, SilenceRequestListener};
 use crate::answers::thread::SlackThreadReplier;
 use crate::approver::Approver;
@@ -85,7 +85,7 @@ struct AnswerClients {
     answer_log: Arc<AnswerLog>,
     grafana: Option<GrafanaAnnotations>,
     thread: Option<SlackThreadReplier>,
-    silences: Arc<SilenceManager>,
+    silences: Arc<AlertSilencer>,
     has_silences: bool,
     slack: Option<(Arc<SlackClient>, Option<ButtonKey>)>,
     dashboard: DashboardLinks,
@@ -115,7 +115,7 @@ impl AnswerClients {
             grafana,
             thread: None,
             has_silences: !servers.is_empty(),
-            silences: Arc::new(SilenceManager::open(
+            silences: Arc::new(AlertSilencer::open(
                 folder.join("silences.json"),
                 servers,
                 wall.clone(),

@@ -76,7 +76,7 @@ impl SilenceProposal {
 }
 
 /// Stores the proposals, and silences their alerts in the clusters' Alertmanagers.
-pub struct SilenceManager {
+pub struct AlertSilencer {
     path: PathBuf,
     servers: BTreeMap<ClusterName, AlertmanagerClient>,
     wall: Clock,
@@ -85,7 +85,7 @@ pub struct SilenceManager {
     confirming: tokio::sync::Mutex<()>,
 }
 
-impl SilenceManager {
+impl AlertSilencer {
     /// Opens the file with the proposals.
     ///
     /// # Errors
@@ -211,7 +211,7 @@ impl SilenceManager {
 /// configured.
 pub struct SilenceProposer<B> {
     pub bus: B,
-    pub silences: Arc<SilenceManager>,
+    pub silences: Arc<AlertSilencer>,
     pub service_of: AlertServiceLookup,
     /// The Slack client, and the key that signs the buttons.
     pub slack: Option<(Arc<SlackClient>, Option<ButtonKey>)>,

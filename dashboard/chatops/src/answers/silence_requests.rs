@@ -2,7 +2,7 @@
 //! confirmation over the bus, because only this process calls the Alertmanagers. Any bus client can
 //! publish a confirmation, so it is accepted only if signed with a user's certificate key.
 
-use super::silence::{SilenceManager, publish_proposal};
+use super::silence::{AlertSilencer, publish_proposal};
 use picket_core::action::Digest;
 use picket_core::ids::{IncidentId, Principal};
 use picket_core::ports::{Bus, PortError, PortResult};
@@ -67,7 +67,7 @@ impl SilenceRequest {
 /// Polls the bus for silence confirmations and applies them.
 pub struct SilenceRequestListener<B> {
     pub bus: B,
-    pub silences: Arc<SilenceManager>,
+    pub silences: Arc<AlertSilencer>,
     pub wall: Clock,
     pub signer_of: SignatureVerifier,
 }

@@ -5,7 +5,7 @@ use super::client::SlackClient;
 use super::interaction::{AllowedSource, UnverifiedPress, VerifiedPress};
 use super::message::{self, MessageContext};
 use super::press_log::{PressLog, PressStatus};
-use crate::answers::silence::SilenceManager;
+use crate::answers::silence::AlertSilencer;
 use crate::approver::Approver;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::entry_cache::EntryCache;
@@ -52,7 +52,7 @@ pub struct PressHandler<A> {
     /// Limits the number of presses in progress.
     pub presses: PressLimiter,
     /// The proposed silences.
-    pub silences: Arc<SilenceManager>,
+    pub silences: Arc<AlertSilencer>,
 }
 
 /// Limits the number of button presses in progress.

@@ -10,7 +10,7 @@ use picket_chatops::answers::answerer::{DiagnosisNotifier, DiagnosisSender, Noti
 use picket_chatops::answers::finding::AlertDiagnosis;
 use picket_chatops::answers::grafana::GrafanaAnnotations;
 use picket_chatops::answers::settings::{GrafanaSettings, SilenceSettings};
-use picket_chatops::answers::silence::{SilenceManager, SilenceProposal, SilenceProposer};
+use picket_chatops::answers::silence::{AlertSilencer, SilenceProposal, SilenceProposer};
 use picket_chatops::answers::silence_requests::{SilenceRequest, SilenceRequestListener};
 use picket_chatops::answers::thread::SlackThreadReplier;
 use picket_chatops::dashboard_link::DashboardLinks;
@@ -372,7 +372,7 @@ async fn silences_only_confirmed_alerts() {
         AlertmanagerClient::new(http_with_short_backoff(), &settings).unwrap(),
     )]);
     let silences = Arc::new(
-        SilenceManager::open(
+        AlertSilencer::open(
             folder.path().join("silences.json"),
             servers,
             Arc::new(wall_clock),

@@ -8,7 +8,7 @@ use super::entries::{APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval};
 use super::ledger::ScriptedLedger;
 use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT, http_with_short_backoff};
 use super::slack_shape::{all_text, check_body, find_button_value};
-use picket_chatops::answers::silence::SilenceManager;
+use picket_chatops::answers::silence::AlertSilencer;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::MessageKind;
 use picket_chatops::bridge::entry_cache::EntryCache;
@@ -40,10 +40,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 const SIGNING_SECRET: &str = "8f742231b10e8888abcd99yyyzzz85a5";
 
-fn empty_silences() -> Arc<SilenceManager> {
+fn empty_silences() -> Arc<AlertSilencer> {
     let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
     Arc::new(
-        SilenceManager::open("/nonexistent/silences.json".into(), BTreeMap::new(), clock).unwrap(),
+        AlertSilencer::open("/nonexistent/silences.json".into(), BTreeMap::new(), clock).unwrap(),
     )
 }
 
