@@ -440,7 +440,7 @@ function __wbg_get_imports() {
                     const a = state0.a;
                     state0.a = 0;
                     try {
-                        return __wasm_bindgen_func_elem_8269(a, state0.b, arg0, arg1);
+                        return __wasm_bindgen_func_elem_8141(a, state0.b, arg0, arg1);
                     } finally {
                         state0.a = a;
                     }
@@ -617,36 +617,41 @@ function __wbg_get_imports() {
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
         __wbindgen_generic_0000000000000001: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 896, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_6136);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 897, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_6033);
             return ret;
         },
         __wbindgen_generic_0000000000000002: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 966, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8267);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 971, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_8135);
             return ret;
         },
         __wbindgen_generic_0000000000000003: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 896, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_6136_14);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 897, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_6033_14);
             return ret;
         },
         __wbindgen_generic_0000000000000004: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 102, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
-            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_2276);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 10, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
+            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_1186);
             return ret;
         },
         __wbindgen_generic_0000000000000005: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 895, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_6135);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 886, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_5760);
             return ret;
         },
-        __wbindgen_generic_0000000000000006: function(arg0) {
+        __wbindgen_generic_0000000000000006: function(arg0, arg1) {
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 898, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_6032);
+            return ret;
+        },
+        __wbindgen_generic_0000000000000007: function(arg0) {
             // Cast intrinsic for `F64 -> Externref`.
             const ret = arg0;
             return ret;
         },
-        __wbindgen_generic_0000000000000007: function(arg0, arg1) {
+        __wbindgen_generic_0000000000000008: function(arg0, arg1) {
             // Cast intrinsic for `Ref(String) -> Externref`.
             const ret = getStringFromWasm0(arg0, arg1);
             return ret;
@@ -666,30 +671,34 @@ function __wbg_get_imports() {
     };
 }
 
-function __wasm_bindgen_func_elem_6135(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_6135(arg0, arg1);
+function __wasm_bindgen_func_elem_5760(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_5760(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_6136(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_6136(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_6032(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_6032(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_6136_14(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_6136_14(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_6033(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_6033(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_2276(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_2276(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_6033_14(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_6033_14(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_8269(arg0, arg1, arg2, arg3) {
-    wasm.__wasm_bindgen_func_elem_8269(arg0, arg1, arg2, arg3);
+function __wasm_bindgen_func_elem_1186(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_1186(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_8267(arg0, arg1, arg2) {
+function __wasm_bindgen_func_elem_8141(arg0, arg1, arg2, arg3) {
+    wasm.__wasm_bindgen_func_elem_8141(arg0, arg1, arg2, arg3);
+}
+
+function __wasm_bindgen_func_elem_8135(arg0, arg1, arg2) {
     try {
         const retptr = wasm.__wbindgen_add_to_stack_pointer(-16) >>> 0;
-        wasm.__wasm_bindgen_func_elem_8267(retptr, arg0, arg1, arg2);
+        wasm.__wasm_bindgen_func_elem_8135(retptr, arg0, arg1, arg2);
         var r0 = getDataViewMemory0().getInt32(retptr + 4 * 0, true);
         var r1 = getDataViewMemory0().getInt32(retptr + 4 * 1, true);
         if (r1) {
