@@ -27,7 +27,7 @@ enum ClusterRoute {
     Routed(Box<RoutingExecutor<KubernetesExecutor>>),
 }
 
-/// Runs `$call` on the executor that handles the target of `$work`.
+/// Runs `$call` on the executor that is responsible for the target of the action or undo `$work`.
 macro_rules! dispatch {
     ($cluster_executor:expr, $work:expr, $executor:ident => $call:expr) => {
         match (&$cluster_executor.clouds, &$cluster_executor.cluster) {
@@ -123,8 +123,8 @@ impl RemediationExecutor for ClusterExecutor {
         dispatch!(self, work, executor => executor.abandon(work).await)
     }
 
-    /// Makes all executors reject writes with an older fencing token. The cluster is fenced even if
-    /// a cloud API fails.
+    /// Makes all executors reject writes with an older fencing token. The token is raised in the
+    /// cluster even if a cloud API fails.
     async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         let in_clouds = match &self.clouds {
             Some(clouds) => clouds.fence_all(token).await,

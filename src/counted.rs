@@ -64,8 +64,8 @@ impl<C: Coordinator> Coordinator for InstrumentedPort<C> {
     }
 }
 
-/// The incident or ledger entry that a traced command refers to. Periodic commands, such as posting
-/// facts, are not traced.
+/// The incident or ledger entry that a traced command refers to. Periodic commands, such as the
+/// observer's reports of cluster state, are not traced.
 enum TraceSubject {
     Proposal(IncidentId),
     Entry(EntryId),

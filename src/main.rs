@@ -56,7 +56,8 @@ enum Command {
         /// Join an existing group (see `picket member add`) instead of creating one.
         #[arg(long)]
         join: bool,
-        /// Length of a day for the phase gate, in seconds. Only for the demonstration CA.
+        /// Length of a day in the requirements for promoting an agent, in seconds. Allowed only
+        /// with the demonstration CA.
         #[arg(long, hide = true)]
         compressed_day_s: Option<f64>,
     },
@@ -89,7 +90,7 @@ enum Command {
     Config(config::ConfigCommand),
     /// Check all configured components and suggest fixes.
     Doctor(doctor::DoctorOptions),
-    /// Show phases, open incidents and open actions, and refresh them every two seconds.
+    /// Show agents' autonomy phases, open incidents and open actions, refreshed every two seconds.
     Top(top::TopOptions),
     /// List the waste that the FinOps agent sees, with estimates of what removing it would save.
     Savings {
@@ -99,7 +100,7 @@ enum Command {
     },
     /// Save configuration, checks, open incidents and recent actions for a bug report.
     SupportBundle(support_bundle::SupportBundleOptions),
-    /// Show and change the phase that limits what each agent may do.
+    /// Show and change the autonomy phase that limits what each agent may do.
     #[command(subcommand)]
     Phase(phase::PhaseCommand),
     /// List, acquire and release leases on namespaces and clusters.
@@ -134,7 +135,7 @@ enum Command {
     /// Show, migrate and prune the store of decisions and incidents.
     #[command(subcommand)]
     Db(db::DbCommand),
-    /// Show what agents would have done in Observe.
+    /// Show what agents would have done in the Observe phase, in which they do not act.
     #[command(subcommand)]
     Shadow(shadow::ShadowCommand),
     /// Verify and export the audit log.

@@ -97,8 +97,9 @@ pub fn build_model_panel(
     })
 }
 
-/// Returns the configured compressor, which shortens the passages that models read. It counts
-/// tokens with the tokenizer of the embedding model, and estimates them if that is not installed.
+/// Returns the configured prompt compressor, which shortens the passages that models read. It
+/// counts tokens with the tokenizer of the embedding model, and estimates them if that is not
+/// installed.
 ///
 /// # Errors
 /// Returns an error if that tokenizer is damaged.
@@ -198,7 +199,7 @@ mod tests {
                 &build_model_panel(&Config::default(), 5000, |_| Some("k".to_owned())).unwrap()
             )
             .is_empty(),
-            "the default costs nothing"
+            "the default configuration should use no language model"
         );
     }
 

@@ -40,7 +40,8 @@ pub enum ClusterApiReader {
 }
 
 impl ObserverReader {
-    /// Creates the readers from the configuration and its side files, with read-only credentials.
+    /// Creates the readers from the configuration and the files that it refers to, with read-only
+    /// credentials.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or the settings are invalid.

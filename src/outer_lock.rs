@@ -39,7 +39,7 @@ pub fn from_config(config: &Config) -> anyhow::Result<Option<OuterLockConfig<Con
             tracing::info!(
                 ?endpoints,
                 prefix = locks.key_prefix,
-                "every claim needs an outer lock on etcd"
+                "every action also needs a lock in etcd"
             );
             ConfiguredLock::Etcd(EtcdLock::new(
                 locks.etcd.client,
@@ -63,7 +63,7 @@ fn build_redis_lock(config: &Config, settings: LockSettings) -> anyhow::Result<C
     tracing::info!(
         url = locks.redis.url,
         prefix = locks.key_prefix,
-        "every claim needs an outer lock on Redis"
+        "every action also needs a lock in Redis"
     );
     tracing::warn!("{WEAK_GUARANTEE_WARNING}");
     Ok(ConfiguredLock::Redis(RedisLock::new(

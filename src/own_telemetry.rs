@@ -29,7 +29,8 @@ impl OwnTelemetry {
         };
         let exporter = Exporter::new(collector, &format!("picket-{role}"))
             .context("observability.otel_endpoint")?;
-        // The gateway needs no certificates, and has no spans.
+        // Ignore a missing CA certificate: the gateway runs without one, and it records no spans
+        // that would need the mesh id.
         let ca = wiring.read_ca_pem().unwrap_or_default();
         let mesh_id = picket_coordinator::pki::cluster_id(&ca).unwrap_or_default();
         tracing::info!(collector, "sending traces and metrics of this process");

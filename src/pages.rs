@@ -13,7 +13,7 @@ use tokio::sync::watch;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Sends the pages about one cluster to the pager until the future is dropped. It runs beside the
-/// observer, so that a pager that is down does not delay facts.
+/// observer, so that a pager that is down does not delay the observer's reports.
 pub async fn forward_pages<B: Bus>(bus: B, cluster: ClusterName, pager: impl Notifier) {
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

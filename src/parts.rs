@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Real time between two queries for reports.
+/// Real time between two reads of the components' health reports.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Timeout for one call to the bus or the coordinator.
 const CALL_DEADLINE: Duration = Duration::from_secs(4);

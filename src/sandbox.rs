@@ -36,7 +36,7 @@ pub fn check_membership(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<()
              cluster needs certificates from `picket pki init` without --sandbox"
         ),
         (true, true) => {
-            tracing::warn!("{name} is a sandbox: agents may act without having earned a phase");
+            tracing::warn!("{name} is a sandbox: agents may act without a track record");
         }
         (false, _) => {}
     }

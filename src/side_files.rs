@@ -1,5 +1,5 @@
-//! Reads the files that the configuration refers to and that only some roles need: for changes by
-//! commits, for clouds, and for chat and paging. They are separate files because they name secrets,
+//! Reads the files that the configuration refers to and that only some roles need: the settings for
+//! GitOps, cloud providers, and chat and paging. They are separate files because they name secrets,
 //! which no other role's machine should have.
 
 use crate::config_file;

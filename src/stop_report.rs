@@ -1,5 +1,6 @@
-//! Tells `picket stop` which namespaces an actuator could not fence because it has no write access.
-//! Actuators send these reports over the bus. STOP itself does not depend on them.
+//! Tells `picket stop` in which namespaces an actuator could not raise the fencing token because it
+//! has no write access. Actuators send these reports over the bus. The emergency stop itself does
+//! not depend on them.
 
 use crate::wiring::Wiring;
 use picket_core::ids::ClusterName;
@@ -9,11 +10,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Actuators of earlier releases send no report, so the wait for one is short.
+/// How long `picket stop` waits for an actuator's report. It is short, because actuators of earlier
+/// releases send none.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Publishes each new report of a cluster's actuator, until the sender is dropped.
+/// Publishes each new emergency stop report of a cluster's actuator on the bus, until the channel's
+/// sender is dropped.
 pub async fn publish_reports(
     wiring: &Wiring,
     cluster: &str,
@@ -69,10 +72,10 @@ async fn wait_for_report(bus: &impl Bus, cluster: &ClusterName, stop_epoch: u64)
 
 fn describe_unfenced_namespaces(report: Option<&StopReport>) -> Option<String> {
     match report.map(|report| report.read_only_namespaces.as_slice()) {
-        None => Some("confirmed; the audit log lists any namespaces without a fence".to_owned()),
+        None => Some("confirmed; the audit log lists any skipped namespaces".to_owned()),
         Some([]) => None,
         Some(namespaces) => Some(format!(
-            "no fence in {}, where Picket has no write access",
+            "fencing token not raised in {}, where Picket has no write access",
             namespaces.join(", ").escape_debug()
         )),
     }
@@ -92,7 +95,7 @@ mod tests {
             .unwrap();
         assert_eq!(
             describe_unfenced_namespaces(Some(&wait_for_report(&bus, &east, 2).await)).unwrap(),
-            "no fence in default, openshift, where Picket has no write access"
+            "fencing token not raised in default, openshift, where Picket has no write access"
         );
         assert!(
             timeout(POLL_INTERVAL, wait_for_report(&bus, &east, 3))

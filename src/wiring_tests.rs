@@ -53,7 +53,8 @@ async fn handle_request(State(api): State<MockApiServer>, headers: HeaderMap) ->
         .into_response()
 }
 
-/// Writes a token with an old modification time, so that the file counts as complete.
+/// Writes a token file with an old modification time, so that the reader does not assume that it is
+/// still being written.
 fn write_backdated_token(path: &Path, token: &str) {
     std::fs::write(path, token).unwrap();
     let file = std::fs::File::options().write(true).open(path).unwrap();

@@ -67,7 +67,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         &["picket-core", "picket-inventory", "picket-files"],
     ),
     ("picket-embedding", &["picket-core"]),
-    // Removes secrets from what it stores, as diagnosis does before it asks a model.
+    // The store uses the diagnosis crate's redaction to remove secrets from its records.
     ("picket-store", &["picket-core", "picket-diagnosis"]),
     ("picket-state-machine", &["picket-core"]),
     ("picket-rules", &["picket-core"]),
@@ -101,8 +101,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     // Contains only the connection code and the few constants that clients and nodes share.
     ("picket-coordinator-transport", &[]),
-    // Written from the protocol and not from the code, so that both do not
-    // contain the same mistakes.
+    // The model is written from the protocol document and not from the code, so that it does not
+    // repeat the code's mistakes.
     ("picket-protocol-model", &[]),
     (
         "picket-coordinator-client",
@@ -256,7 +256,7 @@ fn crates_depend_only_on_what_the_architecture_allows() {
         }
         let allowed = allowed
             .get(name.as_str())
-            .unwrap_or_else(|| panic!("{name} is not in the list: decide what it may depend on"));
+            .unwrap_or_else(|| panic!("{name} is missing from ALLOWED_DEPENDENCIES"));
         for own in dependencies.iter().filter(|d| d.starts_with("picket")) {
             assert!(
                 allowed.contains(own.as_str()),
@@ -354,7 +354,7 @@ fn no_crate_turns_planted_faults_on() {
             !features
                 .get("default")
                 .is_some_and(|on| list(on).iter().any(is_planted)),
-            "{} has faults by default",
+            "{} enables `planted-faults` by default",
             package["name"]
         );
         for dependency in list(&package["dependencies"])
@@ -363,7 +363,7 @@ fn no_crate_turns_planted_faults_on() {
         {
             assert!(
                 !list(&dependency["features"]).iter().any(is_planted),
-                "{} turns them on in {}",
+                "{} enables `planted-faults` in its dependency {}",
                 package["name"],
                 dependency["name"]
             );
@@ -371,7 +371,7 @@ fn no_crate_turns_planted_faults_on() {
     }
     assert!(
         declared > 0,
-        "the feature has another name by now: rename it here"
+        "no crate declares `planted-faults`; if it was renamed, update this test"
     );
 }
 
@@ -562,12 +562,12 @@ fn cluster_write_clients_are_confined_to_the_shared_cluster_folder() {
             let manifest = Path::new(package["manifest_path"].as_str().expect("a path"));
             assert!(
                 manifest.starts_with(workspace_root().join("shared/cluster")),
-                "{name} has a client for a cluster"
+                "{name} depends on a Kubernetes or cloud client but is outside shared/cluster"
             );
             writers += 1;
         }
     }
-    assert_eq!(writers, 2, "Kubernetes and the clouds");
+    assert_eq!(writers, 2, "only two crates should have such a client");
 }
 
 /// A crate's own `clippy.toml` replaces the workspace's, so each pure crate needs the bans.

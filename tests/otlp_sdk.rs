@@ -73,7 +73,7 @@ async fn the_python_sdks_telemetry_is_found_in_jetstream() {
     }
     assert!(
         gateway.rejection_counts().is_empty(),
-        "nothing was turned away: {:?}",
+        "the gateway should reject nothing: {:?}",
         gateway.rejection_counts()
     );
     gateway.shutdown().await;
@@ -114,7 +114,7 @@ fn assert_signals_arrived(signals: &[Signal], service: &str) {
     assert_eq!(
         metric("k8s.container.restarts").value,
         MetricValue::Gauge { value: 3.0 },
-        "the conventions' name is mapped"
+        "the metric name from the semantic conventions should be mapped"
     );
     assert_eq!(
         metric("queue.length").value,

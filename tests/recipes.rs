@@ -110,7 +110,7 @@ fn check_collector_config(config: &Value) -> Vec<&str> {
         assert_eq!(
             name.split('/').next(),
             Some("batch"),
-            "{name} is another processor"
+            "{name} is not a batch processor"
         );
         checked_fields(processor, BATCH_PROCESSOR_KEYS, name);
     }
@@ -120,13 +120,13 @@ fn check_collector_config(config: &Value) -> Vec<&str> {
     for (name, exporter) in exporters {
         assert!(
             ["otlphttp", "otlp_http"].contains(&name.split('/').next().unwrap()),
-            "{name} is another exporter"
+            "{name} is not an OTLP/HTTP exporter"
         );
         let exporter = checked_fields(exporter, OTLP_EXPORTER_KEYS, name);
         let endpoint = exporter["endpoint"].as_str().unwrap();
         assert!(
             endpoint.starts_with("http") && !endpoint.contains("/v1/"),
-            "{endpoint}: the exporter adds the path"
+            "{endpoint} should be an HTTP URL without `/v1/`, which the exporter adds"
         );
         assert!(
             exporter["headers"]["authorization"]
@@ -144,7 +144,7 @@ fn check_collector_config(config: &Value) -> Vec<&str> {
     for (name, pipeline) in pipelines {
         assert!(
             CHART_PIPELINES.contains(&name.split('/').next().unwrap()),
-            "{name} is no signal"
+            "{name} is not a logs, metrics or traces pipeline"
         );
         let pipeline = checked_fields(pipeline, PIPELINE_KEYS, name);
         for (part, defined) in [("exporters", exporters), ("processors", &processors)] {
@@ -158,7 +158,7 @@ fn check_collector_config(config: &Value) -> Vec<&str> {
                 .collect();
             assert!(
                 missing.is_empty(),
-                "{name} uses {part} that are not there: {missing:?}"
+                "{name} uses {part} that are not defined: {missing:?}"
             );
         }
         assert!(pipeline["exporters"].is_array(), "{name} leads nowhere");
@@ -174,7 +174,7 @@ fn the_collector_accepts_every_recipe() {
     assert_eq!(
         (charts.len(), configurations.len()),
         (2, 1),
-        "the manual has other recipes: check them too"
+        "the number of Collector configurations in the manual has changed; update this test"
     );
     for chart in charts.into_iter().map(Value::Object) {
         let values = checked_fields(&chart, HELM_CHART_KEYS, "the chart's values");
@@ -191,7 +191,7 @@ fn the_collector_accepts_every_recipe() {
                 check_collector_config(config)
                     .iter()
                     .all(|pipeline| CHART_PIPELINES.contains(pipeline)),
-                "the chart gives other pipelines no receiver"
+                "only the chart's default pipelines may be used, because others get no receiver"
             );
         }
     }
@@ -203,7 +203,10 @@ fn the_collector_accepts_every_recipe() {
                 "{pipeline} would replace the user's own pipeline"
             );
             let pipeline = &configuration["service"]["pipelines"][pipeline];
-            assert!(pipeline["receivers"].is_array(), "{pipeline} gets nothing");
+            assert!(
+                pipeline["receivers"].is_array(),
+                "{pipeline} has no receivers"
+            );
             // The last processor must be `batch`. Otherwise a full exporter queue makes the
             // receivers reject data that the user's own pipelines have already accepted.
             let last = pipeline["processors"]
@@ -212,7 +215,7 @@ fn the_collector_accepts_every_recipe() {
                 .and_then(Value::as_str);
             assert!(
                 last.is_some_and(|last| last.starts_with("batch/")),
-                "{pipeline} passes errors on to the receivers"
+                "{pipeline} should end with a batch processor, or export errors reach the receivers"
             );
         }
     }

@@ -69,7 +69,7 @@ pub enum NodeError {
     #[error("node {id}: {why}")]
     Config {
         id: u64,
-        /// The contradiction and how to resolve it.
+        /// What is wrong with the node's configuration, and how to fix it.
         why: String,
     },
     #[error("cannot listen on {address}: {error}")]
@@ -226,7 +226,7 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
     Ok(handle)
 }
 
-/// Keeps the address book in line with the newest membership, committed or not, because replication
+/// Updates the nodes' addresses from the newest membership, committed or not, because replication
 /// to a new node starts before the commit.
 async fn sync_addresses_with_membership(raft: Raft, addresses: AddressBook) {
     let mut metrics = raft.server_metrics();

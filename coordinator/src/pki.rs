@@ -100,7 +100,7 @@ fn create_ca_and_certificates(
         issue_certificate(dir, &issuer, principal, hosts)?;
     }
     create_signing_key(dir)?;
-    // Written last: if this file exists, all others do.
+    // Write the CA certificate last, so that its presence means that all other files exist.
     write_with_mode(&ca_path, ca_certificate.pem().as_bytes(), 0o644)
 }
 

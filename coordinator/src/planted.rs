@@ -16,7 +16,7 @@ pub enum Fault {
     ConflictKeptOnDisk,
     /// Purges the log before the snapshot that replaces it is durable.
     SnapshotNotSynced,
-    /// Leaves the stored answers for retried requests out of snapshots.
+    /// Leaves the cached answers, which deduplicate retried requests, out of snapshots.
     SnapshotWithoutAnswers,
     /// Serves reads from the current state without confirming the leader.
     ReadWithoutQuorum,
@@ -30,9 +30,10 @@ pub enum Fault {
     ForwardedUnderNewId,
     /// Lets a restarted leader continue in its old term.
     LeaderRestored,
-    /// Does not rewrite the last log file on start.
+    /// Does not rewrite the last log file on start, although its content may be only in the page
+    /// cache.
     LastFileTrusted,
-    /// Writes the commit hint even after the log has failed.
+    /// Writes the last committed log id (the commit hint) even after a log write has failed.
     HintAfterFailure,
 }
 

@@ -122,7 +122,7 @@ mod tests {
         let foreign = identity(&theirs, &kim).sign(b"silence inc-1").unwrap();
         assert!(
             reader.signer_of(b"silence inc-1", &foreign).is_err(),
-            "another CA has issued the certificate"
+            "a signature with a certificate from another CA should be rejected"
         );
         // Combine one principal's certificate with another principal's signature.
         let of_dashboard = reader.sign(b"silence inc-1").unwrap();

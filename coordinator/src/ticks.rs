@@ -27,8 +27,8 @@ pub async fn propose_ticks<C: NodeEnvironment>(node: Arc<Node<C>>, every_ms: u64
         C::sleep_until(next).await;
         node.machine
             .read(|state| export_violation_counts(state.violations()));
-        // Commands can be large. With `snapshot_every` alone, a restart might have to apply
-        // gigabytes.
+        // Also trigger snapshots by size: commands can be large, so with `snapshot_every` alone a
+        // restart might have to replay gigabytes.
         if node.machine.bytes_since_snapshot() > SNAPSHOT_THRESHOLD_BYTES
             && let Err(error) = node.raft.trigger().snapshot().await
         {
@@ -60,7 +60,8 @@ pub async fn propose_ticks<C: NodeEnvironment>(node: Arc<Node<C>>, every_ms: u64
     }
 }
 
-/// Every node exports the replicated counters, so that any of them can be scraped.
+/// Exports the number of violations of each invariant as metrics. The counters are replicated, so
+/// any node can be scraped.
 fn export_violation_counts(violations: &BTreeMap<Invariant, u64>) {
     for invariant in Invariant::ALL {
         let count = violations.get(&invariant).copied().unwrap_or(0);

@@ -38,8 +38,8 @@ impl Default for RaftTimers {
 }
 
 impl RaftTimers {
-    /// Returns the timers of one node. Nodes build their snapshots at different intervals, so that
-    /// usually only one of them is busy with it.
+    /// Returns the timers for node `id`. Each node gets a different snapshot interval, so that
+    /// nodes rarely build snapshots at the same time.
     #[must_use]
     pub fn for_node(&self, id: u64) -> Self {
         Self {
@@ -61,7 +61,7 @@ impl RaftTimers {
             install_snapshot_timeout: self.snapshot_timeout_ms,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             max_in_snapshot_log_to_keep: self.entries_kept,
-            // `DiskLog` limits a batch by its bytes.
+            // This limit can be high, because `DiskLog` also limits the size of a batch in bytes.
             max_payload_entries: 4096,
             // At least as many as the calls that a node accepts at once, so that entries from the
             // leader never wait behind them.

@@ -10,14 +10,14 @@ use picket_core::ledger::EntryState;
 use picket_core::ports::Coordinator as _;
 use std::time::Duration;
 
-/// Number of ended entries that are searched in addition to the open ones.
+/// Number of finished ledger entries to fetch in addition to the unfinished ones.
 const SETTLED_ENTRIES_MAX: usize = 50;
 /// How long `picket stop` reports progress.
 const STOP_PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum time for which `picket approve` waits for the action to start or end. It covers the
 /// delays of both the agent and the actuator.
 const ACTION_START_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time between two queries.
+/// Time between two queries to the coordinator while a command waits for a result.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Commands that decide on actions or stop them.
@@ -54,7 +54,7 @@ pub enum ActCommand {
     Resolve {
         /// Id of the ledger entry.
         id: String,
-        /// Record the action as settled or failed, or undo it.
+        /// Record the action as finished (`settled`) or as failed, or undo it.
         #[arg(long = "as", value_parser = ["settled", "failed", "undo"])]
         how: String,
         /// Print JSON.
@@ -70,7 +70,7 @@ pub enum ActCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Release the STOP. Agents stay in Observe.
+    /// Release the emergency stop. Agents stay in the Observe phase until they are promoted again.
     Resume {
         /// Print JSON.
         #[arg(long)]
@@ -222,8 +222,8 @@ async fn wait_for_start(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String>
     Ok("the action has no result yet; follow it with `picket incident ls`".to_owned())
 }
 
-/// Describes the result of an approved action. Returns `None` until its write has ended, because a
-/// claimed action can still fail.
+/// Describes the result of an approved action. Returns `None` while the actuator is still executing
+/// it, because it can still fail.
 #[must_use]
 pub fn describe_result(entry: &LedgerEntry) -> Option<String> {
     match entry.state {
@@ -243,8 +243,8 @@ pub fn describe_result(entry: &LedgerEntry) -> Option<String> {
     }
 }
 
-/// Prints the progress of STOP. STOP blocks new actions at once, but actions that were already
-/// claimed may still write for a while.
+/// Prints the progress of STOP. STOP blocks new actions at once, but actions that an actuator has
+/// already started may still write for a while.
 async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Result<()> {
     let client = user_client(wiring)?;
     let until = tokio::time::Instant::now() + STOP_PROGRESS_TIMEOUT;
@@ -289,11 +289,11 @@ fn describe_stop(stop: &StopView) -> String {
     match (stop.stopping, stop.open_claims) {
         (false, _) => "stopped".to_owned(),
         (true, 0) => format!(
-            "stopping: the fences of {} are not confirmed",
+            "stopping: waiting for the actuators of {} to block delayed writes",
             missing.join(", ")
         ),
         (true, n) => format!(
-            "stopping: waiting for {n} action{} in flight",
+            "stopping: waiting for {n} running action{} to finish",
             if n == 1 { "" } else { "s" }
         ),
     }
@@ -316,11 +316,11 @@ mod tests {
                 open_claims: 2,
                 ..missing.clone()
             }),
-            "stopping: waiting for 2 actions in flight"
+            "stopping: waiting for 2 running actions to finish"
         );
         assert_eq!(
             describe_stop(&missing),
-            "stopping: the fences of east are not confirmed"
+            "stopping: waiting for the actuators of east to block delayed writes"
         );
         assert_eq!(
             describe_stop(&StopView {

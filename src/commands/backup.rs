@@ -35,7 +35,8 @@ pub async fn back_up(wiring: &Wiring, options: &BackupOptions) -> anyhow::Result
         .context("the coordinator sent an invalid backup, which was not saved")?
         .head;
     backup::save(&options.file, &bytes)?;
-    // This must come last, because actuators delete the journal records that a backup covers.
+    // Tell the coordinator only after the file is saved, because actuators then delete the journal
+    // records that the backup covers.
     super::submit_as_user(
         wiring,
         Command::BackupTaken {
@@ -97,9 +98,10 @@ pub struct RestoreOptions {
 
 #[derive(Clone, Debug, clap::Subcommand)]
 enum RestoreCommand {
-    /// Show what the restored coordinator waits for before `picket resume` can release it.
+    /// Show what must still happen after a restore before `picket resume` can release STOP.
     Status,
-    /// Continue without the lost journal of a cluster. The results of its actions become unknown.
+    /// Finish the restore without the lost journal of a cluster's actuator. The results of its
+    /// actions become unknown.
     Waive {
         /// Name of the cluster.
         cluster: String,
@@ -226,7 +228,7 @@ fn print_status(status: &CoordinatorStatus, json: bool) -> anyhow::Result<()> {
     if !fences_missing.is_empty() {
         is_ready = false;
         println!(
-            "- fences are not raised in: {} (their actuators raise them at startup)",
+            "- fencing tokens are not raised yet in: {} (their actuators raise them at startup)",
             names(fences_missing)
         );
     }

@@ -9,7 +9,8 @@ use picket_core::ports::Coordinator as _;
 /// Clusters that the coordinator serves.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ClusterCommand {
-    /// List clusters with the age of their facts and the state of their breakers.
+    /// List clusters with the age of their observer's last report and the state of their circuit
+    /// breakers.
     Ls {
         /// Print JSON.
         #[arg(long)]

@@ -62,7 +62,7 @@ pub enum DbCommand {
     Audit(history::AuditArgs),
 }
 
-/// Sends a query to the dashboard process, which owns the store, and returns the response.
+/// Sends a query to the dashboard process, which runs the store, and returns the response.
 pub async fn connect_and_query_store(
     wiring: &Wiring,
     question: &Question,
@@ -123,8 +123,8 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
                 return super::print_json(&pruned);
             }
             println!(
-                "removed {} decisions, {} incidents, {} grades, {} audit records, {} measures and \
-                 the baselines of {} workloads",
+                "removed {} decisions, {} incidents, {} grades, {} audit records, {} metric \
+                 summaries and the baselines of {} workloads",
                 pruned.decisions,
                 pruned.incidents,
                 pruned.grades,
@@ -241,7 +241,7 @@ fn print_store_status(status: &OwnerStatus) -> anyhow::Result<()> {
         print_table_stats(status, store);
     }
     if status.store.as_ref().is_some_and(|store| store.hypertables) {
-        println!("measures are in hypertables of TimescaleDB");
+        println!("metrics are stored in TimescaleDB hypertables");
     }
     if status.store.as_ref().is_some_and(|store| store.pgvector) {
         println!("runbooks are searched with pgvector");

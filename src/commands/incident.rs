@@ -95,8 +95,8 @@ async fn read_incidents_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<Incident
     Ok(records)
 }
 
-/// Returns the incidents that changed in the last `since_ms` milliseconds, or only the one with the
-/// given id.
+/// Returns the stored incidents that changed in the last `since_ms` milliseconds, or only the one
+/// with the given id.
 async fn read_incidents_from_store(
     wiring: &Wiring,
     since_ms: i64,

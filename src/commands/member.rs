@@ -131,7 +131,8 @@ fn reason_not_caught_up(view: &MembersView, id: u64) -> anyhow::Result<Option<St
     if view.removed.contains(&id) {
         bail!("node {id} is no longer a member");
     }
-    // The view may come from the new node, which knows no members until it receives the log.
+    // The member list may come from the new node itself, which knows no members until it receives
+    // the Raft log.
     let Some(member) = view.member(id) else {
         return Ok(Some("the node that answered does not list it".to_owned()));
     };

@@ -8,16 +8,17 @@ use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::Coordinator as _;
 
-/// Show and change the phases of agents.
+/// Show and change the autonomy phases of agents.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PhaseCommand {
-    /// Show each agent's phase, its evidence, and what the next phase requires.
+    /// Show each agent's autonomy phase, its track record, and what promotion to the next phase
+    /// requires.
     Show {
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Promote an agent that meets the requirements of the next phase.
+    /// Promote an agent to the next autonomy phase if it meets that phase's requirements.
     Promote {
         /// Agent to promote: sre, finops or secops.
         #[arg(value_parser = parse_agent)]
@@ -26,9 +27,10 @@ pub enum PhaseCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Discard an agent's evidence after a change of its model. It starts again in Observe.
+    /// Discard an agent's track record, for example after its model has changed. The agent starts
+    /// again in the Observe phase.
     Restart {
-        /// Agent whose evidence to discard: sre, finops or secops.
+        /// Agent whose track record to discard: sre, finops or secops.
         #[arg(value_parser = parse_agent)]
         agent: AgentKind,
         /// Reason for the audit log.
@@ -38,7 +40,7 @@ pub enum PhaseCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Demote an agent to Observe.
+    /// Demote an agent to the Observe phase, in which its actions are recorded but not executed.
     Demote {
         /// Agent to demote: sre, finops or secops.
         #[arg(value_parser = parse_agent)]
@@ -171,7 +173,7 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
     }
 }
 
-/// Prints a note if a cap in the policy limits an agent to a lower phase.
+/// Prints a note if the policy limits the agent to a lower autonomy phase than `phase`.
 fn warn_if_phase_is_capped(policy: &Policy, agent: AgentKind, phase: Phase) {
     let highest = policy.highest_phase(agent);
     if highest < phase {

@@ -1,5 +1,5 @@
-//! `picket policy …`: changes limits, approvals, caps, freezes and the user's own rules while the
-//! coordinator runs.
+//! `picket policy …`: changes limits, approvals, autonomy limits, change freezes and the user's own
+//! rules while the coordinator runs.
 
 use super::phase::parse_agent;
 use super::policy_file::read;
@@ -15,7 +15,8 @@ use picket_core::policy::Policy;
 use picket_core::ports::Coordinator as _;
 use std::path::PathBuf;
 
-/// Manage limits, approval requirements, phase caps, freezes and rules.
+/// Manage safety limits, approval requirements, limits on agents' autonomy, change freezes and
+/// rules.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PolicyCommand {
     /// Print the current policy in the format that `picket policy set` accepts.
@@ -34,7 +35,7 @@ pub enum PolicyCommand {
     },
     /// Replace the policy with the contents of a file.
     ///
-    /// The policy applies immediately, including to actions that are permitted but not yet claimed.
+    /// The policy applies immediately, including to actions that are permitted but not yet started.
     /// Start from the output of `picket policy show` and keep its `version`: the command fails if
     /// the policy has changed since then.
     Set {

@@ -179,7 +179,7 @@ fn find_schedule_problem(when: &SpannedYamlMap) -> Option<String> {
 }
 
 /// Returns the first key that the policy does not have. An ignored misspelt key would be dangerous:
-/// a cap without its condition applies to all actions.
+/// an entry in `caps` that loses its condition limits all actions.
 fn find_unknown_key(given: &Value, understood: &Value) -> Option<String> {
     let within = |key: String, rest: Option<String>| rest.map(|rest| format!("{key}.{rest}"));
     match (given, understood) {

@@ -42,7 +42,8 @@ pub struct ReplayOptions {
 const REPLAY_CLUSTER_NAME: &str = "recorded";
 /// Sample interval of the NAB and PetShop data sets.
 const DATA_SET_SAMPLE_INTERVAL_MS: i64 = 300_000;
-/// Event time between two steps of an agent that reads live telemetry.
+/// Time between two steps of an agent that reads live telemetry, measured in the telemetry's
+/// timestamps.
 const LIVE_STEP_INTERVAL_MS: i64 = 5_000;
 /// Maximum size of a replayed request. A file may contain larger requests than a Collector would
 /// send.
@@ -204,8 +205,8 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the event time between two steps. For OTLP requests, it matches the agent's real step at
-/// this speed, but is never shorter than with live telemetry.
+/// Returns how much recorded time one agent step covers. For data sets, this is their sample
+/// interval. For OTLP files, it grows with `speed`, but is at least the live interval.
 fn step_interval_ms(recordings: &[Recording], speed: f64) -> i64 {
     if recordings
         .iter()

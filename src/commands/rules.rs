@@ -15,7 +15,8 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Maximum number of entries that are read. A coordinator keeps fewer.
+/// Maximum number of finished ledger entries to fetch. The coordinator keeps fewer, so this fetches
+/// all of them.
 const ENTRIES_MAX: usize = 100_000;
 
 /// Checks a file of rules and lists them. Does not contact the coordinator.
@@ -120,7 +121,7 @@ impl AgentRules {
 /// file with a rule query or a ledger entry.
 ///
 /// # Errors
-/// Returns an error if there is no question in it, or if the rules cannot be read.
+/// Returns an error if it is neither of these, or if the rules cannot be read.
 pub async fn explain(
     wiring: &Wiring,
     question: &str,

@@ -15,7 +15,7 @@ use picket_store::{
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// What agents would have done in Observe.
+/// Reports on the actions that agents proposed in the Observe phase, which are not executed.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum ShadowCommand {
     /// List what each agent would have done, when and why, and what happened instead.

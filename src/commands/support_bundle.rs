@@ -28,7 +28,8 @@ pub struct SupportBundleOptions {
     json: bool,
 }
 
-/// Writes the bundle. For a component that does not answer, it contains the error.
+/// Writes the support bundle. If a component does not respond, the bundle contains the error in
+/// place of its data.
 ///
 /// # Errors
 /// Returns an error if the file exists or cannot be written.

@@ -21,7 +21,8 @@ use std::time::Duration;
 
 /// How long one query to the ledger waits for a change, in real time.
 const LEDGER_WATCH_TIMEOUT_MS: u64 = 500;
-/// Real time between two steps. It is short, because each step already blocks on the ledger watch.
+/// Real time between two iterations of the actuator's loop. It is short, because each one already
+/// waits for a change in the ledger.
 const STEP_INTERVAL_MS: u64 = 20;
 
 /// Real time between two checks that the GitOps controllers sync Picket's commits.
@@ -126,7 +127,8 @@ pub async fn run_with_wrapped_ports<
     Ok(())
 }
 
-/// Logs problems of the delivery from git to the cluster, as long as the process runs.
+/// Logs a warning when a GitOps controller has trouble syncing Picket's commits to the cluster.
+/// Runs as long as the process.
 async fn log_delivery_problems(mut deliveries: DeliveryWatch, clock: Clock) {
     let mut ticks = tokio::time::interval(GITOPS_POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

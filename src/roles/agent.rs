@@ -29,7 +29,7 @@ use std::time::{Duration, Instant};
 
 /// Real time between two checks for new rules.
 const RULES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
-/// Real time between two steps.
+/// Real time between two iterations of the agents' loop.
 const STEP_INTERVAL_MS: u64 = 250;
 
 /// Returns the profile of an agent.
@@ -51,7 +51,7 @@ pub fn load_shared_retriever() -> anyhow::Result<Arc<Retriever>> {
     load_retriever().map(Arc::new)
 }
 
-/// Same as [`retriever`], but returns an owned value that the caller can extend.
+/// Same as [`load_shared_retriever`], but returns an owned value that the caller can extend.
 ///
 /// # Errors
 /// Returns an error if the model is missing.
@@ -167,7 +167,7 @@ async fn refresh_rules(
     }
 }
 
-/// Runs these agents on one detector until the process should exit.
+/// Runs the given agents, which share one anomaly detector, until the process should exit.
 ///
 /// # Errors
 /// Returns an error if they cannot start.
@@ -208,8 +208,8 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         .iter()
         .map(|&kind| parts::health_reporter(wiring, Part::Agent { kind }, Some(bus.clone())))
         .collect();
-    // Each process uses a new name, so that it reads the stream from the oldest message and learns
-    // the baselines again.
+    // Each process uses a new bus consumer name, so that it reads the telemetry stream from the
+    // oldest message and learns the baselines again.
     let nonce = rand::random::<u16>();
     let mut agents = AgentGroup::new(
         members,
@@ -243,7 +243,8 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
 }
 
 fn model_panel(wiring: &Wiring) -> anyhow::Result<ModelPanel<HttpModel>> {
-    // Calls to models take real time, so convert the interval.
+    // Convert the agent's interval from the mesh's clock to real time, in which model calls are
+    // timed.
     let interval_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
     let mut panel = crate::models::build_model_panel(&wiring.config, interval_ms, |name| {
         std::env::var(name).ok()

@@ -47,7 +47,7 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<ChatService>> {
     )
     .await?;
     if let Some(address) = chat.address() {
-        tracing::info!(%address, "listening for chat button presses");
+        tracing::info!(%address, "listening for chat button clicks");
     }
     Ok(Some(chat))
 }

@@ -34,7 +34,7 @@ pub fn state_machine_settings(config: &Config, demonstration: bool) -> Settings 
         caps: Vec::from_iter(current_phase.and_then(super::site_phase::global_phase_cap)),
         demonstration,
         // Release the namespace's lease while the observer grades an action. Only new actions on
-        // the same target have to wait for the grade (docs/protocol.md, "Succession").
+        // the same target have to wait for the grade (see "Succession" in docs/protocol.md).
         lease_through_observing: false,
         permit_ttl_ms: timing.permit_ttl.ms(),
         act_deadline_ms: timing.act_deadline.ms(),

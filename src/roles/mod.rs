@@ -47,7 +47,8 @@ pub async fn shutdown_signal() {
     }
 }
 
-/// Runs steps until the process should exit, and reports the result of each.
+/// Calls `step` repeatedly until the process should exit, and reports each result as the
+/// component's health.
 pub async fn run_steps_until_shutdown(
     every_ms: u64,
     reporter: &dyn WorkReporter,

@@ -1,5 +1,5 @@
-//! `picket observer`: publishes the service graph and the facts of one cluster, and grades actions
-//! there.
+//! `picket observer`: publishes the service graph and the current state of one cluster, and grades
+//! the results of actions there.
 
 use super::pager::Pager;
 use crate::counted::InstrumentedPort;
@@ -12,7 +12,7 @@ use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_detection::exporters::raw_queried_series_names;
 
-/// Real time between two steps.
+/// Real time between two iterations of the observer's loop.
 const STEP_INTERVAL_MS: u64 = 250;
 
 /// Runs the observer until it should exit.
@@ -25,8 +25,8 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let config = &wiring.config;
     let settings = ObserverSettings {
         cluster: cluster.into(),
-        // Each process uses a new name, so that it reads the stream from the oldest message and
-        // learns the baselines again.
+        // Each process uses a new bus consumer name, so that it reads the telemetry stream from the
+        // oldest message and learns the baselines again.
         name: format!("observer-{}", rand::random::<u32>()),
         facts_period_ms: config.timing.facts_period.ms(),
         graph_refresh_ms: config.observability.dependency_graph_refresh_interval.ms(),

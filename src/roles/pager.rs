@@ -12,7 +12,7 @@ pub struct Pager {
     receiver: Option<Result<(Client, Url), String>>,
 }
 
-/// Timeout for a page.
+/// Timeout of the HTTP request that delivers a page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Pager {

@@ -13,8 +13,8 @@ const BACKOFF: Backoff = Backoff {
     max_ms: 30_000,
 };
 
-/// Returns the policy cap that limits all agents to the phase `at_most`, or `None` for the highest
-/// phase.
+/// Returns the policy entry that limits all agents to the autonomy phase `at_most`. Returns `None`
+/// for the highest phase, which needs no limit.
 pub(super) fn global_phase_cap(at_most: Phase) -> Option<PhaseCap> {
     (at_most < Phase::Autonomous).then_some(PhaseCap {
         agent: None,
@@ -25,8 +25,8 @@ pub(super) fn global_phase_cap(at_most: Phase) -> Option<PhaseCap> {
     })
 }
 
-/// Removes the cap for the `previous` value of `current_phase`, and adds the cap for `wanted`. All
-/// other caps stay, so that a restart never removes a cap that a user has set.
+/// Replaces the autonomy limit for the `previous` value of `current_phase` with the one for
+/// `wanted`. All other limits stay, so that a restart never removes one that a user has set.
 fn replace_cap(mut caps: Vec<PhaseCap>, previous: Option<Phase>, wanted: Phase) -> Vec<PhaseCap> {
     let outdated = previous
         .filter(|phase| *phase != wanted)
@@ -39,7 +39,8 @@ fn replace_cap(mut caps: Vec<PhaseCap>, previous: Option<Phase>, wanted: Phase) 
     caps
 }
 
-/// Retries until the policy has the configured cap. Does nothing if the key is not set.
+/// Retries until the coordinator's policy limits all agents to the configured `current_phase`. Does
+/// nothing if that key is not set.
 pub(super) async fn apply_configured_phase(wiring: Wiring, person: CoordinatorClient) {
     let Some(wanted) = wiring.config.orchestration.phased_rollout.current_phase else {
         return;
@@ -60,7 +61,8 @@ async fn try_apply_phase(
     let file = wiring
         .ensure_data_dir("dashboard")?
         .join("current-phase.json");
-    // Without a readable file no cap is removed, which is the safe choice.
+    // If the previous setting cannot be read, no autonomy limit is removed, which is the safe
+    // choice.
     let previous = std::fs::read(&file)
         .ok()
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -73,7 +75,7 @@ async fn try_apply_phase(
             ..current
         });
         crate::commands::submit_with_client(person, Command::SetPolicy { policy }).await?;
-        tracing::info!(current_phase = %wanted, "changed the policy's cap for all agents");
+        tracing::info!(current_phase = %wanted, "changed the autonomy limit for all agents");
     }
     std::fs::write(&file, serde_json::to_vec(&wanted)?)
         .with_context(|| format!("{}: cannot be written", file.display()))

@@ -1,4 +1,4 @@
-//! Runs the [store](docs/store.md). The dashboard process owns the store, because every mesh has
+//! Runs the [store](docs/store.md). It runs in the dashboard process, because every mesh has
 //! exactly one dashboard, which already reads the ledger and the bus.
 
 mod audit_copy;
@@ -75,7 +75,8 @@ pub fn resolve_location(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
     match PostgresSettings::new(&url, None, None) {
         Ok(server) => Ok(StoreLocation::Server(Box::new(with_vectors(server)))),
         Err(why) => {
-            // The variable may be meant for another program.
+            // `DATABASE_URL` may be meant for another program, so an unusable value is only a
+            // warning.
             tracing::warn!(
                 why,
                 "{DATABASE_VARIABLE} is not a usable PostgreSQL URL; using a file for the store"

@@ -185,6 +185,6 @@ async fn alert_incident_survives_restarts() {
             .filter(|id| !first.contains(id))
             .count(),
         0,
-        "it was opened once"
+        "the alert should not have opened another incident"
     );
 }

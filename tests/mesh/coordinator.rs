@@ -145,7 +145,7 @@ fn error_of(config: &Path, args: &[&str]) -> String {
             .filter(|l| l.starts_with("picket: "))
             .count(),
         1,
-        "one line: {printed}"
+        "the error should be one line: {printed}"
     );
     printed
 }
@@ -193,7 +193,7 @@ fn manages_backs_up_and_restores_group() {
     });
     assert_eq!(voters(&view), [1, 2, 3]);
 
-    // Leases for other automation.
+    // Acquire and use leases as an external script would.
     let held = json_output_of(
         &config,
         &[
@@ -285,7 +285,7 @@ fn manages_backs_up_and_restores_group() {
     );
     assert!(error_of(&config, &["policy", "set", file]).contains("does not follow"));
 
-    // Resets the evidence for an agent's promotion, then tries to retire an unknown cluster.
+    // Resets an agent's track record, then tries to retire an unknown cluster.
     assert_eq!(
         json_output_of(
             &config,
@@ -422,11 +422,11 @@ fn manages_backs_up_and_restores_group() {
     assert!(stdout_of(&restored, &["restore", "status"]).contains("restored by human:operator"));
     assert!(
         error_of(&restored, &["resume"]).contains("may last until"),
-        "the wait is not over"
+        "resume should be refused during the waiting time after a restore"
     );
     assert!(
         error_of(&restored, &["restore", "waive", "east", "--why", "lost"]).contains("not known"),
-        "no actuator ever registered"
+        "waiving should fail for a cluster whose actuator never registered"
     );
     assert!(
         error_of(&restored, &["lease", "acquire", "ext:repository/new"])
@@ -443,9 +443,9 @@ fn manages_backs_up_and_restores_group() {
         .unwrap()
         .iter()
         .find(|l| l["scope"] == "ns:east/shop")
-        .expect("what was promised is restored");
+        .expect("the lease in the backup should be restored");
     assert!(
         shop["token"].as_u64().unwrap() > third,
-        "I2, also above what was issued after the backup"
+        "the restored token should exceed those issued after the backup (I2)"
     );
 }

@@ -21,7 +21,7 @@ fn demo_meets_its_targets() {
         }
         println!("draw {draw} missed: {}", missed.join("; "));
     }
-    panic!("{ATTEMPTS_MAX} draws in a row missed what the demo promises");
+    panic!("{ATTEMPTS_MAX} runs in a row missed the demo's targets");
 }
 
 /// Runs the demo, checks the invariants and returns the report.

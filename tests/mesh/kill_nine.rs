@@ -20,10 +20,10 @@ async fn run_with_crash(seed: u64, victim: impl AsyncFn(&DemoRun) -> String) -> 
             return run;
         }
     }
-    panic!("{ATTEMPTS_MAX} writes in a row were turned away");
+    panic!("{ATTEMPTS_MAX} writes in a row were rejected");
 }
 
-/// Returns the run after its action has settled, or `None` if the action's write was rejected.
+/// Returns the run after its action has finished, or `None` if the action's write was rejected.
 async fn try_run_with_crash(
     seed: u64,
     victim: &impl AsyncFn(&DemoRun) -> String,
@@ -55,7 +55,7 @@ async fn try_run_with_crash(
     assert_eq!(
         ended.id,
         permitted.id,
-        "{victim} was killed: no second act\n{}",
+        "killing {victim} should not cause a second action\n{}",
         run.output_text()
     );
     if let (EntryState::Failed, Some(Report::NoEffect { why })) = (ended.state, &ended.report) {
@@ -93,7 +93,7 @@ async fn try_run_with_crash(
     );
     assert_eq!(
         deployment["metadata"]["generation"], 2,
-        "made once, written once: {deployment:#}"
+        "the Deployment should have been changed exactly once: {deployment:#}"
     );
     let limit =
         deployment["spec"]["template"]["spec"]["containers"][0]["resources"]["limits"]["memory"]
@@ -162,7 +162,7 @@ async fn assert_stop_raises_fencing_tokens(run: &DemoRun) {
         run.output_text()
     );
     let notes = String::from_utf8_lossy(&stopped.stderr);
-    assert_eq!(notes, "", "both actuators report that they skip nothing");
+    assert_eq!(notes, "", "no actuator should report a skipped namespace");
     let stop = operator.status().await.unwrap().stop;
     assert_eq!(
         (

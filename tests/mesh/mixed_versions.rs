@@ -379,7 +379,10 @@ async fn rolling_upgrade_loses_nothing() {
                 .contains("newer rules")
         })
     };
-    assert!(!newer_rules(&group), "one node does not know them");
+    assert!(
+        !newer_rules(&group),
+        "the newer rules should stay off while one node runs the old version"
+    );
 
     group.start_node(3, new);
     eventually("the newer rules are in force", async || {

@@ -337,6 +337,6 @@ async fn detects_faults_through_discovered_prometheus() {
     );
     assert!(
         after_s.values().all(|after_s| *after_s >= 0),
-        "told before it began: {after_s:?}"
+        "an incident was reported before its fault began: {after_s:?}"
     );
 }

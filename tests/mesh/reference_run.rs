@@ -29,9 +29,9 @@ use std::time::{Duration, Instant};
 pub const REFERENCE_CONFIG: &str = include_str!("../fixtures/sre-agent-config.yaml");
 const CLUSTER: &str = "sandbox-east";
 const SEED: u64 = 31;
-/// The highest speed that the default timing allows.
+/// The highest clock speed at which the default timeouts still work.
 const CLOCK_SPEEDUP: f64 = 3.0;
-/// Event time before the first fault.
+/// Time before the first fault, in seconds on the mesh's accelerated clock.
 const FIRST_FAULT_AFTER_S: f64 = 20.0;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -279,6 +279,6 @@ impl ReferenceRun {
             );
         }
         let incidents = run_successfully(&mut self.command(&["incident", "ls"]));
-        panic!("still not so: {what}\n{incidents}");
+        panic!("timed out waiting for: {what}\n{incidents}");
     }
 }

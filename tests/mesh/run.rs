@@ -170,7 +170,7 @@ impl DemoRun {
             }
             assert!(
                 Instant::now() < end,
-                "after {} s still not so: {what}\n{}",
+                "timed out after {} s waiting for: {what}\n{}",
                 within.as_secs(),
                 self.output_text()
             );

@@ -6,7 +6,8 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::time::Duration;
 
-/// A silent process is noticed after half a minute; the rest allows for a slow machine.
+/// A process that stops reporting is detected after 30 s. The rest of the timeout allows for a slow
+/// machine.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn dashboard_snapshot(run: &DemoRun) -> Option<Value> {

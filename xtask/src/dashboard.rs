@@ -17,7 +17,8 @@ use step::Step;
 const UI_PACKAGE: &str = "picket-dashboard-ui";
 const WASM_FILE_STEM: &str = "picket_dashboard_ui";
 const WASM_TARGET: &str = "wasm32-unknown-unknown";
-/// The lock file is not among the sources, because most of its changes do not concern the page.
+/// The sources whose digest decides whether the page is rebuilt. `Cargo.lock` is left out, because
+/// most of its changes do not affect the page.
 const UI_SOURCE_PATHS: [&str; 4] = [
     "dashboard/ui/src",
     "dashboard/ui/page",

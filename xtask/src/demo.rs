@@ -1,4 +1,5 @@
-//! `cargo xtask demo`: does everything from a fresh clone to a running mesh.
+//! `cargo xtask demo`: installs dependencies, builds Picket and starts the demo, even in a fresh
+//! clone.
 
 use crate::cargo::{cargo, target_directory};
 use crate::{dashboard, model, packages};

@@ -11,7 +11,8 @@ use std::process::{Command, Stdio};
 /// A file and the Debian package that contains it.
 #[derive(Copy, Clone)]
 pub struct Package {
-    /// A program, or another path relative to a folder of programs.
+    /// The file whose presence shows that the package is installed: a program name, or a path
+    /// relative to a `bin` folder.
     file: &'static str,
     debian: &'static str,
     why: &'static str,
@@ -106,7 +107,7 @@ pub const PROTO_FILES: Package = Package {
     debian: "libprotobuf-dev",
     why: "the gRPC client for etcd",
 };
-/// Gives processes their own networks, so that a test can separate them.
+/// Provides `ip`, with which the chaos test creates network namespaces and partitions them.
 pub const IPROUTE: Package = Package {
     file: "ip",
     debian: "iproute2",

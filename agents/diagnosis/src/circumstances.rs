@@ -1,4 +1,5 @@
-//! Decides how owners, update strategies and planned work affect a remedy.
+//! Decides whether a remedy must wait or needs a warning because of a GitOps tool, the workload's
+//! update strategy or a node drain.
 
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::ids::ServiceId;

@@ -12,13 +12,13 @@ fn cosine(a: &[f32], b: &[f32]) -> f32 {
 /// # Panics
 /// Panics if the embedder breaks the contract of the port.
 pub fn assert_embedder_conforms(embedder: &dyn Embedder) {
-    assert!(embedder.dimension() > 0, "a vector has at least one entry");
+    assert!(embedder.dimension() > 0, "the dimension must be positive");
     assert!(
         embedder
             .embed(&[])
-            .expect("no texts, no vectors")
+            .expect("embedding an empty batch must succeed")
             .is_empty(),
-        "no texts must give no vectors"
+        "an empty batch must return no vectors"
     );
     let texts: Vec<String> = [
         "the container was killed because it ran out of memory",
@@ -32,19 +32,21 @@ pub fn assert_embedder_conforms(embedder: &dyn Embedder) {
     .to_vec();
     let embedded = embedder
         .embed_tokens(&texts)
-        .expect("plain texts are embedded");
-    let vectors = embedder.embed(&texts).expect("plain texts are embedded");
-    assert_eq!(vectors.len(), texts.len(), "one vector per text");
+        .expect("embedding plain texts must succeed");
+    let vectors = embedder
+        .embed(&texts)
+        .expect("embedding plain texts must succeed");
+    assert_eq!(vectors.len(), texts.len(), "each text must get one vector");
     assert_eq!(
         vectors,
         embedded.iter().map(|e| e.whole.clone()).collect::<Vec<_>>(),
-        "with tokens or without, the same vectors"
+        "`embed` and `embed_tokens` must return the same text vectors"
     );
     for (text, vector) in texts.iter().zip(&vectors) {
         assert_eq!(
             vector.len(),
             embedder.dimension(),
-            "dimension of the vector of {text:?}"
+            "the vector of {text:?} must have the embedder's dimension"
         );
         assert!(
             vector.iter().all(|x| x.is_finite()),
@@ -57,16 +59,18 @@ pub fn assert_embedder_conforms(embedder: &dyn Embedder) {
     }
     assert_eq!(
         embedded,
-        embedder.embed_tokens(&texts).expect("again"),
+        embedder
+            .embed_tokens(&texts)
+            .expect("embedding the same texts again must succeed"),
         "the same texts must give the same vectors"
     );
     for (text, beside) in texts.iter().zip(&embedded) {
         let alone = &embedder
             .embed_tokens(std::slice::from_ref(text))
-            .expect("alone")[0];
+            .expect("embedding a single text must succeed")[0];
         assert!(
             cosine(&alone.whole, &beside.whole) > 0.999,
-            "the vector of {text:?} must not depend on its neighbours or its place"
+            "the vector of {text:?} must not depend on the other texts in the batch"
         );
         assert_eq!(
             alone.tokens.tokens(),
@@ -86,33 +90,33 @@ pub fn assert_embedder_conforms(embedder: &dyn Embedder) {
     );
     assert!(
         near > far,
-        "similar texts ({near}) must be nearer than others ({far})"
+        "similar texts must have a higher cosine ({near}) than unrelated ones ({far})"
     );
     let long = embedder
         .embed_tokens(&["memory ".repeat(20_000)])
-        .expect("a long text is cut, not refused");
+        .expect("a long text must be truncated, not rejected");
     assert!(
         long.len() == 1 && !long[0].tokens.is_empty(),
-        "what is left of a long text has its vectors"
+        "a truncated text must still have token vectors"
     );
 }
 
-/// Checks the vectors of the tokens: they have length 1 and the stated dimension, an empty text has
-/// none, and similar texts have closer ones.
+/// Checks the token embeddings: they are unit vectors of the stated dimension, an empty text has
+/// none, and similar texts have more similar ones.
 fn assert_token_vectors(embedded: &[Embedding]) {
     for embedding in embedded {
         let tokens = &embedding.tokens;
         assert_eq!(
             tokens.dimension(),
             embedding.whole.len(),
-            "tokens have the dimension of the text"
+            "token vectors must have the same dimension as the text's vector"
         );
         assert!(
             tokens
                 .best_similarities_in(tokens)
                 .iter()
                 .all(|near| (near - 1.0).abs() < 0.01),
-            "a token is nearest to itself, at unit length"
+            "each token vector must have a similarity of 1 with itself"
         );
     }
     assert!(

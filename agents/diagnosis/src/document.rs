@@ -12,11 +12,11 @@ const FRONT_MATTER_KEYS: &str = "title, kind, cause, remedies";
 /// Why a document could not be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KnowledgeError {
-    /// A line is wrong.
+    /// A line of the document is invalid.
     #[error("{document}, line {line}: {why}")]
     Line {
         document: String,
-        /// Counted from 1.
+        /// The line number, starting at 1.
         line: usize,
         /// What is wrong and what is expected instead.
         why: String,

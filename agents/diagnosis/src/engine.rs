@@ -57,8 +57,8 @@ pub struct EngineSettings {
     /// Maximum age of evidence, in ms. For a service that reports rarely, it is extended to three
     /// of its reporting intervals.
     pub evidence_ttl_ms: i64,
-    /// An incident counts as fading if its measurements show no impact for this long. The default
-    /// covers slightly more than two measurement windows.
+    /// An incident counts as self-healing once its measurements have shown no impact for this long.
+    /// The default covers slightly more than two measurement windows.
     pub fading_ms: i64,
     /// A rollout is not named as the cause until it is at least this old.
     pub rollout_grace_ms: i64,
@@ -156,7 +156,7 @@ impl EvidenceEngine {
                 fresh,
             });
         }
-        // The calibrator is fitted to the judged incidents. Without any, it does not
+        // The calibrator is fitted to earlier diagnoses that were graded. Without any, it does not
         // change the probabilities.
         let calibrator = Calibrator::fit(&context.reliability.to_samples());
         let mut weighed = score_all_causes(&fresh, context, &rank_services(&fresh, context));
@@ -422,7 +422,7 @@ impl DiagnosticEngine for EvidenceEngine {
 
 #[allow(
     clippy::too_many_arguments,
-    reason = "the parts of a diagnosis, put together once"
+    reason = "each argument supplies a part of the diagnosis"
 )]
 fn build_diagnosis(
     incident: &Incident,

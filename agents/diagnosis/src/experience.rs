@@ -9,7 +9,8 @@ use picket_core::post_mortem::PostMortem;
 
 /// After this many failures in a row, the remedy is not proposed again.
 const CONSECUTIVE_REMEDY_FAILURES_MAX: u32 = 2;
-/// Older failures are ignored, because the service or the remedy may have changed since.
+/// Failures of a remedy that are older than this are ignored, because the service or the remedy may
+/// have changed since.
 const FAILURE_TTL_MS: i64 = 86_400_000;
 
 /// Returns the post-mortem about this action for this cause on this service.

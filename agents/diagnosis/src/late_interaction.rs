@@ -118,7 +118,7 @@ mod tests {
         assert!(score(0) < 0.5 && score(0) > 0.0, "{}", score(0));
         assert!(
             (score(3) + 1.0).abs() < 1e-6 && (score(99) + 1.0).abs() < 1e-6,
-            "an empty or missing passage scores -1"
+            "an empty or missing passage must score -1"
         );
         assert!(late.prepare_query(&embed_test_tokens("")).is_none());
     }

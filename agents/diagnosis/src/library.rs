@@ -57,7 +57,8 @@ pub fn built_in_documents() -> Vec<Document> {
     DOCUMENTS
         .iter()
         .map(|(id, text)| {
-            crate::parse_document(id, text).expect("shipped documents are parsed by a test")
+            crate::parse_document(id, text)
+                .expect("built-in documents must be valid; a test parses all of them")
         })
         .collect()
 }

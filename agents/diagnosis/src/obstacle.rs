@@ -6,11 +6,11 @@ use picket_core::ports::{ContainerReading, DiagnosisContext, Readings};
 use picket_core::precondition::MEMORY_MIN_BYTES;
 
 const MIB: f64 = 1_048_576.0;
-/// Two readings of a memory limit count as equal if their relative difference is at most this.
+/// Two values of a memory limit count as equal if their relative difference is at most this.
 const LIMIT_TOLERANCE: f64 = 0.01;
 
-/// Returns the container that was killed for memory: the one that the symptom names, or else the
-/// only one with a memory limit.
+/// Returns the container that was OOM-killed: the one that the symptom names, or else the only one
+/// with a memory limit.
 pub(crate) fn killed_container<'a>(
     readings: &'a Readings,
     named: Option<&str>,
@@ -159,7 +159,7 @@ mod tests {
         assert_eq!(
             killed_container(&with(None), None).unwrap().name,
             "cart",
-            "without a limit none is killed for it"
+            "the only container with a memory limit must count as the killed one"
         );
     }
 }

@@ -2,7 +2,7 @@
 
 use picket_core::knowledge::Document;
 
-/// Longer sections are divided into several passages, so that each fits into an embedder's window.
+/// Longer sections are split into several passages, so that the embedder does not truncate them.
 const PASSAGE_MAX_CHARS: usize = 1200;
 
 /// A passage of a document.

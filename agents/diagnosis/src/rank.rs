@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Share of a service's score that is passed on to its callees in each round.
 const SCORE_SHARE_PASSED_TO_CALLEES: f64 = 0.7;
-/// Number of rounds; longer than any realistic chain of calls.
+/// Number of times that scores are propagated from callers to callees. It exceeds the depth of any
+/// realistic call chain.
 const PROPAGATION_ROUNDS: usize = 12;
 /// Anomaly scores are capped at this many standard deviations.
 const ANOMALY_SCORE_MAX: f64 = 10.0;
@@ -33,7 +34,7 @@ const ONSET_BONUS_DECAY_MS: i64 = 120_000;
 const RECENT_CHANGE_BONUS: f64 = 0.5;
 const CHANGE_WINDOW_MS: i64 = 600_000;
 
-/// A service with its rank as the root of the incident.
+/// A service, scored by how likely it is to be the incident's root cause.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RankedService {
     pub service: ServiceId,

@@ -29,7 +29,7 @@ pub struct ScoredCause {
     pub service: ServiceId,
     /// Log-odds against an unknown cause.
     pub score: f64,
-    /// Probability relative to the rival causes and the unknown cause, after applying
+    /// Probability relative to the competing causes and the unknown cause, after applying
     /// [`weights::SOFTMAX_TEMPERATURE`] and [`weights::CONFIDENCE_MAX`].
     pub probability: f64,
     /// The strongest cause that cannot be true at the same time, with its share of the odds.
@@ -150,7 +150,10 @@ fn failed_node(service: &ServiceId, incident: &Incident) -> Option<String> {
     named.find(|node| fails(node)).map(|node| node.name.clone())
 }
 
-#[allow(clippy::too_many_arguments, reason = "one call, in the loop above")]
+#[allow(
+    clippy::too_many_arguments,
+    reason = "a private helper with a single caller"
+)]
 fn score_cause_on_service<'a>(
     cause: Cause,
     place: &'a RankedService,
@@ -216,7 +219,7 @@ fn score_cause_on_service<'a>(
             add(weight, text, EvidenceSource::Graph, context.now);
         }
     }
-    // The odds are below one in a thousand.
+    // Drop causes whose odds against an unknown cause are below one in a thousand.
     if score < weights::UNKNOWN_CAUSE_SCORE - 7.0 {
         return None;
     }
@@ -305,7 +308,7 @@ fn unexplained_symptoms(
 ) -> Vec<(f64, String)> {
     assert!(
         !profile.standalone,
-        "a cause with its own sensor is not weighed against others' symptoms"
+        "unexplained symptoms must not count against a directly detected cause"
     );
     let mut left = weights::UNEXPLAINED_PENALTY_CAP;
     let mut found = Vec::new();
@@ -401,7 +404,7 @@ fn probability_and_strongest_rival(
     )
 }
 
-/// Describes a cause so that "on SERVICE" can follow.
+/// Returns a noun phrase for a cause, to which the caller can append "on SERVICE".
 #[must_use]
 pub const fn cause_description(cause: Cause) -> &'static str {
     match cause {

@@ -37,8 +37,8 @@ pub(crate) fn choose_remedy(
         Cause::SuspiciousWorkload => {
             shown(Symptom::SecurityFinding).any(|a| a.score >= SERIOUS_FINDING_SCORE)
         }
-        // An alert may call a certificate by another name than that of its secret. So the
-        // certificate must be measured or appear in the readings.
+        // An alert's name for a certificate may differ from the name of its Secret. So renew it
+        // only if Picket measured its expiry or the service has a certificate of that name.
         Cause::CertificateExpiring => {
             let is_known = || {
                 context

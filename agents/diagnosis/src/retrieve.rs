@@ -12,7 +12,7 @@ use picket_core::ports::{Embedder, PairScorer, PortError, PortResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Longer queries are cut, because more symptoms do not improve the result.
+/// Longer queries are truncated, because more symptoms do not improve the result.
 const QUERY_MAX_CHARS: usize = 1000;
 /// Maximum number of passages of one document in a result. Otherwise one document could fill the
 /// result and hide others that support a remedy.
@@ -22,9 +22,9 @@ const RERANKED_PASSAGES_MAX: usize = 24;
 
 /// Compares the query with single passages.
 enum PassageIndex {
-    /// By their words, if there is no embedder.
+    /// Compares by keywords (BM25). Used if there is no embedder.
     Words(Bm25),
-    /// By the embeddings of the passages and their tokens.
+    /// Compares by the embeddings of the passages and of their tokens.
     Semantic(SemanticIndex),
 }
 
@@ -35,7 +35,8 @@ pub struct Retriever {
     chunks: Vec<DocumentChunk>,
     /// Index of each chunk's document.
     owners: Vec<usize>,
-    /// Covers whole documents, because the words of an alert are spread over several sections.
+    /// A keyword index of whole documents, because the words of an alert are spread over several
+    /// sections.
     words: Bm25,
     passage_index: PassageIndex,
     scorer: Option<Arc<dyn PairScorer>>,
@@ -356,7 +357,7 @@ mod tests {
     use crate::library::built_in_documents;
     use std::sync::Mutex;
 
-    /// Prefers passages with a certain word and records how many it was asked about.
+    /// A reranker that prefers passages with a certain word and records how many it has scored.
     struct MockScorer {
         word: &'static str,
         nan: bool,

@@ -23,7 +23,7 @@ const RECEDING_SHARE_OF_PEAK: f64 = 0.65;
 const RECEDING_SHARE_OF_PEAK_LONG_INTERVAL: f64 = 0.75;
 /// A reporting interval of at least this length counts as long.
 const LONG_REPORTING_INTERVAL_MS: i64 = 10_000;
-/// Load below this share of the last minute's peak counts as falling.
+/// Load counts as falling once it is below this share of the last minute's peak.
 const LOAD_FALLING_SHARE: f64 = 0.9;
 /// Time after a rollout in which a crash loop may still end by itself.
 const CRASH_GRACE_MS: i64 = 30_000;
@@ -125,7 +125,8 @@ fn transient_load_reason(
         .iter()
         .find(|a| a.symptom == Symptom::TrafficHigh)
     else {
-        // The readings already show more load, but the detector needs a few more windows.
+        // The latest metrics already show more load, but the detector needs a few more measurement
+        // windows to confirm it.
         return leading.map(|_| "the load has only just risen and may fall again".to_owned());
     };
     let name = &loaded.service.name;
@@ -270,7 +271,7 @@ fn receding_impact_reason(
 }
 
 /// Returns why an operator must decide about a rollback: Picket has rolled back already, or no
-/// reading shows that the impact persists and at least one reading is missing. Returns `None` if
+/// metric shows that the impact persists and at least one metric is missing. Returns `None` if
 /// Picket may decide, and for other causes.
 pub(crate) fn manual_rollback_reason(
     cause: Cause,
@@ -312,7 +313,7 @@ pub(crate) fn manual_rollback_reason(
 /// previous revision is now the bad release, which a second rollback would restore.
 fn repeats_rollback(cause: Cause, service: &ServiceId, context: &DiagnosisContext) -> bool {
     let by_picket = |c: &ChangeEvent| c.kind == ChangeKind::PicketRollback && &c.service == service;
-    // A claimed rollback may have been refused, so the cluster must show it too.
+    // The API server may have rejected Picket's rollback, so the revision history must confirm it.
     let shows_rollback = |action| {
         RollbackRisk::find_for_action(&action, context.readings.get(service))
             .contains(&RollbackRisk::AlreadyRolledBack)

@@ -9,7 +9,8 @@ use picket_core::diagnosis::Abstention;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 
-/// Returns for example `checkout slowed because …; I propose to …`.
+/// Returns the summary of a diagnosis with a cause, for example `checkout slowed because …; I
+/// propose to …`.
 #[must_use]
 pub fn describe_cause(
     incident: &Incident,

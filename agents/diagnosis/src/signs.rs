@@ -40,7 +40,7 @@ pub enum Sign {
     CallersComplain,
     /// Its callers see slow calls to it.
     CallersSlow,
-    /// It has no metrics of its own requests.
+    /// The service reports no request metrics.
     Unmeasured,
     /// Its requests wait for a connection. Without pool metrics, only unusually low CPU usage shows
     /// this.
@@ -59,7 +59,7 @@ pub enum Sign {
     RolloutRecent,
     /// Its memory has risen for at least 30 s and is forecast to reach the limit.
     MemoryForecast,
-    /// Its memory rose for at least 45 s, up to the first kill if there was one.
+    /// Its memory usage rose for at least 45 s, measured up to the first OOM kill if there was one.
     MemoryRampLong,
     /// It was OOM-killed, and its memory rose for less time than `MemoryRampLong` requires.
     MemoryRampShort,
@@ -74,9 +74,9 @@ pub enum Sign {
     CpuNearLimit,
     /// Its CPU use is well below the limit.
     CpuModest,
-    /// No other service deviated earlier.
+    /// No other service showed an anomaly before this one.
     FirstToShow,
-    /// Several unrelated services deviated at the same time without a reason of their own.
+    /// Several unrelated services became anomalous at the same time without a local cause.
     SpreadUnrelated,
     /// A security sensor reported a serious finding.
     SeriousFinding,
@@ -121,7 +121,8 @@ pub const fn is_independent_of_request_metrics(symptom: Symptom) -> bool {
     )
 }
 
-/// Determines which [`Sign`]s are present for one service in an incident.
+/// Determines which [`Sign`]s, such as a recent rollout, are present for one service in an
+/// incident.
 #[derive(Debug)]
 pub struct SignEvaluator<'a> {
     incident: &'a Incident,
@@ -169,8 +170,8 @@ impl<'a> SignEvaluator<'a> {
     }
 
     fn own_anomaly(&self, symptom: Symptom) -> Option<&'a Anomaly> {
-        // The readings of the connection pools are newer than the anomaly, which lasts two windows
-        // longer than its cause.
+        // Ignore the anomaly if the latest metrics show no full connection pool. An anomaly stays
+        // reported for two measurement windows after its cause has ended.
         if symptom == Symptom::ConnectionsSaturated
             && self
                 .readings

@@ -1,5 +1,5 @@
 //! Computes the parameters of a remedy, such as a new memory limit or replica count, from a
-//! service's readings. The result is `None` if a reading is missing.
+//! service's current metrics and settings. The result is `None` if a required value is missing.
 
 use crate::circumstances::unsupported_workload_kind_reason;
 use crate::obstacle::{killed_container, why_remedy_would_fail};
@@ -19,7 +19,7 @@ const MEMORY_HEADROOM: f64 = 1.25;
 const MEMORY_GROWTH_FACTOR_MIN: f64 = 1.5;
 /// Target CPU use per replica, as a share of its limit.
 const TARGET_CPU_UTILISATION: f64 = 0.6;
-/// One action multiplies the replica count by at most this, so that a wrong reading cannot more
+/// One action multiplies the replica count by at most this, so that a wrong measurement cannot more
 /// than double the cost.
 const REPLICA_GROWTH_FACTOR_MAX: u32 = 2;
 /// Minimum factor for expanding a volume.
@@ -31,10 +31,10 @@ const VOLUME_FORECAST_HORIZON_S: f64 = 7.0 * 86_400.0;
 const VOLUME_GROWTH_FACTOR_MAX: f64 = 4.0;
 /// Unless the symptom names a claim, volumes with a smaller share in use are ignored.
 const VOLUME_USED_SHARE_MIN: f64 = 0.5;
-/// Rightsizing: headroom above the highest working set.
+/// Rightsizing sets the memory request to at least this multiple of the peak working set.
 const RIGHTSIZING_MEMORY_HEADROOM: f64 = 1.15;
-/// Rightsizing: multiple of the maximum heap size that leaves room for the runtime's off-heap
-/// memory.
+/// Rightsizing sets the memory request to at least this multiple of the maximum heap size, to leave
+/// room for the runtime's off-heap memory.
 const HEAP_HEADROOM: f64 = 1.25;
 /// Rightsizing: minimum memory request.
 const MEMORY_FLOOR_MIB: f64 = 64.0;
@@ -115,7 +115,7 @@ fn higher_memory_limit(
     object: Option<&str>,
 ) -> Option<Remediation> {
     let (container, limit, seen) = match killed_container(readings, object) {
-        // The observed working set is that of the pod and not of this container.
+        // Ignore the measured working set, because it covers the whole pod and not this container.
         Some(one) => (
             one.name.clone(),
             filter_finite_positive(one.memory_limit_bytes)?,
@@ -259,7 +259,7 @@ fn rightsized_requests(readings: &Readings, service: &ServiceId) -> Option<Remed
     })
 }
 
-/// Rounds up to whole units.
+/// Rounds `bytes` up to a multiple of `unit`.
 fn round_up(bytes: f64, unit: f64) -> u64 {
     ((bytes / unit - 1e-6).ceil() * unit) as u64
 }
@@ -363,7 +363,11 @@ mod tests {
                 },
             )
         };
-        assert_eq!(surge(4, 6), None, "the autoscaler can still scale");
+        assert_eq!(
+            surge(4, 6),
+            None,
+            "an autoscaler below its maximum must be left alone"
+        );
         assert_eq!(
             surge(6, 6),
             Some(Remediation::SetReplicaBounds {
@@ -454,7 +458,7 @@ mod tests {
         assert_eq!(
             remediation_for_readings(Cause::OverRequested, with_heap),
             expect(50, 1280),
-            "a heap may grow to its maximum, whatever it uses now"
+            "the memory request must cover the maximum heap size, not just current usage"
         );
     }
 

@@ -6,7 +6,7 @@ const STOP_WORDS: [&str; 34] = [
     "have", "if", "in", "is", "it", "its", "not", "of", "on", "or", "that", "the", "then", "there",
     "this", "to", "was", "when", "which", "with",
 ];
-/// Marks stems, so that they differ from words with the same spelling. No word
+/// Marks stems in the index, so that they differ from words with the same spelling. No word
 /// contains this character.
 const STEM_MARK: char = '~';
 
@@ -127,7 +127,7 @@ fn has_vowel(word: &str) -> bool {
     word.bytes().any(is_vowel)
 }
 
-/// Porter's condition `m > 0`.
+/// Returns true if a vowel is followed by a consonant (`m > 0` in Porter's stemming algorithm).
 fn has_vowel_before_consonant(word: &str) -> bool {
     word.bytes()
         .skip_while(|b| !is_vowel(*b))

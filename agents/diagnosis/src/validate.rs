@@ -1,5 +1,5 @@
-//! The structural validator. Whichever reasoner made a hypothesis, it is accepted only if the call
-//! graph, the order of events, the key evidence and the runbooks allow it (I12).
+//! Validates the hypotheses of all reasoners. A hypothesis is accepted only if it agrees with the
+//! call graph, the order of events, the evidence that its cause requires, and the runbooks (I12).
 
 use crate::intervals::window_ms;
 use crate::reason::ScoredCause;
@@ -25,7 +25,8 @@ pub enum HypothesisRejection {
     NoCause,
     /// It cites no evidence in favour, or evidence that does not exist.
     Uncited,
-    /// The call graph, the order of events, the key evidence or the runbooks contradict it.
+    /// The call graph, the order of events or the runbooks contradict the hypothesis, or evidence
+    /// that its cause requires is missing.
     Contradicted(String),
     /// There is also evidence for another cause that excludes this one.
     Rivalled(Cause),

@@ -1,5 +1,5 @@
-//! All weights of the built-in reasoner in one table: the signs that each cause should show, and
-//! those that speak against it.
+//! The built-in reasoner's weights: for each cause, the conditions of a service ([`Sign`]s) that
+//! count for or against it.
 //!
 //! Weights are natural log-odds in four grades. A row has the weight for a sign that is present and
 //! for one that is absent. A sign without data adds nothing. The unknown cause has score 0, so a
@@ -9,15 +9,15 @@ use crate::signs::Sign;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 
-/// Odds of about 400 to 1: almost never present (or absent) without the cause.
+/// Log-odds for evidence that favours a cause by about 400 to 1 and almost never occurs without it.
 pub const DECISIVE_WEIGHT: f64 = 6.0;
-/// Odds of about 20 to 1.
+/// Log-odds for evidence that favours a cause by about 20 to 1.
 pub const STRONG_WEIGHT: f64 = 3.0;
-/// Odds of about 4.5 to 1.
+/// Log-odds for evidence that favours a cause by about 4.5 to 1.
 pub const MODERATE_WEIGHT: f64 = 1.5;
-/// Odds of about 1.6 to 1: only decides between otherwise equal causes.
+/// Log-odds for evidence that favours a cause by about 1.6 to 1, which only breaks ties.
 pub const WEAK_WEIGHT: f64 = 0.5;
-/// Even odds: the sign does not change the score.
+/// Log-odds for evidence that does not change a cause's score.
 pub const ZERO_WEIGHT: f64 = 0.0;
 
 /// Log-odds of a cause on one service against the unknown cause, before any evidence.
@@ -37,19 +37,20 @@ pub const UNEXPLAINED_SERVICE_PENALTY: f64 = -1.0;
 /// Lower bound for the total penalty for unexplained symptoms and services. Faults may overlap, so
 /// the symptoms of another fault do not disprove a cause.
 pub const UNEXPLAINED_PENALTY_CAP: f64 = -4.0;
-/// Divides scores before they become probabilities. The signs depend on each other, so
-/// their sum is too extreme.
+/// Scores are divided by this before they become probabilities. The pieces of evidence are
+/// correlated, so their sum would be overconfident.
 pub const SOFTMAX_TEMPERATURE: f64 = 1.2;
-/// Highest confidence, because telemetry never proves a cause.
+/// Upper bound for the confidence of a diagnosis, because telemetry never proves a cause.
 pub const CONFIDENCE_MAX: f64 = 0.99;
 
-/// The log-odds that a sign adds to a cause's score when it is present or absent.
+/// The log-odds that one condition of a service, such as a recent rollout, adds to a cause's score
+/// when it holds and when it does not.
 #[derive(Copy, Clone, Debug)]
 pub struct SignWeights {
     pub sign: Sign,
-    /// Weight if the sign is present.
+    /// Log-odds added if the condition holds.
     pub present: f64,
-    /// Weight if it is absent.
+    /// Log-odds added if the condition does not hold.
     pub absent: f64,
 }
 
@@ -69,16 +70,17 @@ const fn symptom_weights(symptom: Symptom, present: f64, absent: f64) -> SignWei
     }
 }
 
-/// The prior, the sign weights and the required evidence of one cause.
+/// The prior, the evidence weights and the required evidence of one cause.
 #[derive(Clone, Debug)]
 pub struct CauseProfile {
     /// Log-odds before any evidence.
     pub prior: f64,
     pub rows: &'static [SignWeights],
-    /// Key evidence: at least one sign of each group must be present, otherwise the
-    /// validator rejects the cause.
+    /// The required evidence: at least one condition of each group must hold, or the validator
+    /// rejects the cause.
     pub key: &'static [&'static [Sign]],
-    /// Symptoms on its own service that it explains, in addition to [`EFFECTS_ON_SERVICE`].
+    /// Symptoms of the faulty service that this cause explains, in addition to
+    /// [`EFFECTS_ON_SERVICE`].
     pub explains: &'static [Symptom],
     /// True if the cause is detected directly, like an expiring certificate. It then competes only
     /// with the unknown cause, and other symptoms do not count against it.
@@ -94,7 +96,7 @@ use Sign::{
 };
 use Symptom as S;
 
-/// Returns the signs of a cause.
+/// Returns the prior, the evidence weights and the required evidence of a cause.
 #[must_use]
 pub const fn cause_profile(cause: Cause) -> &'static CauseProfile {
     match cause {
@@ -170,8 +172,8 @@ const BAD_DEPLOYMENT: CauseProfile = CauseProfile {
     prior: PRIOR_LOG_ODDS,
     rows: &[
         // A bad deployment requires a rollout. A rollout that ran well for several minutes is only
-        // weak evidence, because the other signs here (failing requests, no other explanation) also
-        // appear with causes outside the catalogue.
+        // weak evidence, because the other conditions here (failing requests, no other explanation)
+        // also occur with causes outside the catalogue.
         sign_weights(RolloutRecent, STRONG_WEIGHT, -DECISIVE_WEIGHT),
         sign_weights(RolloutJustBefore, STRONG_WEIGHT, -DECISIVE_WEIGHT),
         sign_weights(Degraded, MODERATE_WEIGHT, -DECISIVE_WEIGHT),
@@ -346,7 +348,7 @@ const IDLE_SERVICE: CauseProfile = CauseProfile {
     prior: PRIOR_LOG_ODDS,
     rows: &[
         symptom_weights(S::Idle, DECISIVE_WEIGHT, -DECISIVE_WEIGHT),
-        // The readings must also show that it gets no requests.
+        // The service's current metrics must also show that it gets no requests.
         sign_weights(NoTraffic, STRONG_WEIGHT, -DECISIVE_WEIGHT - STRONG_WEIGHT),
         sign_weights(CallersComplain, -DECISIVE_WEIGHT, ZERO_WEIGHT),
         symptom_weights(S::CpuHigh, -STRONG_WEIGHT, ZERO_WEIGHT),
@@ -362,7 +364,7 @@ const SCALED_TO_ZERO: CauseProfile = CauseProfile {
         // Applies only if Picket scaled the service to zero. Picket never undoes an operator's
         // scaling.
         sign_weights(ScaledToZero, STRONG_WEIGHT, -DECISIVE_WEIGHT),
-        // Without callers, it should stay at zero.
+        // A service that nothing calls should stay at zero replicas.
         sign_weights(CallersComplain, STRONG_WEIGHT, -DECISIVE_WEIGHT),
     ],
     key: &[&[ScaledToZero], &[CallersComplain]],

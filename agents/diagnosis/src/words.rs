@@ -35,8 +35,8 @@ pub const fn symptom_description(symptom: Symptom) -> &'static str {
     }
 }
 
-/// Says for how many days a service has had no requests, or, if that is too early to act on,
-/// how many days are needed.
+/// Describes how many days a service has had no requests. If that is too few to act on, it also
+/// gives the required number.
 #[must_use]
 pub fn describe_idle_time(idle: &Anomaly) -> String {
     let days = idle.value.floor();

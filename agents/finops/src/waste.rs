@@ -8,15 +8,15 @@ use picket_core::time::Timestamp;
 use picket_detection::{Detector, Idleness, UsageSummary};
 
 const DAY_MS: i64 = 86_400_000;
-/// Number of measurements needed for a finding. Rightsizing tools ask for about a hundred; at one
-/// every 5 s, these take five minutes.
+/// Minimum number of usage samples before waste is reported. Rightsizing tools ask for about a
+/// hundred; at one sample every 5 s, this minimum takes five minutes.
 const MEASUREMENTS_MIN: u64 = 60;
 /// Usage must be known for this many different hours of the day, because the service may need much
 /// more in an hour that was not measured.
 const HOURS_OF_DAY_MEASURED_MIN: u32 = 24;
 /// A request of up to this many times the 95th percentile of use counts as normal headroom.
 const HEADROOM_FACTOR_MAX: f64 = 2.5;
-/// A smaller CPU request is not worth an action.
+/// CPU requests below this many cores are too small to be worth reducing.
 const CPU_REQUEST_CORES_MIN: f64 = 0.1;
 
 /// Returns the waste found on one service.

@@ -32,7 +32,7 @@ const OWN_ACTION_RETENTION_MS: i64 = 15 * 60_000;
 #[derive(Copy, Clone)]
 pub(crate) struct StepInputs<'a> {
     pub clusters: &'a BTreeMap<ClusterName, ClusterView>,
-    /// Read before the telemetry of this step.
+    /// The coordinator's status, read before this step's telemetry.
     pub status: &'a CoordinatorStatus,
     pub now: Timestamp,
 }
@@ -60,7 +60,7 @@ impl StepInputs<'_> {
     }
 }
 
-/// One agent with its cases in all clusters.
+/// One agent, with the incidents that it handles in all clusters.
 pub(crate) struct Agent<B, C, D, P, N> {
     pub profile: AgentProfile,
     settings: AgentSettings,
@@ -99,14 +99,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
     }
 
-    /// Opens, updates or resolves the case of one of this agent's incidents.
+    /// Updates the agent's record of an incident that has opened, changed or been resolved.
     pub(crate) async fn handle_event(
         &mut self,
         event: IncidentEvent,
         view: &ClusterView,
         now: Timestamp,
     ) -> PortResult<()> {
-        // Further symptoms usually follow the first ones, and late metrics must have arrived.
+        // Delay the first diagnosis until further symptoms and late metrics have arrived.
         let missing_ms = event
             .incident()
             .onset
@@ -135,7 +135,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.publish_case(&id).await
     }
 
-    /// Handles the changed ledger entries, and diagnoses the cases that are due.
+    /// Processes the changed ledger entries, then diagnoses the incidents that are due.
     pub(crate) async fn follow_ledger_and_diagnose(
         &mut self,
         entries: &[LedgerEntry],
@@ -421,7 +421,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 
-    /// Publishes the state of a case, and pages the on-call engineer if necessary.
+    /// Publishes the state of an incident, and pages the on-call engineer if necessary.
     async fn publish_and_page(&mut self, id: &IncidentId, now: Timestamp) -> PortResult<()> {
         let may_page = !self.settings.replay && !self.profile.patient;
         let page_after_ms = self.settings.page_after_ms;

@@ -26,10 +26,10 @@ const RELAPSE_DELAY_MIN_REPORTS: i64 = 2;
 /// such as a rollout, may be gone.
 const REFUSED_ACTION_RETRY_DELAY_MS: i64 = 5 * 60_000;
 
-/// How long a resolved case is kept, so that a late outcome still finds its incident.
+/// How long the agent remembers a resolved incident, so that it can match a late outcome to it.
 const RESOLVED_CASE_RETENTION_MS: i64 = 10 * 60_000;
-/// How long a resolved case is kept while its ledger entry is still open, so that the agent can
-/// tell a late approver that the incident is over.
+/// How long the agent remembers a resolved incident whose ledger entry is still open, so that it
+/// can tell a late approver that the incident is over.
 const IN_FLIGHT_CASE_RETENTION_MS: i64 = 60 * 60_000;
 
 /// What the agent is doing about an incident.
@@ -37,7 +37,7 @@ const IN_FLIGHT_CASE_RETENTION_MS: i64 = 60 * 60_000;
 enum CaseStage {
     /// The agent waits for the next diagnosis.
     Diagnose,
-    /// The agent waits for the ledger.
+    /// The agent has proposed an action and waits for its ledger entry to finish.
     Waiting,
     /// An action helped.
     Helped,
@@ -56,7 +56,7 @@ pub(super) enum NextStep {
 /// An incident with its diagnosis and the agent's decisions.
 #[derive(Clone, Debug)]
 pub struct IncidentCase {
-    /// The latest state from the correlation.
+    /// The incident as the correlator last reported it.
     pub incident: Incident,
     /// The latest diagnosis.
     pub diagnosis: Option<Diagnosis>,
@@ -111,8 +111,8 @@ impl IncidentCase {
         }
     }
 
-    /// Restarts the work when a resolved incident opens again. The case still knows which remedies
-    /// were tried.
+    /// Schedules a new diagnosis when a resolved incident opens again. The list of remedies that
+    /// were tried is kept.
     pub(super) fn reopen(&mut self, next_at: Timestamp, now: Timestamp) {
         if self.has_ended() {
             (self.stage, self.next_at, self.since) = (CaseStage::Diagnose, next_at, now);
@@ -147,7 +147,7 @@ impl IncidentCase {
         }
     }
 
-    /// Returns whether an action of this case is in progress or being watched.
+    /// Returns whether an action for this incident is pending, running or waiting to be graded.
     pub(super) const fn is_in_flight(&self) -> bool {
         matches!(self.stage, CaseStage::Waiting)
     }
@@ -234,7 +234,7 @@ impl IncidentCase {
         self.in_cooldown = true;
     }
 
-    /// Processes a change of this case's ledger entry.
+    /// Updates the case after its ledger entry has changed.
     pub(super) fn apply_entry(&mut self, entry: &LedgerEntry, now: Timestamp, attempts_max: u32) {
         use EntryState as S;
         let has_rule = |rule| {

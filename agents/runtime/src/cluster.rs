@@ -41,7 +41,7 @@ pub(super) struct ClusterView {
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
-    /// The time since which the telemetry is current.
+    /// When the telemetry first became current after this process started.
     live_since: Option<Timestamp>,
     /// Whether the incidents from before the restart have been handled.
     took_over: bool,
@@ -138,8 +138,8 @@ impl ClusterView {
         self.facts_cache.readings.get(service)
     }
 
-    /// Reads the observer's latest graph, names and facts. Unreadable values are skipped, and the
-    /// earlier ones stay valid.
+    /// Reads the call graph, workload names and cluster state that the observer last published. If
+    /// a value is unreadable, the previous one is kept.
     pub(super) async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
         for value in bus
             .latest(&topics::graph_topic(&self.cluster), self.graph_revision)
@@ -277,7 +277,8 @@ impl ClusterView {
         self.detector.metrics_complete_until(now)
     }
 
-    /// Returns the changes that telemetry reported, and the other rollouts of these services.
+    /// Returns the changes that telemetry reported, plus the rollouts of these services that only
+    /// the cluster's API shows.
     fn changes_since(&self, services: &[ServiceId], since: Timestamp) -> Vec<ChangeEvent> {
         let mut changes = self.detector.changes_since(since);
         for service in services {
@@ -335,7 +336,7 @@ impl ClusterView {
     }
 }
 
-/// Returns the readings from telemetry, completed with values from the cluster's API.
+/// Returns a service's metrics from telemetry, completed with values from the cluster's API.
 fn merged_readings(
     detector: &Detector,
     facts_cache: &FactsCache,
@@ -367,8 +368,9 @@ fn merged_readings(
     }
 }
 
-/// Returns whether the next tick is due. Senders report at a fixed interval, so ticks follow their
-/// reports. An independent timer would see new data half an interval later on average.
+/// Returns whether the baselines should be updated now. Senders report at a fixed interval, so
+/// updates follow their reports. An independent timer would see new data half an interval later on
+/// average.
 fn is_baseline_update_due(
     last: BaselineUpdateTime,
     now: BaselineUpdateTime,
@@ -414,19 +416,22 @@ mod tests {
                 5_000,
             )
         };
-        assert!(!due(15_300, 15_000, false), "it is still coming in");
+        assert!(
+            !due(15_300, 15_000, false),
+            "an update must wait for the rest of a report"
+        );
         assert!(due(15_300, 15_000, true));
         assert!(
             !due(12_000, 15_000, true),
-            "two simultaneous reports cause only one tick"
+            "two reports in quick succession must cause only one update"
         );
         assert!(
             due(15_600, 15_000, false),
-            "continuous telemetry still causes ticks"
+            "continuous telemetry must still cause updates"
         );
         assert!(
             !due(16_000, 10_000, true) && due(18_100, 10_000, true),
-            "without a report, the tick is only delayed"
+            "a missing report must delay the update, not prevent it"
         );
     }
 

@@ -11,7 +11,7 @@ use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-/// Maximum number of denials. The oldest are dropped first.
+/// Maximum number of operator denials that are remembered. The oldest are dropped first.
 const DENIALS_MAX: usize = 1_000;
 
 #[derive(Debug)]
@@ -121,19 +121,19 @@ mod tests {
         };
         assert!(
             applies(incident("first", 150), Cause::MemoryLeak, &["first"]),
-            "the incident itself, whatever is found to be its cause"
+            "a denial must apply to its own incident even if the cause changes"
         );
         assert!(
             !applies(incident("second", 50), cause, &["first", "second"]),
-            "another incident of the same time"
+            "a denial must not apply to another concurrent incident"
         );
         assert!(
             applies(incident("second", 50), cause, &["second"]),
-            "the same incident after a restart"
+            "a denial must still apply after a restart changes the incident's id"
         );
         assert!(
             !applies(incident("second", 150), cause, &["second"]),
-            "an incident that began after the denial"
+            "a denial must not apply to an incident that began after it"
         );
         let quarantine = Action {
             service,

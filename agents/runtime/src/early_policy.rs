@@ -7,8 +7,8 @@ use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 
-/// Checks the hard limits against the facts that the agent knows, without reservations of other
-/// actions.
+/// Checks the safety limits against the cluster state that the agent knows. Unlike the coordinator,
+/// it ignores what other actions have reserved.
 #[derive(Clone, Debug, Default)]
 pub struct AgentPolicyCheck {
     pub rules: LimitRules,

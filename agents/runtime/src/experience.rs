@@ -151,7 +151,11 @@ mod tests {
         let mut later = PostMortemStore::default();
         later.refresh(&bus).await.unwrap();
         let known = later.all();
-        assert_eq!(known.len(), 1, "one service, cause and remedy");
+        assert_eq!(
+            known.len(),
+            1,
+            "post-mortems for the same service, cause and remedy must be merged"
+        );
         assert_eq!(
             (known[0].times, known[0].failures_in_a_row, known[0].at),
             (2, 2, Timestamp(2))

@@ -1,4 +1,4 @@
-//! Caches the facts that a cluster's observer publishes.
+//! Caches the cluster state that a cluster's observer publishes.
 
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
@@ -7,13 +7,13 @@ use picket_core::topics::{self, PublishedFacts, PublishedService};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The observer's latest facts and readings.
+/// The latest state of a cluster and its services, as published by its observer.
 #[derive(Debug, Default)]
 pub(super) struct FactsCache {
     /// `None` until the observer has read the cluster once.
     pub facts: Option<Arc<ClusterFacts>>,
     pub readings: BTreeMap<ServiceId, Readings>,
-    /// Service facts that arrived before the first cluster facts.
+    /// Updates of single services that arrived before the first cluster-wide state.
     early: BTreeMap<ServiceId, ServiceFacts>,
     facts_revision: u64,
     services_revision: u64,
@@ -120,7 +120,10 @@ mod tests {
         let mut known = FactsCache::default();
         known.apply_service_update(published_service("cart", true));
         known.apply_service_update(published_service("pay", true));
-        assert!(known.facts.is_none(), "the cluster was not read to its end");
+        assert!(
+            known.facts.is_none(),
+            "service updates alone must not count as a complete cluster state"
+        );
         known.apply_cluster_facts(published_facts(1, &[], true));
         known.apply_service_update(published_service("pay", false));
         known.apply_cluster_facts(published_facts(2, &[], true));

@@ -29,7 +29,8 @@ pub struct AgentGroup<B, C, D, P, N> {
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     AgentGroup<B, C, D, P, N>
 {
-    /// `nonce` keeps the ids of proposals different from those before a restart.
+    /// Creates the agents. `nonce` makes their proposal ids differ from those used before a
+    /// restart.
     ///
     /// # Panics
     /// Panics if there is no member.
@@ -43,7 +44,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .into_iter()
             .map(|(profile, ports)| Agent::new(profile, settings.clone(), ports, nonce))
             .collect();
-        assert!(!agents.is_empty(), "a group needs an agent");
+        assert!(
+            !agents.is_empty(),
+            "an agent group must have at least one agent"
+        );
         let profiles: Vec<_> = agents.iter().map(|agent| agent.profile.clone()).collect();
         let clusters = settings
             .clusters
@@ -93,7 +97,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
     }
 
-    /// Adds what is known about earlier incidents to an incident's record. No decision uses it.
+    /// Adds a summary of similar earlier incidents to an incident's record. The summary is only
+    /// shown to operators and affects no decision.
     ///
     /// # Errors
     /// Returns an error if the bus does not take the record. The next one then contains the text.
@@ -125,8 +130,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 .agents
                 .iter()
                 .any(|agent| !agent.due_cases(now).is_empty());
-        // The status contains the agents' phases and the coordinator's time. Read it before the
-        // telemetry, so that a proposal never claims that its evidence is newer than it is [M9].
+        // The status contains the agents' autonomy phases and the coordinator's time. Read it
+        // before the telemetry, so that a proposal never claims that its evidence is newer than it
+        // is [M9].
         let status = if has_work {
             Some(self.agents[0].ports.coordinator.status().await?)
         } else {
@@ -221,7 +227,8 @@ mod tests {
     use picket_core::ports::DiagnosisContext;
     use std::sync::atomic::{AtomicU32, Ordering};
 
-    /// Ports of a mesh without incidents. They count watches and allow no other call.
+    /// Test ports for agents without incidents. They count calls of `watch` and panic on any other
+    /// call.
     #[derive(Default)]
     struct IdlePorts {
         watches: AtomicU32,

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 /// After telemetry has been current for this long, the agent has opened a new incident for every
 /// ongoing problem.
 pub(super) const REDETECTION_WAIT_MS: i64 = 60_000;
-/// The agent also waits for this many reports, because a baseline needs twelve before it detects
-/// anomalies.
+/// After a restart, the agent also waits for this many telemetry reports before it resolves old
+/// incidents, because a baseline needs twelve to detect anomalies.
 pub(super) const REDETECTION_WAIT_REPORTS: i64 = 12;
 
 /// Marks this agent's published incidents in `cluster` as resolved, except those in `known`.

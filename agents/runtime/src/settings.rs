@@ -23,12 +23,12 @@ pub struct AgentProfile {
 /// The settings of an agent.
 #[derive(Clone)]
 pub struct AgentSettings {
-    /// A part of the names of the agent's durable consumers.
+    /// The name that is included in the names of the agent's durable consumers on the bus.
     pub name: String,
     /// The clusters that the agent watches.
     pub clusters: Vec<ClusterName>,
-    /// Reads `replay.>` instead of live telemetry. All actions are then limited to the phase
-    /// Observe.
+    /// Whether to read recorded telemetry (`replay.>`) instead of live telemetry. The agent is then
+    /// limited to the autonomy phase Observe, so no action is executed.
     pub replay: bool,
     /// Event time between two updates of the baselines.
     pub tick_ms: i64,
@@ -52,20 +52,20 @@ pub struct AgentSettings {
 /// The ports that the agent calls.
 #[derive(Debug)]
 pub struct AgentPorts<B, C, D, P, N> {
-    /// Telemetry and topics.
+    /// The message bus, which carries telemetry and shared state.
     pub bus: B,
     /// A client that authenticates as this agent.
     pub coordinator: C,
-    /// Finds causes.
+    /// The engine that diagnoses incidents.
     pub engine: D,
-    /// Checks the limits before the coordinator does.
+    /// Checks a proposal against the safety limits before it is sent to the coordinator.
     pub policy: P,
-    /// Sends pages.
+    /// Pages the on-call engineer.
     pub notifier: N,
 }
 
-/// Returns findings that need a long window instead of a deviation, such as waste. Called once per
-/// service and tick.
+/// Finds long-term problems that are not deviations from a baseline, such as wasted resources.
+/// Called for each service at every baseline update.
 pub type FindAnomalies = fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>;
 
 #[cfg(test)]

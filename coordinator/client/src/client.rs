@@ -67,7 +67,7 @@ impl std::fmt::Debug for CoordinatorClient {
 
 struct SharedClientState {
     http: reqwest::Client,
-    /// One per node, in the order of `route`.
+    /// One connection per coordinator node, at the node's index in `route`.
     connections: Vec<NodeConnection>,
     route: NodeSelector,
     timeout: Duration,
@@ -121,8 +121,8 @@ impl CoordinatorClient {
         }
         let tls = identity::mutual_tls_config(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
         let connector = command_connector(&tls);
-        // Other programs link this library. `picket_http::client` would install a TLS provider for
-        // their whole process.
+        // Build the HTTP client directly: `picket_http::client` would install a TLS provider for
+        // the whole process of every program that links this library.
         let http = reqwest::Client::builder()
             .use_preconfigured_tls(tls)
             .https_only(true)
@@ -236,17 +236,19 @@ impl CoordinatorClient {
         self.inner.once.generate()
     }
 
-    /// Marks a request id as answered. The coordinator may forget it, so it must not be used again.
+    /// Records that the request got its answer. The coordinator may then drop its cached answer, so
+    /// the id must not be used again.
     pub(crate) fn mark_answered(&self, id: RequestId) {
         if let Some(forget) = self.inner.once.record_answer(id) {
             let client = self.clone();
-            // If this fails, the coordinator drops the answers once they are old enough.
+            // A failure is harmless: the coordinator also drops cached answers when they expire.
             let _forgetting =
                 tokio::spawn(async move { client.submit(client.next_request_id(), forget).await });
         }
     }
 
-    /// Fetches the current policy: action limits, approval requirements and caps on agent autonomy.
+    /// Fetches the current policy: action limits, approval requirements and limits on the agents'
+    /// autonomy phases.
     ///
     /// # Errors
     /// `Unavailable` or `Timeout` if no node answers.

@@ -121,7 +121,7 @@ async fn ping_periodically(connection: &Arc<Connection>) -> Infallible {
         if let Ok(ping) =
             connection.send(call_kind::PING, |_: &mut Vec<u8>| Ok::<_, Infallible>(()))
         {
-            // The waiting call sees the closed connection.
+            // Ignore the error: the waiting call fails by itself when the connection closes.
             let _ = ping.wait_for_answer(PING_TIMEOUT).await;
         }
     }
@@ -135,7 +135,7 @@ impl Drop for NodeConnection {
     }
 }
 
-/// Returns the same TLS configuration with the ALPN name of this protocol.
+/// Returns a connector with the given TLS configuration and the ALPN name of the command protocol.
 pub(crate) fn command_connector(tls: &rustls::ClientConfig) -> TlsConnector {
     let mut tls = tls.clone();
     tls.alpn_protocols = vec![ALPN.to_vec()];

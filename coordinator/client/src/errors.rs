@@ -15,7 +15,7 @@ pub(crate) struct ErrorResponseBody {
     retry_after_ms: Option<u64>,
 }
 
-/// A failed attempt.
+/// The result of one failed attempt to call a coordinator node, and whether to retry.
 #[derive(Debug)]
 pub(crate) struct FailedAttempt {
     /// The error to return if no later attempt succeeds.
@@ -27,7 +27,7 @@ pub(crate) struct FailedAttempt {
 }
 
 impl FailedAttempt {
-    /// Handles a response with an error status.
+    /// Classifies an HTTP error response by its status and body.
     pub(crate) fn from_status(status: u16, body: &[u8], call: &str) -> Self {
         let problem: ErrorResponseBody = serde_json::from_slice(body).unwrap_or_default();
         let what = if problem.what.is_empty() {
@@ -70,7 +70,7 @@ impl FailedAttempt {
         }
     }
 
-    /// Handles an HTTP request without a response.
+    /// Classifies an HTTP request that got no response.
     pub(crate) fn from_http_error(error: &reqwest::Error, call: &str, endpoint: &str) -> Self {
         if let Some(why) = certificate_rejection_reason(error) {
             return Self::from_rejected_certificate(&why, call, endpoint);
@@ -91,7 +91,7 @@ impl FailedAttempt {
         }
     }
 
-    /// Handles a failure to open the connection for commands.
+    /// Classifies a failure to open the connection for commands.
     pub(crate) fn from_dial_error(error: &std::io::Error, call: &str, endpoint: &str) -> Self {
         match certificate_rejection_reason(error) {
             Some(why) => Self::from_rejected_certificate(&why, call, endpoint),
@@ -99,7 +99,7 @@ impl FailedAttempt {
         }
     }
 
-    /// Handles a command whose connection failed or timed out before the answer arrived.
+    /// Classifies a command whose connection failed or timed out before the answer arrived.
     pub(crate) fn from_call_failure(lost: CallFailure, call: &str, endpoint: &str) -> Self {
         match lost {
             CallFailure::NotSent(why) => Self::from_unreachable_node(&why, endpoint),
@@ -117,7 +117,8 @@ impl FailedAttempt {
         }
     }
 
-    /// One side rejected the other's certificate. Retrying cannot help.
+    /// Builds the failure for a TLS handshake in which one side rejected the other's certificate.
+    /// It is not retried.
     fn from_rejected_certificate(tls: &str, call: &str, endpoint: &str) -> Self {
         let why = format!(
             "{endpoint} and this certificate do not trust each other ({tls}); check that both \

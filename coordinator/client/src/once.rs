@@ -10,8 +10,8 @@ use picket_core::ids::RequestId;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// Batch size. Small enough that thousands of answers stay below the coordinator's limit, and large
-/// enough that the overhead is negligible.
+/// Number of answered request ids that are reported in one command. Small enough to keep the
+/// coordinator's cache of answers below its limit, large enough to add little traffic.
 const ANSWERED_IDS_PER_BATCH: usize = 512;
 
 /// Generates request ids and collects the answered ones.
@@ -23,7 +23,8 @@ pub(crate) struct SingleUseIds {
 }
 
 impl SingleUseIds {
-    /// `session` must be unique among all clients of the same principal.
+    /// Creates a generator of request ids. `session` must be unique among all clients of the same
+    /// principal.
     pub(crate) const fn new(session: String) -> Self {
         Self {
             session,
@@ -41,7 +42,8 @@ impl SingleUseIds {
         ))
     }
 
-    /// Records that the id is answered. Returns a command to send when the batch is full.
+    /// Records that the request got its answer. Once a batch of ids is full, returns the command
+    /// that tells the coordinator to forget their answers.
     pub(crate) fn record_answer(&self, id: RequestId) -> Option<Command> {
         let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
         answered.push(id);

@@ -35,7 +35,7 @@ impl NodeSelectorState {
 }
 
 impl NodeSelector {
-    /// `addresses` are `host:port`. There must be at least one.
+    /// Creates a selector for the nodes at `addresses` (`host:port`). There must be at least one.
     pub(crate) fn new(addresses: &[String]) -> Self {
         let endpoint = |text: &String| {
             let address = text
@@ -88,7 +88,8 @@ impl NodeSelector {
         &self.endpoints[node].url
     }
 
-    /// Records an answer. `leader` is the leader's address if the node named another one.
+    /// Records that `node` answered. `leader` is the leader's address, if the answer named another
+    /// node as the leader.
     pub(crate) fn record_answer(&self, node: usize, leader: Option<&str>, now: Instant) {
         let named =
             leader.and_then(|address| self.endpoints.iter().position(|e| e.address == address));
@@ -123,13 +124,13 @@ mod tests {
         assert_eq!(
             route.preferred_node(now),
             1,
-            "the answering node is the leader"
+            "a node that answers without naming another leader should be preferred"
         );
         route.record_answer(2, Some("nobody:4"), now);
         assert_eq!(
             route.preferred_node(now),
             2,
-            "an address that was not configured is not called"
+            "a leader address that is not a configured endpoint should be ignored"
         );
         assert_eq!((route.node_after(1), route.node_after(2)), (2, 0));
     }

@@ -33,7 +33,7 @@ pub struct LedgerWatch<C> {
 }
 
 impl<C: Coordinator> LedgerWatch<C> {
-    /// Starts after `revision`; 0 is the beginning.
+    /// Creates a watch that returns the changes after `revision`; 0 is the beginning of the ledger.
     pub const fn after(coordinator: C, revision: u64) -> Self {
         Self {
             coordinator,
@@ -43,7 +43,7 @@ impl<C: Coordinator> LedgerWatch<C> {
         }
     }
 
-    /// Returns the revision of the last event. Resume from here.
+    /// Returns the revision of the last event, from which a new watch can resume.
     #[must_use]
     pub const fn revision(&self) -> u64 {
         self.revision

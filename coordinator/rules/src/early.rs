@@ -39,8 +39,8 @@ impl<P> AgentSideRuleCheck<P> {
         }
     }
 
-    /// Stores the rules of the policy in force and the agent's phase. If the rules cannot be
-    /// parsed, only the coordinator checks them.
+    /// Stores the agent's Cedar rules from the current policy, and its autonomy phase. If the rules
+    /// cannot be parsed, only the coordinator checks them.
     pub fn update(&self, agent: AgentKind, policy: &Policy, phase: Phase) {
         let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
         if cached.version != Some(policy.version) {

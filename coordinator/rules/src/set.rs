@@ -9,7 +9,7 @@ use picket_core::rules::{RULES_BYTES_MAX, RuleAnswer, RuleQuestion};
 pub enum RuleError {
     #[error("the rules are {bytes} bytes long; the limit is {RULES_BYTES_MAX}")]
     TooLong {
-        /// The length of the rules.
+        /// The size of the rules' text.
         bytes: usize,
     },
     /// The text is not valid Cedar.

@@ -12,7 +12,7 @@ use picket_core::rules::{RULES_BYTES_MAX, RuleQuestion};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
-/// The time is one o'clock on a Saturday morning.
+/// Returns the rules' input for a sample action that is proposed at 01:00 on a Saturday.
 fn sample_question() -> RuleQuestion {
     RuleQuestion {
         agent: AgentKind::Sre,
@@ -41,7 +41,7 @@ fn parse_rules(text: &str) -> RuleSet {
 
 const PERMIT_ALL_RULE: &str = r#"@id("all") permit (principal, action, resource);"#;
 
-/// Returns true if a rule that forbids under this condition denies the question.
+/// Returns true if a Cedar `forbid` rule with this condition denies the proposed action.
 fn forbidden_when(condition: &str, question: &RuleQuestion) -> bool {
     let answer = parse_rules(&format!(
         r#"{PERMIT_ALL_RULE} @id("no") forbid (principal, action, resource) when {{ {condition} }};"#

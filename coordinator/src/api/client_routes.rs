@@ -53,7 +53,8 @@ fn documented_routes() -> Vec<DocumentedRoute> {
             "/v1/policy",
             get(get_policy),
             OperationDoc::get::<Policy>(
-                "Returns the limits, approvals and caps in force. The read is linearizable.",
+                "Returns the current policy: action limits, approval requirements and limits on \
+                 autonomy phases. The read is linearizable.",
             )
             .with_error_statuses(&[429, 503]),
         ),

@@ -82,7 +82,7 @@ impl Problem {
         }
     }
 
-    /// Returns true for problems made by [`Self::unavailable`].
+    /// Returns true if this is a 503 error, which the caller can retry.
     #[must_use]
     pub fn is_unavailable(&self) -> bool {
         self.status == StatusCode::SERVICE_UNAVAILABLE.as_u16()
@@ -93,13 +93,13 @@ impl Problem {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, what, why)
     }
 
-    /// Counts the problem in the metrics. Called once, when it is sent to a client.
+    /// Counts the error in the metrics. Called once, when it is sent to a client.
     pub(super) fn record_in_metrics(&self) {
         metrics::counter!("picket_coordinator_problems_total", "status" => self.status.to_string())
             .increment(1);
     }
 
-    /// Encodes the problem for a frame: the status, then the body as JSON.
+    /// Encodes the error as the body of a frame: the HTTP status, then the JSON.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = self.status.to_le_bytes().to_vec();
         // Serialising this struct cannot fail.

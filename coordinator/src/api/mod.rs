@@ -51,7 +51,7 @@ pub struct Node<C: NodeEnvironment = TypeConfig> {
     pub machine: ReplicatedStateMachine<C>,
     /// Connections to the other nodes.
     pub peers: C::Peers,
-    /// Signs permits and claims from committed entries.
+    /// The key that signs permits and claim confirmations once their ledger entries are committed.
     pub signing_key: SigningKey,
     /// Identifies the CA ([`crate::pki::cluster_id`]).
     pub cluster_id: String,

@@ -62,7 +62,8 @@ pub(super) async fn serve(
     .await
 }
 
-/// Reads the first frame. Returns its call number and the greeting.
+/// Reads the first frame, in which the peer identifies itself. Returns the frame's call number and
+/// content.
 async fn read_greeting(
     stream: &mut (impl AsyncRead + Unpin),
     incoming: &mut FrameReader,
@@ -267,7 +268,7 @@ async fn handle_transfer_leader(
     or_internal_error("transfer", node.raft.handle_transfer_leader(request).await)
 }
 
-/// Proposes a command that a follower passed on. The follower took the principal from a certificate
+/// Proposes a command that a follower forwarded. The follower took the principal from a certificate
 /// of the same CA, so the leader trusts it.
 async fn handle_forwarded_command(node: &Node, body: Bytes) -> AnswerFrame {
     let answer = match ForwardedCommand::decode(&body) {

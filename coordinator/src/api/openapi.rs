@@ -27,7 +27,7 @@ pub(super) struct OperationDoc {
 }
 
 impl OperationDoc {
-    /// Describes a GET.
+    /// Describes a GET operation that responds with a `T`.
     pub(super) fn get<T: JsonSchema>(summary: &'static str) -> Self {
         Self {
             method: "get",
@@ -41,7 +41,7 @@ impl OperationDoc {
         }
     }
 
-    /// Describes a POST.
+    /// Describes a POST operation that takes a `B` and responds with a `T`.
     pub(super) fn post<B: JsonSchema, T: JsonSchema>(summary: &'static str) -> Self {
         Self {
             method: "post",

@@ -104,10 +104,11 @@ pub async fn wait_for_changes<C: NodeEnvironment>(
     }
 }
 
-/// Maximum number of changes in one page.
+/// Maximum number of ledger changes in one watch response.
 const CHANGES_PER_PAGE_MAX: usize = 256;
 
-/// Builds one page. Only the actuator of an entry's cluster receives the permit.
+/// Builds one watch response. It includes an entry's permit only if the caller is the actuator of
+/// that entry's cluster.
 fn build_watch_page<C: NodeEnvironment>(
     node: &Node<C>,
     principal: &Principal,

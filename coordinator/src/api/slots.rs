@@ -14,7 +14,7 @@ const CLIENT_CONNECTIONS_MAX: usize = 1024;
 #[derive(Clone, Debug, Default)]
 pub(super) struct ConnectionSlots(Arc<Mutex<HashMap<Principal, usize>>>);
 
-/// The slot of one connection. Dropping it frees the slot.
+/// Counts one open connection towards the connection limits until it is dropped.
 #[derive(Debug)]
 pub(super) struct ConnectionSlot {
     slots: ConnectionSlots,

@@ -152,7 +152,7 @@ pub async fn propose<C: NodeEnvironment>(
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(
             Problem::unavailable(CALL_NAME, "this node is not the leader any more"),
         ),
-        // The next leader may still commit it.
+        // The outcome is unknown: the next leader may still commit the command.
         Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
             Err(Problem::timeout(CALL_NAME))
         }

@@ -316,7 +316,7 @@ mod tests {
                     parse_backup(&bytes[..length]),
                     Err(BackupError::Damaged { .. })
                 ),
-                "{length} bytes of it"
+                "a backup truncated to {length} bytes should be reported as damaged"
             );
         }
         let mut longer = bytes.clone();

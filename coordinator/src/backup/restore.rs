@@ -128,8 +128,8 @@ pub fn restore(
     let is_permit_key_new =
         hex::encode(pki::read_verifying_key(&group.pki_dir)?.to_bytes()) == head.permit_key;
     if is_permit_key_new {
-        // Permits of the lost group, including those newer than the backup, must not be valid in
-        // the new one.
+        // Replace the signing key, so that no permit of the group that was backed up is valid in
+        // the new group, including permits issued after the backup.
         pki::replace_signing_key(&group.pki_dir, &format!("of-epoch-{}", head.restore_epoch))?;
     }
     write_data_dir(group, &state)?;

@@ -52,7 +52,7 @@ pub trait OpenFile: Send + 'static {
 /// A file system. A created, renamed or removed file is durable only after `sync_dir`.
 pub trait Disk: Clone + Send + Sync + 'static {
     type File: OpenFile;
-    /// Locks a directory until it is dropped.
+    /// A guard that keeps the lock file locked until it is dropped.
     type Lock: Send + Sync + 'static;
     /// The task or thread that runs the log's writer.
     type Worker: Send + 'static;
@@ -86,7 +86,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
 
     fn remove(&self, path: &Path) -> io::Result<()>;
 
-    /// Makes the names in a directory durable.
+    /// Syncs a directory, so that the files created, renamed or removed in it survive a crash.
     fn sync_dir(&self, dir: &Path) -> impl Future<Output = io::Result<()>> + Send;
 
     /// Starts the log's writer in the background.
@@ -98,10 +98,10 @@ pub trait Disk: Clone + Send + Sync + 'static {
         work: impl Future<Output = ()> + Send + 'static,
     ) -> io::Result<Self::Worker>;
 
-    /// Waits for a writer that was told to stop. Blocks.
+    /// Blocks until the log's writer, which was told to stop, has ended.
     fn join(worker: Self::Worker);
 
-    /// Runs work that blocks on the disk without blocking the async runtime.
+    /// Runs blocking disk I/O without blocking the async runtime.
     fn run_blocking<T: Send + 'static>(
         work: impl Future<Output = T> + Send + 'static,
     ) -> impl Future<Output = io::Result<T>> + Send;

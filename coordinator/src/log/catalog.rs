@@ -25,7 +25,7 @@ pub(super) enum TruncateStep {
     Tail(PathBuf, u64),
 }
 
-/// Adjacent records of one file.
+/// A range of adjacent log records in one segment file, which is read with a single call.
 #[derive(Debug, PartialEq, Eq)]
 struct RecordExtent {
     path: PathBuf,
@@ -87,8 +87,8 @@ impl SegmentCatalog {
         TruncateStep::Tail(last.path.clone(), cut)
     }
 
-    /// Removes files that hold no record after `upto` from the index, and returns their paths to
-    /// delete.
+    /// Removes the files that hold no record after `upto` from the catalog, and returns their paths
+    /// for deletion.
     pub(super) fn purge_segments(&self, upto: u64) -> Vec<PathBuf> {
         let mut segments = self.lock();
         let gone = segments
@@ -98,7 +98,7 @@ impl SegmentCatalog {
         segments.drain(..gone).map(|s| s.path).collect()
     }
 
-    /// Returns the last durable index.
+    /// Returns the index of the last log entry that is synced to disk.
     pub(super) fn last_index(&self) -> Option<u64> {
         self.lock()
             .iter()

@@ -167,6 +167,6 @@ async fn damage_never_loses_committed_entries_silently() {
     println!("{refused} refused, {opened} opened without loss");
     assert!(
         refused > 100 && opened > 50,
-        "{refused} refused, {opened} opened: too few to cover both cases"
+        "{refused} damaged logs were refused and {opened} opened: too few to cover both cases"
     );
 }

@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{mpsc, oneshot};
 
-/// Maximum number of jobs waiting for the writer.
+/// Maximum number of disk operations queued for the log's writer thread.
 const QUEUED_JOBS_MAX: usize = 1024;
 /// Size of the in-memory cache of entries, as a multiple of the segment file size.
 const SEGMENTS_IN_MEMORY: usize = 2;

@@ -6,7 +6,7 @@ use crate::disk::{Disk, OpenFile as _, OpenMode, SyncMode};
 use sha2::{Digest as _, Sha256};
 use std::path::{Path, PathBuf};
 
-/// Makes the names in a directory durable.
+/// Syncs a directory, so that the files created, renamed or removed in it survive a crash.
 pub async fn sync_dir(disk: &impl Disk, dir: &Path) -> Result<(), LogError> {
     disk.sync_dir(dir).await.map_err(LogError::io(dir))
 }

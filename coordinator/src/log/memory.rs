@@ -1,4 +1,4 @@
-//! The part of the log in memory: its bounds and its newest entries.
+//! The in-memory part of the Raft log: the last and the last purged log id, and the newest entries.
 
 use crate::raft::{Entry, LogId, Vote};
 use std::collections::VecDeque;
@@ -49,7 +49,7 @@ impl LogCache {
         }
     }
 
-    /// Returns the first index in memory.
+    /// Returns the index of the oldest log entry in memory.
     pub(super) fn first_index(&self) -> Option<u64> {
         self.newest.front().map(|(entry, _)| entry.log_id.index)
     }

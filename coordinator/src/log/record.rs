@@ -53,7 +53,7 @@ pub fn encode(out: &mut Vec<u8>, durable: u64, index: u64, payload: &[u8]) {
     out.extend_from_slice(payload);
 }
 
-/// Returns true if `bytes` starts with the magic of a record.
+/// Returns true if `bytes` starts with the magic number of a log record.
 #[must_use]
 pub fn starts_with_magic(bytes: &[u8]) -> bool {
     bytes.starts_with(&MAGIC)

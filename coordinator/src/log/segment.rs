@@ -21,7 +21,7 @@ pub struct Segment {
     pub path: PathBuf,
     /// Its records, in order.
     pub locations: Vec<RecordLocation>,
-    /// Length of the records, all durable.
+    /// Total size of the file's records, all of which are synced to disk.
     pub len_bytes: u64,
     /// Bytes of a torn write that were cut off on open.
     pub torn_bytes: u64,

@@ -128,7 +128,7 @@ async fn truncates_torn_tail_at_any_offset() {
         assert_eq!(
             read_entry_indexes(&mut log).await,
             (0..9).collect::<Vec<_>>(),
-            "cut at {cut}"
+            "truncating the file at byte {cut} should lose only the last entry"
         );
         log.close();
         assert_eq!(fs::metadata(&path).unwrap().len(), last as u64);

@@ -170,8 +170,8 @@ impl<D: Disk> LogWriter<D> {
         let refused = self.earlier_failure_error();
         // The receiver may have been dropped. The job is done anyway.
         match (job, refused) {
-            // The commit hint must not refer to entries that could not be written: the node would
-            // refuse to start.
+            // After a write failure, skip the commit hint (the last committed log id). If it
+            // referred to entries that were not written, the node would refuse to start.
             (WriterJob::Hint { .. }, Some(_)) if !is_planted(Fault::HintAfterFailure) => {}
             (WriterJob::Close, _) => {}
             (WriterJob::Append { done, .. }, Some(refused)) => done.io_completed(Err(refused)),
@@ -210,7 +210,10 @@ impl<D: Disk> LogWriter<D> {
             ),
             (WriterJob::Hint { bytes }, _) => {
                 if let Err(error) = self.hint.write_at(&bytes, 0) {
-                    tracing::warn!(%error, "the commit hint was not written; a restart will take longer");
+                    tracing::warn!(
+                        %error,
+                        "failed to save the last committed log id; a restart will take longer"
+                    );
                 }
             }
         }
@@ -313,7 +316,8 @@ impl<D: Disk> LogWriter<D> {
         }
         self.file = None;
         loop {
-            // Update the index first, so that no reader looks for records that are being cut off.
+            // Update the catalog first, so that no reader looks for records that are being
+            // truncated.
             match self.segments.next_truncate_step(from) {
                 TruncateStep::Nothing => return Ok(()),
                 TruncateStep::File(path) => {

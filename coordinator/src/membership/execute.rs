@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const CALL_NAME: &str = "members";
-/// Deadline for committing one step. After it, the outcome is unknown.
+/// Deadline for committing one step of a membership change. After it, the outcome is unknown.
 const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Carries out a change on the leader. Retrying is safe: steps that are already done are skipped.
@@ -175,7 +175,7 @@ async fn commit_membership_change<C: NodeEnvironment>(
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(
             Problem::unavailable(CALL_NAME, "this node is not the leader any more"),
         ),
-        // The next leader may still commit it.
+        // The outcome is unknown: the next leader may still commit the membership change.
         Ok(Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)))) => {
             Err(Problem::timeout(CALL_NAME))
         }

@@ -73,7 +73,7 @@ pub fn next_step(
                 let left: BTreeSet<u64> = voters.iter().copied().filter(|v| v != id).collect();
                 if left.is_empty() {
                     return Err(format!(
-                        "node {id} is the only voter: promote another first"
+                        "node {id} is the only voter: promote another node first"
                     ));
                 }
                 plan_voter_change(view, me, left, *id)
@@ -236,7 +236,7 @@ mod tests {
         }
     }
 
-    /// Voters 1 to 3 with leader 1, and learner 4.
+    /// Returns a group with voters 1 to 3, of which 1 is the leader, and learner 4.
     fn three_voters_and_learner() -> MembersView {
         let mut members: Vec<_> = (1..=3)
             .map(|id| member_view(id, MemberRole::Voter))

@@ -68,14 +68,14 @@ impl fmt::Display for Address {
 /// The current address of each node, read for every new connection. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct AddressBook {
-    /// These take precedence: a restored or moved group may run at addresses that differ from those
-    /// in its log.
+    /// Addresses from the node's configuration. They override those in the membership, because a
+    /// restored or moved group may run at other addresses.
     configured: Arc<BTreeMap<u64, Address>>,
     members: Arc<RwLock<BTreeMap<u64, Address>>>,
 }
 
 impl AddressBook {
-    /// Creates the book from the configured addresses.
+    /// Creates an address book from the configured addresses.
     ///
     /// # Errors
     /// Names the node whose address is not `host:port`.
@@ -103,7 +103,7 @@ impl AddressBook {
         self.configured.get(&node).cloned().or_else(member)
     }
 
-    /// Replaces the addresses from the membership.
+    /// Replaces the addresses learned from the previous Raft membership with those in `membership`.
     pub fn update_from_membership(&self, membership: &Membership) {
         // The API rejects invalid addresses, but logs of older versions may contain them.
         let members = membership

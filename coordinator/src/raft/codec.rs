@@ -20,7 +20,7 @@ pub enum CodecError {
     /// The bytes end too early.
     #[error("the message is truncated")]
     Short,
-    /// More bytes follow.
+    /// This many unexpected bytes follow the message.
     #[error("{0} unexpected bytes follow the message")]
     Long(usize),
 }
@@ -239,7 +239,7 @@ mod tests {
         for cut in 0..bytes.len() {
             assert!(
                 decode_append_request(Bytes::copy_from_slice(&bytes[..cut])).is_err(),
-                "cut at {cut}"
+                "a request truncated at byte {cut} should be rejected"
             );
         }
         bytes.push(0);

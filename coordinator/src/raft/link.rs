@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Deadline for connecting, including the greeting.
+/// Deadline for connecting to another node, including the first frame, which identifies the caller.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Shortest and longest pause between two attempts to connect.
 const RECONNECT_BACKOFF: Backoff = Backoff {
@@ -153,7 +153,7 @@ pub struct PeerLink {
     node: u64,
     dialer: Arc<Dialer>,
     current: RwLock<Option<Arc<Connection>>>,
-    /// The lock also limits this link to one attempt at a time.
+    /// State of the reconnect back-off. Its lock also allows only one attempt to connect at a time.
     backoff: Mutex<FailedAttempts>,
 }
 

@@ -64,7 +64,7 @@ pub enum ParseError {
 }
 
 struct CommandData {
-    /// Head (postcard), then request (JSON).
+    /// The encoded command: a postcard header, then the request as JSON.
     bytes: Bytes,
     /// The parsed command, kept until it is applied, so that the node that created or checked it
     /// does not parse it again.
@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(
             applied,
             proposed.take_parsed().unwrap(),
-            "also when it is read again"
+            "parsing the command a second time should give the same result"
         );
         assert_eq!(applied.0.proposer, Some(proposer));
     }

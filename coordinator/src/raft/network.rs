@@ -41,7 +41,7 @@ enum TrafficClass {
     Snapshot,
 }
 
-/// The links created so far, by node id and traffic class.
+/// The connections created so far, by node id and traffic class.
 type PeerLinkMap = Arc<Mutex<BTreeMap<(u64, TrafficClass), Arc<PeerLink>>>>;
 
 /// The connections to the other nodes.
@@ -127,8 +127,8 @@ impl PeerConnections {
             .clear();
     }
 
-    /// Calls a node. Forwarded commands use the entries' connection, all other calls the control
-    /// connection.
+    /// Calls another node. Forwarded commands share the connection for log entries; all other calls
+    /// use the control connection.
     ///
     /// # Errors
     /// Returns an error if there is no answer in time.

@@ -43,7 +43,7 @@ impl<D: Disk> SnapshotFile<D> {
         Ok(Some((meta, state)))
     }
 
-    /// Replaces the file, unless it already covers more.
+    /// Replaces the snapshot file, unless it already holds a newer snapshot.
     pub(super) async fn write(&self, meta: &SnapshotMeta, state: &[u8]) -> std::io::Result<()> {
         let mut newest = self.newest.lock().await;
         if *newest > meta.last_log_id {

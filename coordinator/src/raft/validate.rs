@@ -9,17 +9,18 @@ use super::{Entry, LogId, TypeConfig, Vote};
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use openraft::{EntryPayload, Membership};
 
-/// Far above any real term: a thousand elections per second for eight thousand years.
+/// Upper bound for Raft terms. Reaching it would take a thousand elections per second for eight
+/// thousand years.
 const TERM_MAX: u64 = 1 << 48;
 /// Upper bound for log indexes, far above any that a real group reaches.
 const INDEX_MAX: u64 = 1 << 48;
 
-/// Checks that the vote names the caller itself.
+/// Checks that the Raft vote in a message is for its sender and has a plausible term.
 fn check_vote(caller: u64, input: &Vote) -> Result<(), String> {
     let leader = input.leader_id();
     if leader.voted_for != caller {
         return Err(format!(
-            "node {caller} sent the vote of node {}",
+            "node {caller} sent a Raft vote that is for node {}",
             leader.voted_for
         ));
     }

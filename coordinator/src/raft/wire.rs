@@ -43,7 +43,7 @@ pub mod call_kind {
 pub mod answer {
     /// Success; the body is the result.
     pub const DONE: u8 = 0;
-    /// An error: HTTP status (2 bytes, little-endian), then the problem as JSON.
+    /// An error: HTTP status (2 bytes, little-endian), then the error body as JSON.
     pub const PROBLEM: u8 = 1;
 }
 
@@ -59,7 +59,7 @@ pub struct Greeting {
     pub settings: String,
 }
 
-/// Precedes a snapshot. Its bytes follow in chunks.
+/// The first message of a snapshot transfer. The snapshot's bytes follow in chunks.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SnapshotHeader {
     pub vote: Vote,

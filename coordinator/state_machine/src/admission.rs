@@ -24,8 +24,8 @@ fn rollout_cost(state: &State) -> RolloutCost {
     }
 }
 
-/// Returns the number of pods that the action would make unavailable, based on the newest facts. An
-/// undo keeps the cost of the action that it reverses [M14].
+/// Returns the number of pods that the action would make unavailable, based on the newest cluster
+/// facts. An undo keeps the cost of the action that it reverses [M14].
 pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
     if entry.is_undo() {
         return entry.view.cost_pods;
@@ -40,7 +40,7 @@ pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
 }
 
 /// Returns the highest of three severities: the agent's assessment, the coordinator's own from the
-/// newest facts, and that of the incident's other open entries [M6].
+/// newest cluster facts, and that of the incident's other open entries [M6].
 pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
     let proposal = &entry.view.proposal;
     let facts = state
@@ -63,9 +63,9 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
         .fold(entry.view.severity.more_severe(own), Severity::more_severe)
 }
 
-/// Returns true if an operator must approve the action: because of the agent's phase or the
-/// severity, because it reverses an action of the last hour, or because its workload is protected
-/// (I13).
+/// Returns true if an operator must approve the action: because of the agent's autonomy phase or
+/// the severity, because it reverses an action of the last hour, or because its workload is
+/// protected (I13).
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     phase::effective_phase(state, entry) < Phase::Autonomous
         || state.settings.needs_approval(entry.view.severity)
@@ -99,8 +99,8 @@ pub(crate) fn has_approval(state: &State, entry: &Entry) -> bool {
 }
 
 /// Returns every limit that the entry violates. For an undo, only STOP and a pending restore are
-/// checked here: it inherits the original action's budget, and is exempt from cooldown and phase.
-/// The freshness of its facts is checked when it is claimed.
+/// checked here: it inherits the original action's disruption budget, and cooldowns and autonomy
+/// phases do not apply. The age of the cluster facts is checked when the undo is claimed.
 pub(crate) fn limit_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let broken = check_limits(state, entry);
     if state.rule_level() < RuleLevel::THIRD {
@@ -186,7 +186,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         rollout_cost(state),
         state.wording(),
     ));
-    // The entry's own reservation does not count against it.
+    // Leave the entry's own reserved pods out of the total, so that they are not counted twice.
     let reserved = if is_planted(Fault::BudgetOutsideCommand) {
         budget::stale_reservations(state, cluster, Some(entry.id()))
     } else {

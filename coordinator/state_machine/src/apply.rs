@@ -57,8 +57,7 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
         return nothing(Reply::refused(LimitRule::Malformed, why));
     }
     let now = state.now();
-    // These commands can be repeated without harm. Storing their answers would only displace
-    // others.
+    // These commands are idempotent. Caching their answers would only use up room in the cache.
     let idempotent = matches!(command, Command::Tick | Command::ForgetAnswers { .. });
     if !idempotent
         && let Err(full) =
@@ -71,7 +70,7 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
         });
     }
     let before = state.internal_violation_count();
-    // Deadlines that have passed take effect before the command.
+    // Expire everything that is overdue before running the command.
     expiry::expire_overdue(state);
     let checked = authority::authorize(state, principal, command)
         .and_then(|()| validation::check_command(command, state.rule_level()));

@@ -96,7 +96,7 @@ pub(crate) fn approve(
     )
 }
 
-/// Records the first of two approvals. The entry keeps its deadline.
+/// Records the first of two required approvals, without extending the approval deadline.
 fn record_first_approval(state: &mut State, id: &EntryId, by: String) -> Reply {
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.first_approved_by = Some(by);

@@ -127,7 +127,7 @@ fn require_cluster(state: &State, entry: &EntryId, cluster: &ClusterName) -> Res
     }
 }
 
-/// The violation for an entry that does not exist or was removed.
+/// Returns the violation for a ledger entry that does not exist or was evicted.
 pub(crate) fn unknown_entry_violation(entry: &EntryId) -> Violation {
     not_allowed_violation(format!(
         "{entry} is not in the ledger: ended entries are kept for a while only, the audit log has \

@@ -24,7 +24,7 @@ fn check_ttl(ttl_ms: i64, wording: Wording) -> Result<(), Reply> {
     ))
 }
 
-/// Checks a request for a lease, independently of who holds the scopes.
+/// Validates a lease request, without checking whether its scopes are free.
 fn check_lease_request(state: &State, scopes: &[Scope], ttl_ms: i64) -> Result<(), Reply> {
     check_ttl(ttl_ms, state.wording())?;
     // All requests name their scopes in the same order, so two requests for the same scopes cannot
@@ -82,7 +82,7 @@ fn grant_lease(
     }
 }
 
-/// Acquires all scopes now, or none.
+/// Leases all requested scopes at once, or refuses the request without queueing it.
 pub(crate) fn acquire_lease(
     state: &mut State,
     who: &Principal,

@@ -9,8 +9,8 @@ use picket_core::ids::{ClusterName, EntryId};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{ReservedBudget, budget_pods};
 
-/// Returns the cluster's totals from which the disruption budget is computed. DaemonSet pods are
-/// excluded from rule level 5 on.
+/// Returns the cluster's pod and service totals, from which the disruption budget is computed.
+/// DaemonSet pods are excluded from rule level 5 on.
 pub(crate) fn fleet_at_level(level: RuleLevel, facts: &ClusterFacts) -> FleetTotals {
     if level < RuleLevel::FIFTH {
         FleetTotals::from_services(facts.services.values())
@@ -29,11 +29,11 @@ pub(crate) fn total_reservations(
     sum_reservations(state, cluster, except, |_| true)
 }
 
-/// Age of the reservations that [`stale_reservations`] returns.
+/// [`stale_reservations`] misses entries that changed state within this time.
 const STALE_BUDGET_AGE_MS: i64 = 500;
 
-/// Returns the reservations as they were a moment ago, for
-/// [`crate::planted::Fault::BudgetOutsideCommand`].
+/// Sums the reservations of the disruption budget but misses those of the last moment, to inject
+/// the test fault [`crate::planted::Fault::BudgetOutsideCommand`].
 pub(crate) fn stale_reservations(
     state: &State,
     cluster: &ClusterName,
@@ -98,7 +98,8 @@ pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
     let rose = pods > book.reserved_pods;
     book.reserved_pods = pods;
     if !rose {
-        // Actions without a cost, and undos that inherit a reservation, need no new budget.
+        // Actions that take no pod down, and undos that inherit a reservation, need no additional
+        // disruption budget.
         return;
     }
     book.allowed_pods = book.facts.as_ref().map_or(0, |facts| {
@@ -121,7 +122,7 @@ pub(crate) fn record_journaled_reservation(state: &mut State, cluster: &ClusterN
 }
 
 /// Records that an entry released its share of the disruption budget. If the action was carried out
-/// (`acted`), later claims need facts that were read after this time [M10].
+/// (`acted`), later claims need cluster facts that were collected after this time [M10].
 pub(crate) fn record_release(state: &mut State, cluster: &ClusterName, acted: bool) {
     let now = state.now();
     let pods = total_reservations(state, cluster, None).pods;

@@ -27,7 +27,8 @@ pub fn check_invariants(state: &State) -> Vec<(Invariant, String)> {
     broken
 }
 
-/// I1, I2: an entry that may act holds its scopes alone, with the newest token of each.
+/// Checks I1 and I2: an entry whose action may run is the only holder of its scopes, and has the
+/// newest fencing token of each.
 fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
     broken.extend(
         state
@@ -65,9 +66,9 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
             ));
         }
     }
-    // After a restore, an actuator's journal may contain a claim on a scope that an older entry
-    // still holds. This is safe: no scope changes hands until an operator resumes, and by then all
-    // targets are fenced.
+    // Skip this check during a restore, when an actuator's journal may contain a claim on a scope
+    // that an older entry still holds. That is safe: no scope gets a new holder until an operator
+    // resumes, and by then all targets reject old fencing tokens.
     for entry in state
         .entries
         .values()

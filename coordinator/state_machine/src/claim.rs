@@ -110,7 +110,8 @@ fn is_sha256(digest: &Digest) -> bool {
     digest.0.len() == 64 && digest.0.bytes().all(|b| b.is_ascii_hexdigit())
 }
 
-/// Checks the permit, its lease, the actuator's epoch and the audit record.
+/// Checks that the permit is still valid, that the entry holds its leases, and that the claim comes
+/// from the current actuator and has an audit hash.
 fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut Vec<Violation>) {
     let mut no = |invariant, why: String| {
         broken.push(Violation::new(LimitRule::NotAllowed, Some(invariant), why))
@@ -173,7 +174,8 @@ fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut
     }
 }
 
-/// Checks the phase and the approval as they are now [M6, M7]. Undos are exempt.
+/// Checks that the agent's current autonomy phase allows the action, and that it has any approval
+/// that it now needs [M6, M7]. Undos are exempt.
 fn check_phase_and_approval(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     if entry.is_undo() {
         return;
@@ -194,9 +196,9 @@ fn check_phase_and_approval(state: &State, entry: &Entry, broken: &mut Vec<Viola
     }
 }
 
-/// Checks that the facts are recent enough. An undo needs fresh facts. For other actions the limits
-/// already check freshness, but the facts must also have been read after the last release of budget
-/// [M10].
+/// Checks the age of the cluster facts. For an undo they must be fresh. For other actions, whose
+/// limits already check that, they must have been collected after disruption budget was last
+/// released [M10].
 fn check_facts(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     let cluster = entry.cluster();
     if entry.is_undo() {
@@ -217,7 +219,7 @@ fn check_facts(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     }
 }
 
-/// Returns a second claim of the same permit, for [`Fault::PermitReused`].
+/// Confirms a second claim of the same permit, to inject the test fault [`Fault::PermitReused`].
 fn duplicate_claim(known: &Entry, claim: &ClaimRequest) -> Option<ClaimBody> {
     if !is_planted(Fault::PermitReused) {
         return None;

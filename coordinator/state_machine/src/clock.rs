@@ -20,7 +20,7 @@ pub(crate) struct ReplicatedClock {
     now: Timestamp,
     /// Raft term of the newest leader that has proposed a command; 0 before the first.
     term: u64,
-    /// Added to the times of the current leader.
+    /// Offset that converts the current leader's timestamps to the replicated clock.
     offset_ms: i64,
     /// Time of the leader's last tick. Ticks arrive in order, so an earlier time means that the
     /// leader's clock was set back.
@@ -73,7 +73,7 @@ impl ReplicatedClock {
         self.term = term;
         self.offset_ms = ahead_ms.saturating_neg().max(0);
         self.now = self.now.max(proposed);
-        // The first leader starts the clock, so no lease has lost time.
+        // Under the first leader the clock only starts, so no lease needs to be extended.
         if first {
             0
         } else {
@@ -81,8 +81,8 @@ impl ReplicatedClock {
         }
     }
 
-    /// Returns the clock of a restored group. Its Raft terms start again, and its leaders' clocks
-    /// are not compared with those of the lost group.
+    /// Returns the clock for a group that is restored from a backup. Its Raft terms start again,
+    /// and its leaders' clocks are not compared with those of the original group.
     pub(crate) fn for_restored_group(self, at: Timestamp) -> Self {
         Self {
             now: self.now.max(at),
@@ -166,7 +166,7 @@ mod tests {
                 2_000
             ),
             0,
-            "within a term a jump is a pause"
+            "a clock jump under the same leader should not extend leases"
         );
     }
 

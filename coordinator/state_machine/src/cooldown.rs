@@ -36,7 +36,8 @@ pub(crate) fn start(state: &mut State, service: ServiceId, kind: RemediationKind
         .insert(kind, until);
 }
 
-/// Returns when the cooldown ends. While a claim is unresolved, this is the largest timestamp.
+/// Returns when this kind of action is allowed on the service again. While an earlier one is still
+/// unresolved, this is the largest timestamp.
 pub(crate) fn ends_at(
     state: &State,
     service: &ServiceId,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// An answer and its position among the answers of its principal.
+/// A cached answer and its position among the cached answers of the same principal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct CachedReply {
     place: u64,
@@ -107,7 +107,8 @@ impl ReplyCache {
         self.total += 1;
     }
 
-    /// Removes answers that the client has received. It will not repeat these requests.
+    /// Removes the cached answers that the client has acknowledged. It will not retry these
+    /// requests.
     pub(crate) fn remove_acknowledged(&mut self, principal: &Principal, requests: &[RequestId]) {
         let Some(answers) = self.by_principal.get_mut(&principal.to_string()) else {
             return;

@@ -26,7 +26,8 @@ pub(crate) struct Entry {
     pub approval: Option<Approval>,
     /// Created when the entry is permitted. The leader signs it outside `apply`.
     pub permit: Option<PermitBody>,
-    /// The coordinator time that the agent fetched before it last read its evidence.
+    /// The coordinator's time just before the agent last collected its evidence. It gives an upper
+    /// bound on the age of that evidence.
     pub evidence_echo: Timestamp,
 }
 
@@ -88,7 +89,8 @@ impl Entry {
         self.view.claim.is_some()
     }
 
-    /// See [`LedgerEntry::waits_for_fence`].
+    /// Returns true if a delayed write for this entry may still reach the target; see
+    /// [`LedgerEntry::waits_for_fence`].
     pub(crate) fn waits_for_fence(&self) -> bool {
         self.view.waits_for_fence() && !is_planted(Fault::FenceNotAwaited)
     }
@@ -104,8 +106,8 @@ impl Entry {
         self.view.state.is_terminal() && !self.waits_for_fence()
     }
 
-    /// Returns true if nothing was changed yet, because the entry waits for a scope, an approval,
-    /// its agent or an actuator.
+    /// Returns true if no actuator has claimed the entry yet: it waits for a scope, an approval,
+    /// fresh evidence from its agent, or the claim itself.
     pub(crate) const fn is_before_claim(&self) -> bool {
         use picket_core::ledger::EntryState as S;
         matches!(

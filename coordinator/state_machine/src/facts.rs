@@ -1,4 +1,4 @@
-//! Stores the facts that observers report, in the order in which they were read [M9].
+//! Stores the cluster facts that observers post, in the order in which they were collected [M9].
 
 use crate::data::cluster::ClusterRecord;
 use crate::level::RuleLevel;
@@ -39,7 +39,8 @@ pub(crate) fn store_full_reading(state: &mut State, facts: &ClusterFacts) -> Rep
     })
 }
 
-/// Applies an incremental update to the stored facts. `since` must identify the stored reading.
+/// Applies an incremental update to the stored cluster facts. `since` must be their sequence
+/// number.
 pub(crate) fn store_incremental_reading(
     state: &mut State,
     changes: &ClusterFacts,
@@ -93,7 +94,7 @@ pub(crate) fn store_incremental_reading(
     })
 }
 
-/// Stores a reading, if it comes from the current observer and is newer than the last one.
+/// Stores cluster facts if they come from the current observer and are newer than the stored ones.
 fn store_if_newer(
     state: &mut State,
     facts: &ClusterFacts,
@@ -149,8 +150,9 @@ fn store_if_newer(
     Reply::Done
 }
 
-/// Returns true if the newest reading started after the last release of budget. An older reading
-/// may not show the pods that the released action still disrupts [M10].
+/// Returns true if the observer began collecting the newest cluster facts after an action last
+/// released disruption budget. Older facts may not show the pods that this action still disrupts
+/// [M10].
 pub(crate) fn were_read_after_budget_release(state: &State, cluster: &ClusterName) -> bool {
     state
         .clusters
@@ -162,7 +164,7 @@ pub(crate) fn were_read_after_budget_release(state: &State, cluster: &ClusterNam
         })
 }
 
-/// Returns true if the facts are recent enough for decisions (I11).
+/// Returns true if the cluster's facts are recent enough to base decisions on (I11).
 pub(crate) fn are_fresh(state: &State, cluster: &ClusterName) -> bool {
     let age_ms = state
         .clusters

@@ -1,4 +1,5 @@
-//! Tracks which clusters have confirmed their fences after STOP or a restore.
+//! Tracks which clusters have confirmed, after STOP or a restore, that their targets reject older
+//! fencing tokens.
 
 use crate::ledger;
 use crate::planted::{Fault, is_planted};
@@ -8,8 +9,8 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::scope::FencingToken;
 use std::collections::BTreeSet;
 
-/// Returns the clusters whose fences are confirmed for the current stop epoch, and those where they
-/// are missing. No fences are needed before the first STOP.
+/// Returns the clusters that have confirmed that their targets reject fencing tokens from before
+/// the newest STOP, and those that have not. Both lists are empty before the first STOP.
 pub(crate) fn fenced_and_unfenced_clusters(state: &State) -> (Vec<ClusterName>, Vec<ClusterName>) {
     let fenced = state
         .clusters
@@ -26,8 +27,8 @@ pub(crate) fn fenced_and_unfenced_clusters(state: &State) -> (Vec<ClusterName>, 
     (names(confirmed), names(missing))
 }
 
-/// Returns the clusters whose targets are not fenced, or where a write from before the restore may
-/// still take effect.
+/// Returns the clusters whose targets may still accept old fencing tokens, or where a write from
+/// before the restore may still take effect.
 pub(crate) fn unfenced_clusters(state: &State) -> BTreeSet<ClusterName> {
     let waiting = state
         .open
@@ -54,8 +55,8 @@ pub(crate) fn confirm_fences(state: &mut State, cluster: &ClusterName) {
     }
 }
 
-/// After a restore, refuses claims in a cluster until its targets are fenced at the new epoch. This
-/// also covers clusters that the backup does not contain.
+/// After a restore, returns the violation that blocks claims in a cluster until its targets reject
+/// fencing tokens from before the restore. This includes clusters that the backup does not contain.
 pub(crate) fn unfenced_violation(state: &State, cluster: &ClusterName) -> Option<Violation> {
     let epoch = state.tokens.restore_epoch();
     let fenced = state

@@ -11,8 +11,8 @@ use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::LimitRule;
 use picket_core::outcome::Outcome;
 
-/// Grades an entry that is being observed. An entry that is already Inconclusive can only be graded
-/// as regressed.
+/// Records the observer's grade for an entry in state Observing. An entry that is already
+/// Inconclusive or Settled can only be graded as regressed.
 pub(crate) fn record_grade(
     state: &mut State,
     id: &EntryId,
@@ -62,9 +62,9 @@ pub(crate) fn record_grade(
     )
 }
 
-/// Processes a regression that appeared after a good grade had settled the entry. If an undo is not
-/// possible yet, the observer repeats the grade. The regression does not count against the agent:
-/// its diagnosis was right, and after a recovery the harm may come from another fault.
+/// Processes a regression of an action that was already graded as recovered or as having no effect.
+/// If an undo is not possible yet, the observer sends the grade again. The regression does not
+/// lower the agent's accuracy, because after a recovery it may come from another fault.
 fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {

@@ -1,5 +1,5 @@
 //! Protects critical workloads (invariant I13): some actions need an operator's approval in every
-//! phase. The newest cluster facts determine which.
+//! autonomy phase. The newest cluster facts determine which.
 
 use crate::entry::Entry;
 use crate::level::RuleLevel;
@@ -23,7 +23,8 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         .clusters
         .get(entry.cluster())
         .and_then(|book| book.facts.as_ref());
-    // A service that is missing from the facts needs no reason here: the limit checks deny it.
+    // A service that is missing from the cluster facts needs no approval here, because the limit
+    // checks deny the action.
     facts
         .and_then(|facts| facts.services.get(&action.service))
         .map(|known| check_guard(action, known))
@@ -37,7 +38,8 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     !forgotten && !approval_reasons(state, entry).is_empty()
 }
 
-/// Adds the reasons to an entry that waits for approval, without duplicates.
+/// Adds the reasons why the workload is protected to the entry's violations, without duplicates, so
+/// that the approver sees them.
 pub(crate) fn attach_approval_reasons(state: &State, entry: &mut Entry) {
     for reason in approval_reasons(state, entry) {
         if !entry.view.violations.contains(&reason) {
@@ -58,7 +60,7 @@ pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
     }
 }
 
-/// Below the second rule level, removes the fields of the facts that older releases do not know, so
+/// Below rule level 2, clears the fields of the cluster facts that older releases do not know, so
 /// that old and new nodes store the same state.
 pub(crate) fn strip_for_level(level: RuleLevel, facts: ClusterFacts) -> ClusterFacts {
     if level >= RuleLevel::SECOND {

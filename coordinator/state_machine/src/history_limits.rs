@@ -82,7 +82,7 @@ pub(crate) fn oscillation_violation(state: &State, entry: &Entry) -> Option<Viol
     ))
 }
 
-/// Records a claimed action, unless it is an undo.
+/// Adds a claimed action to the cluster's history of the last hour, unless it is an undo.
 pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
     let (now, hour_ms) = (state.now(), state.settings.hour_ms);
     let Some(entry) = state.entries.get(id).filter(|entry| !entry.is_undo()) else {

@@ -31,8 +31,8 @@ pub struct InMemoryCoordinator {
 }
 
 impl InMemoryCoordinator {
-    /// Creates a coordinator with an empty ledger. The first tick sets its clock, so that the first
-    /// facts refer to a real time.
+    /// Creates a coordinator with an empty ledger. It ticks once, so that its clock is set before
+    /// an observer posts cluster facts.
     #[must_use]
     pub fn new(settings: Settings, signing_key: SigningKey, clock: Clock) -> Self {
         let made = Self {
@@ -43,7 +43,7 @@ impl InMemoryCoordinator {
             }),
         };
         made.tick();
-        // No older node or log exists, so the newest rules can apply at once.
+        // No older node or log exists, so the newest rule level can apply at once.
         let raise = Command::RaiseRules {
             level: RuleLevel::NEWEST.0,
         };
@@ -78,7 +78,7 @@ impl InMemoryCoordinator {
         self.shared.lock().expect("apply does not panic").clone()
     }
 
-    /// Returns the key that verifies permits and confirmations.
+    /// Returns the key that verifies the signatures of permits and claim confirmations.
     #[must_use]
     pub fn verifying_key(&self) -> VerifyingKey {
         self.shared.key.verifying_key()

@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Returns true while an entry needs its lease: while it is permitted, while the result of its
-/// action is unknown [M12], and until its fence is confirmed, even if an operator has resolved it.
+/// action is unknown [M12], and while a delayed write may still reach the target, even if an
+/// operator has resolved the entry.
 pub(crate) fn is_needed_by(state: &State, entry: &Entry) -> bool {
     let at = entry.view.state;
     matches!(at, EntryState::Permitted)
@@ -24,7 +25,8 @@ pub(crate) fn is_needed_by(state: &State, entry: &Entry) -> bool {
         || entry.waits_for_fence()
 }
 
-/// Grants free scopes with new tokens. The caller has checked that they are free.
+/// Leases the scopes to a holder with new fencing tokens. The caller has checked that they are
+/// free.
 pub(crate) fn grant(
     state: &mut State,
     holder: LeaseHolder,
@@ -64,7 +66,7 @@ fn next_token(state: &mut State, last: Option<FencingToken>) -> FencingToken {
     }
 }
 
-/// Returns the terms of a lease for an entry.
+/// Returns the expiry and preemption protection for a new lease held by a ledger entry.
 pub(crate) fn terms_for_entry(state: &State, starved: bool) -> LeaseTerms {
     let now = state.now();
     LeaseTerms {

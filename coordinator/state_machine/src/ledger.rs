@@ -124,8 +124,8 @@ pub(crate) fn transition_with(
     Ok(to)
 }
 
-/// Releases the budget and the leases that an entry no longer needs. `reserved` is true if it held
-/// budget before the transition.
+/// Releases the disruption budget and the leases that an entry no longer needs. `reserved` is true
+/// if it had reserved budget before the transition.
 fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
     let Some(entry) = state.entries.get(id) else {
         return;
@@ -143,7 +143,7 @@ fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
         state.open.remove(id);
     }
     if released {
-        // An action that never started disrupted nothing, so the current facts remain valid.
+        // An action that never started disrupted nothing, so the stored cluster facts remain valid.
         budget::record_release(state, &cluster, acted);
     }
     if !kept {
@@ -189,11 +189,11 @@ fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: Entry
         | EntryState::Indeterminate => LedgerEvent::ChildEndedOtherwise,
         _ => return,
     };
-    // Undoing has a transition for both events. If that changes, `transition` counts a violation.
+    // State Undoing accepts both events. If that changes, `transition` counts a violation.
     let _ = transition(state, parent, event);
 }
 
-/// Sets the deadline of an entry's current state.
+/// Sets the time at which the entry times out in its current state.
 pub(crate) fn set_deadline(state: &mut State, id: &EntryId, until: Option<Timestamp>) {
     let Some((of, before)) = state
         .entries
@@ -213,7 +213,7 @@ pub(crate) fn set_deadline(state: &mut State, id: &EntryId, until: Option<Timest
     }
 }
 
-/// Returns the deadline of a state that begins at `now`.
+/// Returns when an entry times out if it enters state `of` at `now`.
 fn deadline_of_state(state: &State, of: EntryState, now: Timestamp) -> Option<Timestamp> {
     let s = &state.settings;
     let ms = match of {
@@ -313,8 +313,8 @@ fn release_scopes(state: &mut State, id: &EntryId) {
     }
 }
 
-/// Updates a settled action when its undo changes state. The action stays settled, and pages an
-/// operator if the undo had no effect [M14].
+/// Updates the original action, which is in the terminal state Settled, when its undo changes
+/// state. The action keeps that state, and pages an operator if the undo did not succeed [M14].
 fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: EntryState) {
     use EntryState as S;
     let pages = match at {
@@ -345,8 +345,8 @@ fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: E
     append_to_change_log(state, id);
 }
 
-/// Returns when the state of an entry expires. A claim has an additional grace period, in which its
-/// actuator can still prove what happened.
+/// Returns when an entry in state `of` times out. A Claimed entry gets an additional grace period,
+/// in which its actuator can still report the result.
 pub(crate) fn expires_at(
     state: &State,
     of: EntryState,

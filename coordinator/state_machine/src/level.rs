@@ -23,14 +23,15 @@ impl RuleLevel {
     /// An operator's denial is final for an incident, actions on protected workloads need approval
     /// (I13), and observers can post incremental updates of the facts.
     pub const SECOND: Self = Self(2);
-    /// A rollout costs as many pods as the workload's update strategy takes down, refusals name
-    /// their setting, a permit can be withdrawn, and a settled action can be undone.
+    /// A rollout costs as many pods as the workload's update strategy takes down, refusals name the
+    /// setting that caused them, a permit can be withdrawn, and a completed action can be undone.
     pub const THIRD: Self = Self(3);
-    /// A late regression that is not undone pages an operator. The undo of a settled action checks
-    /// the budget again if it had to wait for its scope. Lifting a quarantine needs no budget.
+    /// A regression after a good grade pages an operator unless it is undone. The undo of a
+    /// completed action checks the disruption budget again if it was queued. Lifting a quarantine
+    /// needs no budget.
     pub const FOURTH: Self = Self(4);
-    /// Actions can change StatefulSets, DaemonSets and Argo Rollouts. The pods of DaemonSets do not
-    /// count towards the fleet. Messages use [`Wording::Current`].
+    /// Actions can change StatefulSets, DaemonSets and Argo Rollouts. DaemonSet pods do not enlarge
+    /// the disruption budget. Messages use [`Wording::Current`].
     pub const FIFTH: Self = Self(5);
     /// The newest level that this program knows.
     pub const NEWEST: Self = Self::FIFTH;

@@ -14,13 +14,14 @@ use std::collections::BTreeMap;
 
 /// Maximum number of current and former members.
 const MEMBER_IDS_MAX: usize = 4096;
-/// Maximum number of requested changes that are kept.
+/// Maximum number of requested membership changes that the history keeps.
 const MEMBER_CHANGES_KEPT_MAX: usize = 64;
 
 impl State {
     /// Records the nodes of a membership entry that was applied.
     pub fn set_members(&mut self, nodes: BTreeMap<u64, String>) {
-        // Also adds the previous nodes: logs of older versions did not record them here.
+        // Also record the previous members, because older versions did not add them to this
+        // history.
         self.members
             .ever
             .extend(self.members.now.keys().chain(nodes.keys()));
@@ -44,16 +45,16 @@ impl State {
         self.members.ever.iter().copied().collect()
     }
 
-    /// Returns the newest requested changes, oldest first.
+    /// Returns the most recent membership changes that operators requested, oldest first.
     #[must_use]
     pub fn member_changes(&self) -> Vec<MemberRecord> {
         self.members.changes.iter().cloned().collect()
     }
 }
 
-/// Records a requested change, unless it contradicts the membership. The leader carries it out
-/// afterwards. A change that is already in effect is accepted, because a client that lost the
-/// answer repeats its request.
+/// Records a requested membership change, unless it contradicts the current membership. The leader
+/// carries it out afterwards. A change that is already in effect is accepted, because a client that
+/// lost the answer repeats its request.
 pub(crate) fn record_member_change(
     state: &mut State,
     who: &Principal,

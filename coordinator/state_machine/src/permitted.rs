@@ -45,7 +45,8 @@ impl PermittedAction {
 }
 
 impl State {
-    /// Returns the proof that an entry's action is permitted; `None` unless the entry is Permitted.
+    /// Returns the entry's action in the form that can be signed as a permit; `None` unless the
+    /// entry is Permitted.
     #[must_use]
     pub fn permitted_action(&self, entry: &EntryId) -> Option<PermittedAction> {
         let entry = self
@@ -171,8 +172,8 @@ fn originally_permitted_action(state: &State, entry: &EntryId) -> Option<Permitt
 #[must_use]
 pub fn build_watch_page(state: &State, revision: u64, max: usize, key: &SigningKey) -> WatchPage {
     let (changes, compacted) = state.changes_after(revision, max);
-    // If changes are missing, the reader must load the whole ledger, and continues from the current
-    // revision.
+    // If changes were compacted away, the watcher must load the whole ledger and continue from the
+    // current revision.
     let reached = if compacted {
         state.revision()
     } else {

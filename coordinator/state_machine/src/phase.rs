@@ -1,5 +1,6 @@
-//! The phase of an agent decides how much it may do without an operator. An agent qualifies for a
-//! higher phase through diagnoses that were judged correct, and a single violation demotes it.
+//! The autonomy phase of an agent decides how much it may do without an operator. An agent
+//! qualifies for a higher phase through diagnoses that were judged correct, and a single violation
+//! demotes it.
 
 use crate::data::phases::day_number;
 use crate::entry::Entry;
@@ -15,7 +16,8 @@ use picket_core::phase::{
     Phase, PhaseState, evaluate_promotion_gate, evaluate_promotion_gate_with_wording,
 };
 
-/// Returns the phase that applies to this action: the agent's phase, or a cap if that is lower.
+/// Returns the autonomy phase that applies to this action: the agent's own, or a lower one if the
+/// policy limits the phase for such actions.
 pub(crate) fn effective_phase(state: &State, entry: &Entry) -> Phase {
     let caps = state
         .settings
@@ -26,7 +28,7 @@ pub(crate) fn effective_phase(state: &State, entry: &Entry) -> Phase {
         .fold(state.phases.phase_of(entry.agent()), Phase::min)
 }
 
-/// Returns the violation for an action of an agent in Observe (I7).
+/// Returns the violation that refuses an action because its autonomy phase is Observe (I7).
 pub(crate) fn observe_phase_violation(entry: &Entry, wording: Wording) -> Violation {
     let why = wording.agent_in_observe(entry.agent());
     Violation::new(LimitRule::NotAllowed, Some(Invariant::I7), why)
@@ -59,8 +61,8 @@ pub(crate) fn reset_accuracy_record(
     Reply::Done
 }
 
-/// Lowers an agent's phase and cancels its entries that were not claimed. Undos continue, because
-/// phases do not apply to them.
+/// Lowers an agent's autonomy phase and cancels its unclaimed entries. Undos continue, because
+/// autonomy phases do not apply to them.
 pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &str) {
     let now = state.now();
     let known = state.phases.by_agent.entry(agent).or_default();
@@ -83,9 +85,9 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
     }
 }
 
-/// Sets a phase at an operator's request. Lowering is always allowed. Raising goes one phase at a
-/// time, the agent must meet the promotion criteria, and the operator must have been shown the
-/// current stop epoch. The criteria do not apply under the demonstration CA.
+/// Sets an agent's autonomy phase at an operator's request. Lowering is always allowed. Raising
+/// goes one phase at a time, the agent must meet the promotion criteria, and the operator must have
+/// been shown the current stop epoch. The criteria do not apply under the demonstration CA.
 pub(crate) fn set_phase(
     state: &mut State,
     who: &Principal,
@@ -153,7 +155,7 @@ pub(crate) enum EpisodeCountResult {
 }
 
 /// Adds a judged incident to the agent's accuracy record, at most once a day, and lowers the
-/// agent's phase if its accuracy is too low.
+/// agent's autonomy phase if its accuracy is too low.
 pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> EpisodeCountResult {
     let wording = state.wording();
     let Judgement {
@@ -207,7 +209,8 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Epis
 
 /// Records an operator's verdict on whether an incident was diagnosed correctly.
 pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -> Reply {
-    // An operator's own change has already been counted as the judgement of this incident.
+    // Ignore the verdict if an operator's manual change to the cluster already counted as the
+    // verdict on this incident.
     if state
         .entries
         .values()
@@ -235,8 +238,8 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
     }
 }
 
-/// Counts a regression against the agent. Recoveries that Picket observes itself do not count
-/// towards a promotion.
+/// Counts a regression as a wrong diagnosis in the agent's accuracy record. Recoveries that Picket
+/// observes itself do not count towards a promotion.
 pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
     let Some(agent) = state
         .entries
@@ -262,7 +265,8 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
     );
 }
 
-/// Counts a violation that was reported, and moves the responsible agent to Observe.
+/// Counts an invariant violation that another component reported, and demotes the responsible agent
+/// to Observe.
 pub(crate) fn record_reported_violation(
     state: &mut State,
     who: &Principal,

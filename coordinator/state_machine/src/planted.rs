@@ -22,7 +22,7 @@ use picket_core::ledger::{EntryState, LedgerEvent, next_state};
 )]
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Tokens come from a counter of the local node, which snapshots do not contain.
+    /// Fencing tokens come from a counter of the local node, which snapshots do not contain.
     TokenOfThisNode,
     /// `apply` uses a local clock in addition to the proposed time. The number of commands applied
     /// since the start stands in for that clock.
@@ -31,10 +31,10 @@ pub enum Fault {
     AnswersNotInSnapshot,
     /// Snapshots omit the queue, as if only the leader kept it.
     LineNotInSnapshot,
-    /// The tick of a deposed leader expires entries and leases.
+    /// A tick from a former leader still expires entries and leases.
     ExpiryByDeposed,
-    /// The budget is checked before the command, so reservations made at the same moment are
-    /// missed.
+    /// The disruption budget is checked against outdated reservations, so concurrent reservations
+    /// are missed.
     BudgetOutsideCommand,
     /// Reads return the state before the newest command.
     StaleRead,
@@ -46,31 +46,32 @@ pub enum Fault {
     OldPermitAfterRestore,
     /// A scope is granted while another holder has it.
     LeaseGrantedWhileHeld,
-    /// A scope is granted again with its previous token.
+    /// A scope is leased again with its previous fencing token.
     TokenNotRaised,
     /// A resume, a promotion or an undo is accepted although its sender was shown an outdated stop
     /// epoch.
     ConsentWithoutStopEpoch,
     /// A second STOP allows undos that the first one forbade.
     StopLoosened,
-    /// An operator's resolution releases the scopes and the budget of an action whose write may
-    /// still take effect.
+    /// When an operator resolves an action, its scopes and disruption budget are released although
+    /// its write may still take effect.
     FenceNotAwaited,
-    /// An undo reserves budget again, based on facts that were read before budget was last
-    /// released.
+    /// An undo makes a new reservation based on cluster facts that were collected before disruption
+    /// budget was last released.
     UndoAnewOnOldFacts,
     /// After a restore, a claim that is found only in an actuator's journal is listed, but no
     /// operator has to resolve it.
     JournalOnlyListed,
-    /// A freeze is checked when an action is proposed, but not when it is claimed.
+    /// A change freeze is checked when an action is proposed, but not when it is claimed.
     FreezeOnlyAtProposal,
-    /// The breaker closes by itself after a minute.
+    /// The circuit breaker closes by itself after a minute.
     BreakerClosesWithTime,
     /// An approval is accepted even if the operator was shown a different action digest.
     ApprovalOfAnotherDigest,
-    /// A cooldown starts with the claim instead of its resolution.
+    /// The cooldown starts when an action is claimed instead of when it is resolved.
     CooldownFromClaim,
-    /// The age of facts is counted from their arrival instead of their reading.
+    /// The age of cluster facts is measured from when they arrived instead of when they were
+    /// collected.
     FactsAgedByArrival,
     /// A permit can be claimed more than once.
     PermitReused,

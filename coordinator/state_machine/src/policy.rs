@@ -13,7 +13,7 @@ use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 
 impl State {
-    /// Returns the version of the policy in force, and the agent's rules in it.
+    /// Returns the version of the current policy, and its Cedar rules for the agent.
     #[must_use]
     pub fn policy_version_and_rules(&self, agent: AgentKind) -> (u64, Option<&str>) {
         (
@@ -46,9 +46,9 @@ impl State {
     }
 }
 
-/// Puts a policy in force. Permits that exist already are checked against it when they are claimed.
-/// Entries are cancelled if a cap now forbids their action, or if the user's rules for their agent
-/// have changed. The agent can then propose again.
+/// Replaces the policy. Existing permits are checked against it when they are claimed. Unclaimed
+/// entries are cancelled if their autonomy phase is now Observe, or if the Cedar rules for their
+/// agent have changed. The agent can then propose again.
 pub(crate) fn set_policy(state: &mut State, policy: &Policy) -> Reply {
     if policy.version != state.policy_version + 1 {
         let why = state

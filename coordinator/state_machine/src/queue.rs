@@ -1,5 +1,5 @@
-//! Decides which waiter gets a scope next, and which holder must give one up. A holder gets a
-//! notice and a grace period; then the waiter gets the scope with a new token.
+//! Decides which queued request gets a scope next, and which lease is preempted. The lease holder
+//! is notified and gets a grace period; then the waiter gets the scope with a new fencing token.
 
 use crate::data::leases::{Lease, LeaseHolder, LeaseId, LeaseTerms};
 use crate::entry::Entry;
@@ -15,15 +15,15 @@ use picket_core::scope::Scope;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
-/// A priority is the work class (containment, repair or savings) times this value, plus the
-/// severity. Lower values go first.
+/// A queue priority is the priority class (containment, repair or savings) times this value, plus
+/// the severity. Lower values go first.
 const PRIORITIES_PER_CLASS: u8 = 8;
-/// Requests of external clients have no severity. This rank puts them behind the agents' actions of
-/// the same work class.
+/// Lease requests of external clients have no severity. This rank puts them behind the agents'
+/// actions of the same priority class.
 const AUTOMATION_SEVERITY_RANK: u8 = 5;
 
-/// Returns the priority of an entry. Undos go first, then the agent's class decides, then the
-/// severity.
+/// Returns the queue priority of an entry. Undos go first; other entries are ordered by their
+/// agent's priority class, then by severity.
 pub(crate) fn priority_of_entry(settings: &Settings, entry: &Entry) -> u8 {
     if entry.is_undo() {
         return 0;
@@ -46,8 +46,8 @@ pub(crate) const fn priority_of_request(settings: &Settings, wanted: LeasePriori
     class * PRIORITIES_PER_CLASS + AUTOMATION_SEVERITY_RANK
 }
 
-/// Returns true if the waiter can preempt the holder. That is the case if its class goes first, or
-/// if both are actions of agents in one class and the waiter's is more severe.
+/// Returns true if the waiter can preempt the lease holder: its priority class is more urgent, or
+/// both are agents' actions of the same class and the waiter's is more severe.
 const fn can_preempt(waiter: u8, holder: u8) -> bool {
     let (waits, holds) = (waiter / PRIORITIES_PER_CLASS, holder / PRIORITIES_PER_CLASS);
     waits < holds
@@ -78,8 +78,8 @@ pub(crate) fn position(state: &State, id: &EntryId) -> u32 {
 }
 
 /// Returns true if the action can start now: it is next in the queue, its scopes are free, the
-/// facts are current, and no other action is in progress on its target. If not, the entry waits,
-/// because all of these obstacles end by themselves.
+/// cluster facts are current, and no other action is in progress on its target. Otherwise the entry
+/// stays queued, because all of these obstacles are temporary.
 pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
     let scopes = entry.scopes();
     let asker = WaiterId::Entry(entry.id().clone());
@@ -89,7 +89,8 @@ pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
         return false;
     }
     if entry.is_undo() {
-        // The budget may be exhausted or the facts stale. Both conditions are temporary.
+        // The undo waits if the disruption budget is exhausted or the cluster facts are stale,
+        // because both are temporary.
         return undo_budget::budget_violation(state, entry).is_none();
     }
     let cluster = entry.cluster();
@@ -98,8 +99,8 @@ pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
         && !target_is_busy(state, entry)
 }
 
-/// Returns true if another action on the same target is in progress, under observation, or not
-/// fenced (docs/protocol.md, "Succession").
+/// Returns true if another action on the same target is in progress, is under observation, or may
+/// still have a write in flight (docs/protocol.md, "Succession").
 fn target_is_busy(state: &State, entry: &Entry) -> bool {
     let service = &entry.view.work.action().service;
     state
@@ -115,12 +116,12 @@ fn target_is_busy(state: &State, entry: &Entry) -> bool {
         })
 }
 
-/// Grants free scopes to waiters, and preempts holders for waiters with precedence. Runs after
+/// Grants free scopes to waiters, and preempts leases for waiters with higher priority. Runs after
 /// every command.
 ///
 /// It only looks at scopes that the command can have affected: scopes that were released or whose
-/// queue changed, scopes that entries wait for (entries also wait for facts), and scopes whose
-/// holder has a notice (its grace period may be over).
+/// queue changed, scopes that entries wait for (they may also wait for fresh cluster facts), and
+/// scopes with a pending preemption (its grace period may be over).
 pub(crate) fn grant_free_scopes(state: &mut State) {
     cancel_unneeded_preemptions(state);
     let mut look: BTreeSet<Scope> = state.waiting.scopes_awaited_by_entries().collect();
@@ -219,9 +220,9 @@ fn serve_waiter(state: &mut State, rank: WaiterRank) {
     }
 }
 
-/// Gives notice to the holders that block a waiter, and preempts those whose grace period is over.
-/// If one of them cannot be preempted, none is: the others would lose their leases without helping
-/// the waiter.
+/// Announces preemption to the lease holders that block a waiter, and preempts those whose grace
+/// period is over. If one of them cannot be preempted, none is: the others would lose their leases
+/// without helping the waiter.
 fn notify_or_preempt_holders(state: &mut State, waiter: &Waiter) {
     let now = state.now();
     let in_the_way: BTreeSet<LeaseId> = waiter
@@ -253,9 +254,9 @@ fn notify_or_preempt_holders(state: &mut State, waiter: &Waiter) {
     }
 }
 
-/// Returns when a holder is preempted after a notice. An entry has `preempt_grace_ms`. Other
-/// automation learns of the notice when it renews its lease, so it has half its TTL, within bounds,
-/// but not longer than the lease lasts.
+/// Returns when a lease ends if its preemption is announced at `now`. A ledger entry gets
+/// `preempt_grace_ms`. An external client only finds out when it renews, so it gets half its TTL,
+/// within the configured bounds and never beyond the lease's expiry.
 fn preemption_time(state: &State, lease: &Lease, now: Timestamp) -> Timestamp {
     let s = &state.settings;
     match lease.holder {

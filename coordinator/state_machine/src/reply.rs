@@ -17,7 +17,8 @@ pub enum UnsignedDecision {
         /// Every limit that the proposal violates.
         violations: Vec<Violation>,
     },
-    /// Only recorded, because the agent is in Observe or STOP is set.
+    /// The proposal is recorded but not carried out, because the agent is in Observe or STOP is
+    /// set.
     Shadowed,
     /// Waits for an operator's approval.
     AwaitingApproval,
@@ -52,11 +53,12 @@ pub enum Reply {
     },
     /// Answer to `AcquireLease`, `QueueLease` and `RenewLease`.
     Leased {
-        /// One token per scope.
+        /// One fencing token per scope.
         tokens: BTreeMap<Scope, FencingToken>,
         /// When the lease expires, on the coordinator's clock.
         expires_at: Timestamp,
-        /// When the lease is preempted, if a waiter with precedence wants one of its scopes.
+        /// When the lease will be preempted, if a waiter with higher priority wants one of its
+        /// scopes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         preempt_at: Option<Timestamp>,
     },

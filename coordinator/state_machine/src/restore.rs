@@ -27,7 +27,8 @@ use picket_core::restore::JournaledAct;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 
-/// Maximum number of unknown actions that are listed by id.
+/// Maximum number of ids that the restore status lists for actions found only in an actuator's
+/// journal.
 const UNKNOWN_ACTIONS_LISTED_MAX: usize = 64;
 
 /// Parameters of a restore.
@@ -180,11 +181,13 @@ pub(crate) fn process_journal_page(
             e.cluster() == cluster && e.view.digest == act.claim.digest && e.was_claimed()
         });
         match (known.map(|e| e.view.state), &act.report) {
-            // A late report is passed on too, because it may confirm the fence.
+            // Process the report even if the entry is no longer Claimed: it may confirm that no
+            // delayed write can reach the target.
             (Some(_), Some(journaled)) => {
                 drop(report::handle_report(state, id, actuator_epoch, journaled))
             }
-            // The actuator is still finding out what happened.
+            // The actuator is still determining the result of the action, so give it a new
+            // deadline.
             (Some(EntryState::Claimed), None) => {
                 let until = state.now().plus_ms(state.settings.act_deadline_ms);
                 ledger::set_deadline(state, id, Some(until));
@@ -261,7 +264,8 @@ fn record_unknown_action(state: &mut State, id: &EntryId) {
     }
 }
 
-/// Marks a journal as read or waived. Claims that it did not mention become Indeterminate.
+/// Records that a cluster's journal was uploaded or that an operator waived it. Claimed entries
+/// that it did not mention become Indeterminate.
 fn finish_journal_import(state: &mut State, cluster: &ClusterName) {
     let wording = state.wording();
     if let Some(book) = state.clusters.get_mut(cluster) {
@@ -290,7 +294,7 @@ fn finish_journal_import(state: &mut State, cluster: &ClusterName) {
     }
 }
 
-/// Continues without the journal of a cluster, at an operator's request.
+/// Lets the restore continue without the journal of a cluster's actuator, at an operator's request.
 pub(crate) fn waive_journal(state: &mut State, cluster: &ClusterName) -> Reply {
     match state.clusters.get(cluster).map(|b| b.journal.clone()) {
         Some(JournalStatus::Missing) if state.restore.is_some() => {
@@ -323,7 +327,8 @@ pub(crate) fn record_backup(state: &mut State, revision: u64) -> Reply {
     Reply::Done
 }
 
-/// Removes a cluster that no longer exists, so that nothing waits for its fence or journal.
+/// Removes a cluster that no longer exists, so that STOP and restores no longer wait for its
+/// actuator.
 pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply {
     if !state.clusters.contains_key(cluster) {
         return Reply::refused(
@@ -336,8 +341,9 @@ pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply 
         .iter()
         .filter_map(|id| state.entries.get(id))
         .filter(|e| e.cluster() == cluster);
-    // Two kinds of entries do not block this: entries that could not be graded, which never end by
-    // themselves, and ended ones that wait for a fence, because no actuator is left to raise it.
+    // Two kinds of entries do not block the removal: Inconclusive ones, which never end by
+    // themselves, and ended ones whose fencing is unconfirmed, because no actuator is left to
+    // confirm it.
     let ended = |e: &Entry| e.view.state == EntryState::Inconclusive || e.view.state.is_terminal();
     if let Some(entry) = open.find(|e| !ended(e)) {
         let why = format!(

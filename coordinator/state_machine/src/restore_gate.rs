@@ -1,4 +1,5 @@
-//! Blocks actions after a restore until its conditions are met and an operator releases it [M13].
+//! Blocks actions after a restore from backup, until it is safe to continue and an operator resumes
+//! Picket [M13].
 
 use crate::data::restore::JournalStatus;
 use crate::fences;
@@ -9,7 +10,7 @@ use picket_core::ids::ClusterName;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::restore::RestoreView;
 
-/// Returns the violation that blocks permits, claims and undos until the restore is released.
+/// Returns the violation that blocks permits, claims and undos until an operator ends the restore.
 pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
     let restore = state
         .restore
@@ -51,7 +52,7 @@ pub(crate) fn unmet_conditions(state: &State) -> Vec<String> {
     missing
 }
 
-/// Returns the restore as clients see it.
+/// Returns the progress of a pending restore for the coordinator's status.
 pub(crate) fn restore_view(state: &State) -> Option<RestoreView> {
     let restore = state.restore.as_ref()?;
     let journals = state

@@ -13,7 +13,7 @@ const JUDGEMENT_DEADLINE_DAYS: i64 = 7;
 /// Maximum number of diagnoses that wait for a judgement. While it is reached, no further ones are
 /// selected.
 const PENDING_JUDGEMENTS_MAX: usize = 4096;
-/// Maximum number of diagnoses that are shown per agent.
+/// Maximum number of diagnoses awaiting an operator's verdict that the status lists per agent.
 const JUDGEMENTS_SHOWN_MAX: usize = 100;
 
 /// Returns true for one in `one_in` incidents, evenly distributed. The result for an incident never
@@ -26,7 +26,7 @@ fn is_sampled(incident: &IncidentId, one_in: u32) -> bool {
 /// Queues a proposal's diagnosis for judgement, if its incident is in the sample.
 pub(crate) fn queue_if_sampled(state: &mut State, proposal: &Proposal) {
     let incident = &proposal.incident;
-    // A replayed incident does not count as evidence, whether the diagnosis is right or wrong.
+    // A replayed incident does not count towards the agent's accuracy, so it needs no verdict.
     if proposal.replay
         || !is_sampled(incident, state.settings.judge_one_in)
         || state.phases.sample.0.len() >= PENDING_JUDGEMENTS_MAX
@@ -52,7 +52,7 @@ pub(crate) fn queue_if_sampled(state: &mut State, proposal: &Proposal) {
     }
 }
 
-/// Removes a diagnosis that was judged.
+/// Removes an incident's diagnosis from those that await an operator's verdict.
 pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
     state
         .phases
@@ -61,12 +61,12 @@ pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
         .retain(|due| due.incident != *incident);
 }
 
-/// Removes an agent's pending diagnoses when its evidence is reset.
+/// Drops an agent's diagnoses that await a verdict, when its accuracy record is reset.
 pub(crate) fn clear_pending_for_agent(state: &mut State, agent: AgentKind) {
     state.phases.sample.0.retain(|due| due.agent != agent);
 }
 
-/// Returns the diagnoses of an agent, most urgent first.
+/// Returns the agent's diagnoses that await an operator's verdict, earliest deadline first.
 pub(crate) fn judgements_due(state: &State, agent: AgentKind) -> Vec<JudgementDue> {
     let mine = state
         .phases

@@ -11,8 +11,8 @@ use picket_core::severity::Severity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The order of the work classes: 1 to 31, lower goes first. By default containment goes before
-/// repair, and repair before savings.
+/// The queue priority of each class of actions: 1 to 31, lower goes first. By default containment
+/// goes before repair, and repair before savings.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Priorities {
@@ -34,9 +34,9 @@ impl Default for Priorities {
     }
 }
 
-/// Maximum number of phase caps.
+/// Maximum number of policy entries that limit the autonomy phase for matching actions.
 pub(crate) const PHASE_CAPS_MAX: usize = 64;
-/// Maximum number of freezes.
+/// Maximum number of change freezes in a policy.
 pub(crate) const FREEZES_MAX: usize = 64;
 
 /// The action limits, the promotion criteria and all durations of docs/protocol.md.
@@ -52,7 +52,7 @@ pub struct Settings {
     /// at all.
     #[serde(default)]
     pub two_person_severities: Vec<u8>,
-    /// Caps on the autonomy phase that applies to matching actions.
+    /// Upper limits on the autonomy phase for matching actions.
     pub caps: Vec<PhaseCap>,
     /// Periods in which Picket changes nothing.
     pub freezes: Vec<Freeze>,
@@ -66,20 +66,20 @@ pub struct Settings {
     /// Whether an action keeps its leases until it is graded. If false, it keeps them until it is
     /// reported; other actions on the same target still wait for the grade.
     pub lease_through_observing: bool,
-    /// Time within which a permit must be claimed.
+    /// Time within which an actuator must claim a permit before it expires.
     pub permit_ttl_ms: i64,
-    /// Time within which a claim must be reported.
+    /// Time within which an actuator must report the result of an action that it has claimed.
     pub act_deadline_ms: i64,
-    /// Additional time after `act_deadline_ms` in which the actuator can prove what happened. After
-    /// that the entry becomes Indeterminate.
+    /// Additional time after `act_deadline_ms` in which the actuator can still report the result.
+    /// After that the entry becomes Indeterminate.
     pub report_grace_ms: i64,
-    /// Time within which an operator must approve.
+    /// Time within which an operator must approve an action before it expires.
     pub approval_ttl_ms: i64,
     /// Maximum time that an entry waits for its scopes.
     pub queue_ttl_ms: i64,
     /// Time within which a change that was merged in Git must be synced to the cluster.
     pub sync_ttl_ms: i64,
-    /// Time for which the observer watches an action.
+    /// Time for which the observer watches an applied action before it must be graded.
     pub monitor_window_ms: i64,
     /// TTL of a lease that a ledger entry holds. It is extended automatically as long as the entry
     /// needs it.
@@ -91,23 +91,25 @@ pub struct Settings {
     /// An external client's lease is preempted half its TTL after the notice, but not earlier than
     /// `preempt_grace_ms` and not later than this.
     pub preempt_grace_max_ms: i64,
-    /// A waiter that has waited longer than this goes before every priority except undos.
+    /// A request that has been queued for longer than this is served before all others except
+    /// undos.
     pub starvation_ms: i64,
     /// Time for which a waiting lease request keeps its place, unless the client repeats it.
     pub wait_ttl_ms: i64,
     /// Longest expected delay of a message.
     pub message_delay_ms: i64,
-    /// Time for which answers are kept for retries.
+    /// Time for which the answer to a request is cached, so that a retry gets the same answer.
     pub request_retention_ms: i64,
     /// Largest forward jump of the replicated clock at a change of leader for which leases are not
     /// extended (ε).
     pub clock_jump_ms: i64,
-    /// Length of a day in the agents' accuracy records. A judged incident counts once in this
-    /// period, and incidents with the same cause in it form one group.
+    /// Length of a day in the agents' accuracy records. An incident counts once per day, and
+    /// incidents with the same cause on the same day are grouped together.
     pub episode_ms: i64,
     /// An operator must judge one in this many diagnoses.
     pub judge_one_in: u32,
-    /// Period over which rates, failures and oscillation are counted.
+    /// Length of the window over which the action rate, failures and reversals of earlier actions
+    /// are counted.
     pub hour_ms: i64,
     /// Maximum number of open entries.
     pub entries_open_max: usize,
@@ -115,17 +117,17 @@ pub struct Settings {
     pub entries_ended_max: usize,
     /// Maximum number of changes of the ledger that are kept for watchers.
     pub changes_max: usize,
-    /// Maximum number of answers that are kept for each principal.
+    /// Maximum number of answers that are cached for retries, per principal.
     pub requests_max: usize,
-    /// Maximum number of answers that are kept for all principals together.
+    /// Maximum number of answers that are cached for retries, over all principals.
     pub requests_total_max: usize,
-    /// Maximum number of principals whose answers are kept.
+    /// Maximum number of principals that have answers cached for retries.
     pub principals_max: usize,
     /// Maximum number of leases that external clients hold in total.
     pub leases_max: usize,
     /// Maximum number of queued lease requests from external clients.
     pub waiters_max: usize,
-    /// Maximum number of free scopes whose last token is kept.
+    /// Maximum number of unleased scopes whose last fencing token is remembered.
     pub tokens_remembered_max: usize,
     /// Maximum number of services in a cooldown. While it is reached, actions on other services are
     /// refused.

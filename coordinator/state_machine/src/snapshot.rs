@@ -19,7 +19,7 @@ pub enum SnapshotError {
     Newer(#[from] UnknownLevelError),
 }
 
-/// The header line.
+/// The first line of a snapshot, which names its rule level.
 #[derive(Serialize, Deserialize)]
 struct SnapshotFormatHeader {
     rule_level: RuleLevel,
@@ -82,7 +82,7 @@ mod tests {
         let mut state = State::new(Settings::default());
         raise_rule_level(&mut state, RuleLevel::NEWEST.0);
         let text = write(&state, state.rule_level()).unwrap();
-        // Older versions read it like this.
+        // Older versions parse the whole text as JSON, which must fail.
         assert!(serde_json::from_slice::<State>(&text).is_err());
         assert_eq!(read(&text).unwrap(), state);
         assert!(read(&text[..text.len() - 1]).is_err());

@@ -33,7 +33,7 @@ pub struct State {
     pub(crate) clock: ReplicatedClock,
     pub(crate) tokens: FencingTokenCounter,
     pub(crate) entries: BTreeMap<EntryId, Entry>,
-    /// Entries that have not ended, or whose fence is not confirmed.
+    /// Entries that have not ended, or for which a delayed write may still reach the target.
     pub(crate) open: BTreeSet<EntryId>,
     /// Deadlines of the open entries.
     pub(crate) deadlines: BTreeSet<(Timestamp, EntryId)>,
@@ -72,7 +72,8 @@ pub struct State {
 }
 
 impl State {
-    /// Creates an empty ledger without facts and leases. Every agent is in Observe.
+    /// Creates a state with an empty ledger, no cluster facts and no leases. Every agent starts in
+    /// the Observe phase.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self {

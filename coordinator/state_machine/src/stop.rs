@@ -47,8 +47,8 @@ pub(crate) fn set_stop(state: &mut State, who: &Principal, keep_undos: bool) -> 
     Reply::Done
 }
 
-/// Lets an undo continue under the new stop epoch, because STOP was set with `keep_undos`. It needs
-/// new tokens, because the fences refuse the old ones.
+/// Lets an undo continue under the new stop epoch, because STOP was set with `keep_undos`. It gets
+/// new fencing tokens, because the targets now reject the old ones.
 fn reissue_undo(state: &mut State, id: &EntryId) {
     let Some(mut entry) = state.entries.get(id).cloned() else {
         return;
@@ -88,7 +88,7 @@ pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
     Reply::Done
 }
 
-/// Returns STOP as clients see it.
+/// Returns the state of the emergency stop for the coordinator's status.
 pub(crate) fn stop_view(state: &State) -> StopView {
     let open_claims = state
         .open

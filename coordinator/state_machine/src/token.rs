@@ -4,8 +4,8 @@
 use picket_core::scope::FencingToken;
 use serde::{Deserialize, Serialize};
 
-/// New requests are refused a million tokens before the counter ends, so that actions in progress
-/// still get tokens. A restore from a backup starts a new counter.
+/// Counter value at which new requests are refused. It leaves a million fencing tokens for actions
+/// in progress. A restore from a backup starts a new counter.
 pub(crate) const COUNTER_MAX: u64 = (1 << FencingToken::COUNTER_BITS) - (1 << 20);
 /// Highest restore epoch for which entry ids sort by age.
 pub(crate) const RESTORE_EPOCH_MAX: u64 = 9_999;
@@ -42,7 +42,8 @@ impl FencingTokenCounter {
         FencingToken::new(self.restore_epoch, self.counter)
     }
 
-    /// Returns true if new requests must be refused. Actions in progress still get tokens.
+    /// Returns true if the counter has nearly run out, so that new requests must be refused.
+    /// Actions in progress still get tokens.
     pub(crate) const fn is_exhausted(self) -> bool {
         self.counter >= COUNTER_MAX
     }

@@ -60,15 +60,15 @@ pub(crate) fn check_can_undo(state: &State, id: &EntryId) -> Result<(), Violatio
             state.wording().undo_in_progress(child, at, fenced),
         );
     }
-    // An entry that has released its reservation must reserve budget again (I4).
+    // An entry that has released its share of the disruption budget must reserve it again (I4).
     if !entry.reserves_budget() {
         undo_budget::check_new_budget(state, entry)?;
     }
     Ok(())
 }
 
-/// Checks whether a settled action can still be undone. Its entry stays settled, and the undo
-/// reserves its own budget.
+/// Checks whether a completed action (state Settled) can still be undone. Its entry keeps that
+/// state, and the undo reserves its own disruption budget.
 pub(crate) fn check_can_undo_settled(state: &State, id: &EntryId) -> Result<(), Violation> {
     let Some(entry) = state.entries.get(id) else {
         return Err(authority::unknown_entry_violation(id));
@@ -90,7 +90,8 @@ pub(crate) fn check_can_undo_settled(state: &State, id: &EntryId) -> Result<(), 
     check_can_undo(state, id)
 }
 
-/// Creates the undo entry of a settled action. The caller has checked [`check_can_undo_settled`].
+/// Creates the undo entry of a completed action (state Settled). The caller has checked
+/// [`check_can_undo_settled`].
 pub(crate) fn begin_undo_of_settled(state: &mut State, id: &EntryId) {
     let Some(parent) = state.entries.get(id).cloned() else {
         return;
@@ -125,7 +126,8 @@ pub(crate) fn begin_undo(
         });
     };
     let child_id = state.next_entry_id();
-    // If the parent has released its reservation, reserve only the cost of the undo itself.
+    // If the original action has released its disruption budget, reserve only the pods that the
+    // undo itself takes down.
     let cost = if parent.reserves_budget() {
         parent.view.cost_pods
     } else {
@@ -153,8 +155,8 @@ fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_
     child.view.cost_pods = undo_budget::undo_pod_cost(state, parent);
     // An undo follows the observer's grade or an operator's request, so its evidence is current.
     child.evidence_echo = state.now();
-    // The undo takes over its parent's scopes with new tokens in the same command, so that no other
-    // action can run between the action and its undo.
+    // The undo takes over the original action's scopes, with new fencing tokens, in the same
+    // command, so that no other action can run between the two.
     for scope in child.scopes() {
         state.leases.release_if_held_by(&scope, id);
     }
@@ -245,7 +247,8 @@ pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolut
     )
 }
 
-/// Stops paging about a settled action, without changing its state or grade.
+/// Resolves a completed action (state Settled) that pages an operator: starts its undo if
+/// requested, and otherwise only stops the paging.
 fn resolve_settled_entry(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     if let Resolution::Undo { stop_epoch } = resolution {
         return begin_on_request(state, id, stop_epoch);

@@ -20,7 +20,8 @@ pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
     }
 }
 
-/// Checks whether the undo of an entry that has released its reservation can have a new one.
+/// Checks that the disruption budget has room for the undo of an action that has already released
+/// its reservation.
 pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Violation> {
     let (cluster, cost) = (entry.cluster(), undo_pod_cost(state, entry));
     if cost == 0 && entry.view.cost_pods > 0 {
@@ -30,8 +31,8 @@ pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Viola
     let Some(known) = state.clusters.get(cluster).and_then(|b| b.facts.as_ref()) else {
         return Err(old(state.wording().no_facts(cluster)));
     };
-    // Pods of an action that has just released its reservation may still be down. Older facts
-    // attribute them to Picket, so the budget would not count them at all [M10].
+    // Pods of an action that has just released its reservation may still be down. Older cluster
+    // facts attribute them to Picket, so the disruption budget would not count them at all [M10].
     if !facts::were_read_after_budget_release(state, cluster)
         && !is_planted(Fault::UndoAnewOnOldFacts)
     {
@@ -55,9 +56,8 @@ pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Viola
     }
 }
 
-/// Returns why the undo of a settled action cannot have its permit yet. It had to wait for its
-/// scope, so it has no reservation, and its parent has released its own. `None` for all other
-/// undos.
+/// Returns why the disruption budget does not yet allow a queued undo, if neither the undo nor the
+/// original action has a reservation. `None` for all other undos.
 pub(crate) fn budget_violation(state: &State, entry: &Entry) -> Option<Violation> {
     let parent = entry
         .view

@@ -17,7 +17,7 @@ const TEXT_BYTES_MAX: usize = 4096;
 const SYMPTOMS_MAX: usize = 64;
 const RECEIPT_BYTES_MAX: usize = 256 * 1024;
 const SERVICES_MAX: usize = 10_000;
-/// Maximum number of names (dependants, namespaces) in one reading, over all services.
+/// Maximum number of names (dependants, namespaces) in one set of cluster facts, over all services.
 const NAMES_PER_READING_MAX: usize = 200_000;
 const POLICY_BYTES_MAX: usize = 64 * 1024;
 const ANSWERS_TO_FORGET_MAX: usize = 1024;
@@ -223,7 +223,8 @@ pub(crate) fn check_services<'a>(
                     "{service} has {count} pods, {PODS_MAX} are allowed"
                 )));
             }
-            // Other code adds these numbers over all services as plain `u32`.
+            // Bound the total, because other code sums the pod counts as `u32` without overflow
+            // checks.
             pods = pods.saturating_add(count);
         }
     }
@@ -259,7 +260,7 @@ fn size_of_json<T: Serialize>(value: &T) -> usize {
     serde_json::to_vec(value).map_or(usize::MAX, |bytes| bytes.len())
 }
 
-/// Checks the size of a journal page.
+/// Checks the size of one uploaded page of an actuator's journal.
 fn check_journal_page(acts: &[JournaledAct], wording: Wording) -> Result<(), Violation> {
     const JOURNAL_PAGE_RECORDS_MAX: usize = 256;
     if acts.len() > JOURNAL_PAGE_RECORDS_MAX {

@@ -25,7 +25,7 @@ impl State {
             .collect()
     }
 
-    /// Returns a summary of the state. The node adds the leader.
+    /// Returns the coordinator's status. The leader's id is left for the Raft node to fill in.
     #[must_use]
     pub fn status(&self) -> CoordinatorStatus {
         if let Some(before) = fault_hooks::stale_state_if_planted(self) {

@@ -15,7 +15,7 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum position that is reported. Waiters beyond it are not counted.
+/// Highest queue position that is reported to a client. Counting stops there.
 const REPORTED_POSITION_MAX: usize = 1000;
 
 /// Identifies a waiter.
@@ -50,7 +50,7 @@ pub(crate) struct QueueSlot {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Waiter {
     pub asker: WaiterId,
-    /// Sorted.
+    /// The scopes that the waiter wants to lease, sorted.
     pub scopes: Vec<Scope>,
     /// Lower values are served first, and undos have 0. See [`crate::queue`].
     pub priority: u8,
@@ -91,7 +91,8 @@ impl WaiterRank {
     }
 }
 
-/// All waiters, with an index that is computed again after loading.
+/// The queue of entries and external clients that wait for a lease. Its index is rebuilt when a
+/// snapshot is loaded.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Stored")]
 pub(crate) struct WaitQueue {
@@ -108,12 +109,13 @@ struct WaiterIndex {
     by_asker: BTreeMap<WaiterId, u64>,
     entries: BTreeSet<u64>,
     lapses: BTreeSet<(Timestamp, u64)>,
-    /// Arrival times of the waiters that are not starved.
+    /// Arrival times of the waiters that have not yet waited for `starvation_ms`.
     since: BTreeSet<(Timestamp, u64)>,
     /// Scopes whose queue the current command changed. Empty between commands.
     changed_scopes: BTreeSet<Scope>,
 }
 
+/// The wait queue as a snapshot stores it, without its index.
 #[derive(Deserialize)]
 struct Stored {
     waiters: BTreeMap<u64, Waiter>,
@@ -280,8 +282,8 @@ impl WaitQueue {
             .collect()
     }
 
-    /// Returns the scopes that entries wait for. Entries also wait for other conditions, such as
-    /// fresh facts, and any command may fulfil those.
+    /// Returns the scopes that ledger entries wait for. Entries also wait for other conditions,
+    /// such as fresh cluster facts, and any command may fulfil those.
     pub(crate) fn scopes_awaited_by_entries(&self) -> impl Iterator<Item = Scope> {
         self.index
             .entries

@@ -13,7 +13,7 @@ use picket_state_machine::{Reply, Settings, State, apply};
 use std::time::{Duration, Instant};
 
 const LEASE_COUNT: usize = 100_000;
-/// Number of cycles in one measurement.
+/// Number of times that a lease is acquired and released in one measurement.
 const CYCLES_PER_MEASUREMENT: usize = 500;
 
 struct Client {
@@ -33,7 +33,7 @@ impl Client {
         }
     }
 
-    /// Sends a command, and confirms received answers now and then like a real client.
+    /// Sends a command, and periodically acknowledges the answers received, as a real client does.
     fn send(&mut self, command: Command) -> Reply {
         self.said += 1;
         let request = |id: String, command| {
@@ -122,7 +122,7 @@ fn scales_to_a_hundred_thousand_leases() {
         "{CYCLES_PER_MEASUREMENT} cycles: {empty:?} with no lease, {among_many:?} with {LEASE_COUNT}; memory at most \
          {memory:?} bytes"
     );
-    // The trees are a few levels deeper and the caches less effective. A scan over all leases would
+    // Allow some slowdown for deeper B-trees and more cache misses. A scan over all leases would
     // take hundreds of times as long.
     assert!(
         among_many < empty * 8 + Duration::from_millis(20),

@@ -47,7 +47,7 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
     Fault::CooldownFromClaim,
 ];
 
-/// Number of failed actions that opens the breaker in runs that look for other faults.
+/// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.
 const BREAKER_FAILURE_THRESHOLD: u32 = 100;
 
 static SERIAL_TEST_LOCK: Mutex<()> = Mutex::new(());
@@ -70,8 +70,8 @@ impl Drop for PlantedFaultGuard {
     }
 }
 
-/// Plays one random run with all checks, and returns what they found. `breaker_failures` is the
-/// number of failed actions that opens the breaker.
+/// Runs one random sequence of commands, and returns the message of the first failed check.
+/// `breaker_failures` is the number of failed actions that opens the circuit breaker.
 fn play_random_run(seed: u8, breaker_failures: u32) -> Result<(), String> {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
     let mut runner = TestRunner::new_with_rng(
@@ -111,12 +111,13 @@ fn play_random_run(seed: u8, breaker_failures: u32) -> Result<(), String> {
     })
 }
 
-/// Returns the first seed that finds the fault, and what it found.
+/// Returns the first seed whose random run detects the fault, and the message of the failed check.
 fn first_seed_that_finds(fault: Fault) -> Option<(u8, String)> {
     let _planted = PlantedFaultGuard::new(Some(fault));
     let loud = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
-    // A breaker that opens at the first failure prevents most other actions.
+    // Use a threshold of 1 only for the circuit breaker's own fault, because an open breaker blocks
+    // most other actions.
     let failures = if fault == Fault::BreakerClosesWithTime {
         1
     } else {
@@ -143,7 +144,11 @@ fn random_runs_find_every_planted_fault() {
             None => missed.push(fault),
         }
     }
-    assert_eq!(missed, vec![], "not found within {SEEDS_MAX} seeds");
+    assert_eq!(
+        missed,
+        vec![],
+        "these faults were not detected within {SEEDS_MAX} seeds"
+    );
 }
 
 #[test]

@@ -19,7 +19,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-/// Creates a link that authenticates as `principal` and names node `from` in its greeting.
+/// Creates a node-to-node connection that authenticates as `principal` and claims to be node
+/// `from`.
 fn link_as_principal(
     group: &TestCluster,
     principal: &Principal,
@@ -62,7 +63,7 @@ fn expect_refusal(connected: Result<Arc<Connection>, CallError>) -> String {
     match connected {
         Err(CallError::Unreachable(_, why)) => why,
         Err(other) => panic!("{other}"),
-        Ok(_) => panic!("the connection was accepted"),
+        Ok(_) => panic!("the connection should have been refused"),
     }
 }
 

@@ -33,7 +33,7 @@ async fn writes_through_any_node_are_visible_on_all() {
             assert_eq!(
                 seen,
                 Some((token, "human:test".to_owned())),
-                "written via {id}, read via {reader}"
+                "a lease acquired through node {id} should be visible on node {reader}"
             );
             assert!(status.leader.is_some() && status.demonstration);
         }

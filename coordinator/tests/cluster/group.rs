@@ -146,13 +146,13 @@ impl TestCluster {
         self.nodes.insert(id, node);
     }
 
-    /// The leader that all running nodes agree on.
+    /// Waits until all running nodes agree on a leader, and returns its id.
     pub async fn wait_for_leader(&self) -> u64 {
         self.wait_for_leader_of(&self.nodes.keys().copied().collect::<Vec<_>>())
             .await
     }
 
-    /// The leader that these nodes agree on.
+    /// Waits until these nodes agree on a leader, and returns its id.
     pub async fn wait_for_leader_of(&self, nodes: &[u64]) -> u64 {
         eventually("the nodes agree on a running leader", || async {
             let mut leaders = Vec::new();

@@ -139,7 +139,7 @@ async fn partitioned_holder_stops_before_the_lease_expires() {
     let (next, granted) = contender.await.unwrap();
     assert!(
         stopped < granted,
-        "the next holder had it {:?} before this one stopped",
+        "the next holder got the lease {:?} before the previous holder stopped",
         stopped - granted
     );
     assert!(
@@ -211,12 +211,12 @@ async fn preempted_holder_stops_within_the_notice_period() {
     });
     let notice = tokio::time::timeout(TEST_TIMEOUT, guard.noticed())
         .await
-        .expect("no timeout")
-        .expect("the holder gets a notice");
+        .expect("waiting for the preemption notice should not time out")
+        .expect("the holder should get a preemption notice before it loses the lease");
     assert!(guard.is_held() && notice > Instant::now());
     let lost = tokio::time::timeout(TEST_TIMEOUT, guard.lost())
         .await
-        .expect("the notice ends");
+        .expect("the lease should be lost after the grace period");
     let stopped = Instant::now();
     assert_eq!(lost, Loss::Preempted);
     let (next, granted) = preemptor.await.unwrap().unwrap();

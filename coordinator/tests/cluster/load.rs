@@ -110,7 +110,11 @@ impl WriteLoad {
                 .iter()
                 .find(|l| l.scope == scope(name))
                 .map(|l| l.token);
-            assert_eq!(held, Some(*token), "{name} was acknowledged");
+            assert_eq!(
+                held,
+                Some(*token),
+                "the acknowledged lease {name} should still exist"
+            );
         }
         self.completed_cycles()
     }

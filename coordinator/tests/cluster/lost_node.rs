@@ -30,13 +30,14 @@ impl Subscriber for ReplicationFailureCounter {
     fn exit(&self, _: &Id) {}
 }
 
-/// How long the leader is watched.
+/// How long the test counts the leader's failed attempts to reach the stopped node.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(4);
-/// Allows for other tests that stop nodes at the same time. Without back-off, there are tens of
-/// thousands of attempts per second.
+/// Maximum rate of failed replication attempts. It allows for other tests that stop nodes at the
+/// same time. Without back-off, there are tens of thousands per second.
 const ATTEMPTS_PER_SECOND_MAX: u64 = 100;
 
-/// The leader backs off for at most half a second. The remaining time allows for a busy machine.
+/// Time for the restarted node to catch up. The leader backs off for at most half a second; the
+/// rest allows for a busy machine.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

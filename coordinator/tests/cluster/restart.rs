@@ -42,6 +42,6 @@ async fn state_tokens_and_answers_survive_a_full_restart() {
     release_lease(&client, "r3", "a", token).await;
     assert!(
         acquire_lease(&client, "r4", "a").await.unwrap() > token,
-        "I2 across a full restart"
+        "fencing tokens should keep increasing after a full restart (I2)"
     );
 }

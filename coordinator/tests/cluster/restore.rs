@@ -57,7 +57,7 @@ fn restore_options(group: &TestCluster, id: u64) -> NewGroupOptions {
     }
 }
 
-/// Creates a certificate and an address for a node that was not in the lost group.
+/// Creates a certificate and an address for a node that was not in the group that was backed up.
 async fn provision_node(group: &mut TestCluster, id: u64) {
     pki::issue_certificates(&group.pki_dir(), &[Principal::Node(id)], &[]).unwrap();
     let free = TcpListener::bind("127.0.0.1:0")
@@ -140,14 +140,14 @@ async fn restores_from_a_backup_taken_under_load() {
             .phases
             .values()
             .all(|p| p.state.phase == Phase::Observe),
-        "phases are not restored"
+        "every agent should be in Observe after a restore"
     );
     assert!(
         status.leases.iter().any(|l| l.holder == "human:test"),
         "leases are restored"
     );
 
-    // The others join as any new node does.
+    // The other nodes join the restored group as ordinary new members.
     for id in [5, 6] {
         group.restart(id).await.unwrap();
         let add = MemberChange::Add {
@@ -187,7 +187,7 @@ async fn restores_from_a_backup_taken_under_load() {
     let new_actuator = register_for_epoch(&actuator, "new actuator").await;
     assert!(
         new_actuator > last.0 && new_actuator > old_actuator,
-        "epochs are tokens"
+        "the new actuator epoch should exceed all earlier epochs and fencing tokens"
     );
     for actuator_epoch in [old_actuator, new_actuator] {
         let answer = actuator
@@ -364,7 +364,7 @@ async fn rejects_invalid_restore_without_leaving_files() {
         Err(RestoreGroupError::InvalidOptions(why)) => why,
         other => panic!("{other:?}"),
     };
-    // A node of the lost group may come back with its old log.
+    // The id of a former node is refused, because that node may come back with its old log.
     let before = restore_options(&group, 4);
     assert!(
         refused(&NewGroupOptions {

@@ -49,7 +49,7 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
     assert_eq!(set_rules(&group, only_s2).await.unwrap(), Answer::Done);
     // A call may reach any node. A follower forwards it, and the leader evaluates the rules.
     let Decision::Denied { violations } = propose_for_service(&group, now, 1).await else {
-        panic!("s1 is forbidden")
+        panic!("the rules should deny the action on s1")
     };
     assert_eq!(violations[0].rule, LimitRule::UserPolicy);
     assert!(violations[0].reason.contains("not-s1"), "{violations:?}");
@@ -99,7 +99,7 @@ async fn leader_evaluates_every_proposal_against_the_rules() {
 
     assert_eq!(set_rules(&group, "").await.unwrap(), Answer::Done);
     let Decision::Denied { violations } = propose_for_service(&group, now, 3).await else {
-        panic!("nothing is permitted")
+        panic!("an empty rule set should deny every action")
     };
     assert!(
         violations[0]

@@ -129,7 +129,7 @@ pub async fn propose_for_service(group: &TestCluster, now: Timestamp, n: usize) 
     }
 }
 
-/// All changes so far, page by page.
+/// Fetches all ledger changes so far, page by page.
 async fn all_changes(client: &CoordinatorClient) -> Vec<LedgerChange> {
     let mut changes = Vec::new();
     let mut revision = 0;
@@ -166,7 +166,7 @@ async fn watch_wakes_on_change_and_has_no_gaps() {
         assert_eq!(
             revisions,
             (1..=revisions.len() as u64).collect::<Vec<_>>(),
-            "gapless on node {id}"
+            "the revisions on node {id} should have no gaps"
         );
         assert_eq!(changes.last().unwrap().entry.id, permit.body.entry);
     }
@@ -237,7 +237,7 @@ async fn only_its_actuator_receives_a_signed_permit() {
         .into_iter()
         .filter_map(|c| c.permit)
         .next_back()
-        .expect("its permit is on the watch");
+        .expect("the watch should deliver the permit to the actuator");
     assert_eq!(shown, *permit);
     assert_eq!(actuator.permit(entry).await.unwrap(), *permit);
     shown

@@ -23,7 +23,7 @@ pub mod call_kind {
 pub mod answer {
     /// Success, with the answer as JSON.
     pub const DONE: u8 = 0;
-    /// An error: HTTP status (2 bytes, little-endian), then the problem as JSON.
+    /// An error: HTTP status (2 bytes, little-endian), then the error body as JSON.
     pub const PROBLEM: u8 = 1;
 }
 
@@ -68,7 +68,11 @@ mod tests {
                 Some((leader.map(str::to_owned), Bytes::from_static(b"{}")))
             );
             for cut in 0..body.len() - 2 {
-                assert_eq!(decode_answer(body.slice(..cut)), None, "cut at {cut}");
+                assert_eq!(
+                    decode_answer(body.slice(..cut)),
+                    None,
+                    "an answer truncated at byte {cut} should be rejected"
+                );
             }
         }
         assert_eq!(

@@ -183,7 +183,7 @@ impl Connection {
         outbox.last_received = Instant::now();
         while let Some(frame) = incoming.next_frame()? {
             if let Some(waiting) = outbox.waiting.remove(&frame.call) {
-                // The caller may have given up.
+                // Ignore the error: the caller may have stopped waiting for the answer.
                 let _ = waiting.send(frame);
             }
         }

@@ -191,7 +191,10 @@ mod tests {
                     body: Bytes::from_static(b"some more"),
                 },
             ];
-            assert_eq!(found, expected, "cut at {cut}");
+            assert_eq!(
+                found, expected,
+                "frames split at byte {cut} should be reassembled"
+            );
         }
     }
 

@@ -94,7 +94,8 @@ impl Future for PollOnce<'_> {
     type Output = Option<AnswerFrame>;
 
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        // A pending future is polled again by `working`, which registers a real waker.
+        // A no-op waker is enough: a pending future is polled again by `working`, which registers a
+        // real one.
         let mut context = Context::from_waker(Waker::noop());
         Poll::Ready(match self.0.poll_unpin(&mut context) {
             Poll::Ready(answered) => Some(answered),

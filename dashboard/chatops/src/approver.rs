@@ -10,8 +10,9 @@ use std::collections::BTreeMap;
 /// Approves and denies ledger entries on behalf of a user. The coordinator authenticates the
 /// connection, so an implementation needs one connection per user.
 pub trait Approver: Send + Sync + 'static {
-    /// Approves the entry if its action digest and the stop epoch still match those that the user
-    /// saw [M7, M8]. A retry with the same `request_id` MUST return the original response.
+    /// Approves the ledger entry if its action is unchanged and no emergency stop was set since the
+    /// user saw it (protocol rules M7, M8). A retry with the same `request_id` MUST return the
+    /// original response.
     fn approve(
         &self,
         person: &ApproverName,

@@ -9,7 +9,7 @@
 //! Architecture invariants:
 //! - Text from telemetry is never interpreted as markup in a chat.
 //! - Secrets never appear in logs.
-//! - A button has no effect if Picket did not create it or its question is closed.
+//! - A button has no effect if Picket did not create it or its approval request is closed.
 //! - A channel that is down does not delay the others.
 
 pub mod answers;

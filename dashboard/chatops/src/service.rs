@@ -1,4 +1,5 @@
-//! Creates and runs the configured channels, the follower, and the server for button presses.
+//! Creates and runs the configured channels, the ledger follower, and the server for button
+//! clicks.
 
 use crate::answers::alertmanager::AlertmanagerClient;
 use crate::answers::answer_log::AnswerLog;
@@ -47,15 +48,15 @@ use tokio::task::JoinSet;
 
 /// Deadline of one attempt to post a message.
 const POST_DEADLINE: Duration = Duration::from_secs(5);
-/// Retries within one call.
+/// Backoff between the attempts to post one message.
 const POST_BACKOFF: RetryLimits = RetryLimits {
     base_ms: 500,
     cap_ms: 4000,
     attempts: 4,
 };
-/// Maximum number of button presses in progress.
+/// Maximum number of button clicks in progress.
 const CONCURRENT_PRESSES_MAX: u32 = 64;
-/// How long a shutdown waits for button presses in progress.
+/// How long a shutdown waits for button clicks in progress.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Pauses after failed attempts to follow the ledger.
 const FOLLOW_BACKOFF: RetryLimits = RetryLimits {
@@ -153,7 +154,7 @@ pub struct ServiceClocks {
 }
 
 impl<A: Approver> ChatOps<A> {
-    /// Reads the secrets, opens `folder`, binds the listener for button presses, and starts the
+    /// Reads the secrets, opens `folder`, binds the listener for button clicks, and starts the
     /// channels. `folder` must not be shared with another process; it stores the record of sent
     /// messages and the key for buttons. Needs a Tokio runtime.
     ///
@@ -312,7 +313,7 @@ impl<A: Approver> ChatOps<A> {
         self
     }
 
-    /// Reports the result of each attempt to follow the ledger.
+    /// Sets the reporter that receives the result of each ledger poll, as this service's health.
     #[must_use]
     pub fn with_reporter(self, reporter: Arc<dyn WorkReporter>) -> Self {
         Self { reporter, ..self }
@@ -403,7 +404,7 @@ impl<A: Approver> ChatOps<A> {
         self.workers.spawn(worker.run());
     }
 
-    /// Returns the address that receives button presses, if configured.
+    /// Returns the address that receives button clicks, if configured.
     #[must_use]
     pub fn address(&self) -> Option<SocketAddr> {
         self.server
@@ -411,8 +412,8 @@ impl<A: Approver> ChatOps<A> {
             .and_then(|server| server.listener.local_addr().ok())
     }
 
-    /// Follows the ledger and handles button presses until `shutdown`. `coordinator` must be
-    /// allowed to read the ledger. Waits for button presses in progress before it returns.
+    /// Follows the ledger and handles button clicks until `shutdown`. `coordinator` must be
+    /// allowed to read the ledger. Waits for button clicks in progress before it returns.
     ///
     /// # Errors
     /// Returns an error if the listener fails or a channel's worker ends.

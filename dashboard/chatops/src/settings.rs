@@ -43,13 +43,13 @@ pub struct SlackSettings {
     pub channel: String,
     /// File with the app's signing secret; needed with `listen`.
     pub signing_secret_file: String,
-    /// `IP:PORT` where Slack's button presses arrive (`POST /slack/interactions`); empty for
+    /// `IP:PORT` where Slack's button clicks arrive (`POST /slack/interactions`); empty for
     /// messages without buttons.
     pub listen: String,
-    /// Workspace id (`T…`) that button presses must come from. Empty accepts any workspace if the
+    /// Workspace id (`T…`) that button clicks must come from. Empty accepts any workspace if the
     /// signature is valid.
     pub team: String,
-    /// App id (`A…`) that button presses must come from. Empty accepts any app if the signature is
+    /// App id (`A…`) that button clicks must come from. Empty accepts any app if the signature is
     /// valid.
     pub app: String,
     /// Maps Slack accounts to people. Accounts that are not listed cannot approve or deny.
@@ -57,7 +57,7 @@ pub struct SlackSettings {
     /// Base URL of Slack's Web API.
     pub api_url: String,
     /// The only origin (scheme, host and optional port) to which Picket sends responses to button
-    /// presses.
+    /// clicks.
     pub response_origin: String,
 }
 
@@ -220,7 +220,7 @@ impl SlackSettings {
     }
 
     /// Builds the map from Slack accounts to users. Skips the invalid entries that
-    /// [`ChatOpsSettings::problems`] reports.
+    /// [`ChatOpsSettings::find_problems`] reports.
     #[must_use]
     pub fn people_directory(&self) -> PeopleDirectory {
         let read = |p: &PersonSettings| {

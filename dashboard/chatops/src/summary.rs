@@ -15,7 +15,7 @@ use picket_core::parts::{PartHealth, PartState};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 
-/// Maximum length of a fact's value.
+/// Maximum length of the value in a message's label-value pair.
 const FACT_CHARS_MAX: usize = 500;
 /// Maximum length of a title. Slack's limit for headers is 150.
 const TITLE_CHARS_MAX: usize = 140;
@@ -150,7 +150,7 @@ impl MessageContent {
     }
 }
 
-/// Describes the action.
+/// Describes a ledger entry's action in one sanitised line, prefixed with `undo:` for an undo.
 #[must_use]
 pub fn describe_action(entry: &LedgerEntry) -> String {
     let sentence = entry.work.action().sentence();
@@ -402,7 +402,7 @@ fn format_percent(ratio: f64) -> String {
 }
 
 /// Explains why the entry needs approval. Reasons are checked in the order given in PROTOCOL.md.
-/// The agent's phase is the fallback reason, because the entry does not record it.
+/// The agent's autonomy phase is the fallback reason, because the entry does not record it.
 fn approval_reason(entry: &LedgerEntry) -> String {
     if let Some(oscillation) = entry
         .violations

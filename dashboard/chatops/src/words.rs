@@ -22,8 +22,8 @@ pub enum TitlePrefix {
     Question(&'static str),
 }
 
-/// Describes an entry's state for the start of a title. For settled entries, it says
-/// whether the action helped.
+/// Returns the first words of the title for a ledger entry: whether the action helped, if that is
+/// known, and otherwise the entry's state.
 #[must_use]
 pub const fn state_label(entry: &LedgerEntry) -> TitlePrefix {
     match entry.helped() {

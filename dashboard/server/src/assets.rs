@@ -11,8 +11,8 @@ const SANDBOX_BANNER: &str = "<aside class=\"sandbox\">Sandbox: agents can chang
 const SANDBOX_STYLE: &str = "\n.sandbox { padding: 4px 16px; text-align: center; \
                              background: var(--asks); color: var(--on-strong); }\n";
 
-/// Serves one file; `/` is the page. The browser has to revalidate each file by its digest, so it
-/// uses a new build at once.
+/// Serves one file; `/` is the dashboard page. Browsers must revalidate each file by its `ETag`, so
+/// they pick up a new build at once.
 pub async fn serve_file(uri: Uri, headers: HeaderMap, sandbox: bool) -> Response {
     let path = uri.path().trim_start_matches('/');
     let path = if path.is_empty() { "index.html" } else { path };

@@ -1,5 +1,5 @@
-//! Handles the dashboard's buttons. Each press sends one command to the coordinator on behalf of
-//! the configured user. A request id ensures that a repeated press takes effect only once.
+//! Handles the dashboard's buttons. Each click sends one command to the coordinator on behalf of
+//! the configured user. A request id ensures that a repeated click takes effect only once.
 
 use crate::feed::SnapshotFeed;
 use crate::wire::{CommandRequest, CommandResult};
@@ -14,12 +14,12 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// How long to wait for the coordinator's answer. After a timeout the outcome is unknown, and the
-/// person may press the same button again.
+/// user can safely click the same button again.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest reason that is stored.
+/// Maximum length of the reason that an operator gives for a denial.
 const REASON_CHARS_MAX: usize = 500;
 
-/// Turns presses of the dashboard's buttons into coordinator commands.
+/// Turns button clicks on the dashboard into coordinator commands.
 pub struct ButtonHandlers<H> {
     /// A coordinator client that is authenticated as the dashboard's user.
     pub human: Arc<H>,
@@ -29,11 +29,11 @@ pub struct ButtonHandlers<H> {
     pub refresh: Arc<Notify>,
 }
 
-/// The HTTP status and body of the response to a button press.
+/// The HTTP status and body of the response to a button click.
 pub type CommandResponse = (StatusCode, Json<CommandResult>);
 
 impl<H: Coordinator> ButtonHandlers<H> {
-    /// Sets STOP.
+    /// Sets the emergency stop (STOP).
     pub async fn set_stop(&self, act: CommandRequest) -> CommandResponse {
         let command = Command::Stop {
             keep_undos: act.keep_undos,
@@ -41,7 +41,7 @@ impl<H: Coordinator> ButtonHandlers<H> {
         self.submit_command("stop", &act, command).await
     }
 
-    /// Releases STOP, if the stop epoch is still the one that the page showed.
+    /// Releases the emergency stop (STOP), unless it was set again after the page showed it.
     pub async fn release_stop(&self, act: CommandRequest) -> CommandResponse {
         self.submit_command(
             "resume",
@@ -53,7 +53,7 @@ impl<H: Coordinator> ButtonHandlers<H> {
         .await
     }
 
-    /// Approves, denies or undoes one entry.
+    /// Approves, denies or undoes the action of one ledger entry.
     pub async fn submit_entry_command(
         &self,
         id: String,

@@ -11,8 +11,8 @@ use picket_core::outcome::{Receipt, Report};
 use picket_core::phase::Phase;
 use picket_core::proposal::Work;
 
-/// Converts one entry. `phase` is the agent's current phase; it is needed to explain why
-/// an approval is required.
+/// Converts one ledger entry. `phase` is the agent's current autonomy phase, which is needed to
+/// explain why an approval is required.
 #[must_use]
 pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     let action = entry.work.action();
@@ -131,7 +131,7 @@ fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
             entry.severity.number()
         )
     } else if phase == Some(Phase::Assist) {
-        "approval is required for every action in Assist".to_owned()
+        "approval is required for every action in the Assist phase".to_owned()
     } else {
         "approval is required by a policy rule".to_owned()
     }
@@ -194,12 +194,12 @@ fn format_approvers(entry: &LedgerEntry) -> Option<String> {
     (!people.is_empty()).then(|| people.join(" and "))
 }
 
-/// Describes the actuator's report. Adds a note if the entry is no longer claimed but keeps its
-/// lease until late writes are fenced off.
+/// Describes the actuator's report. Adds a note if the actuator has finished but the entry keeps
+/// its lease until fencing blocks any delayed write.
 fn describe_report_and_fence(entry: &LedgerEntry) -> String {
     let said = entry.report.as_ref().map(describe_report);
     let waits = (entry.waits_for_fence() && entry.state != EntryState::Claimed)
-        .then(|| "it keeps its lease until late writes are fenced off".to_owned());
+        .then(|| "it keeps its lease until a fence blocks any delayed write".to_owned());
     said.into_iter().chain(waits).collect::<Vec<_>>().join("; ")
 }
 

@@ -7,17 +7,17 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
-/// Number of changes kept. At two per second they cover more than eight minutes, for
-/// example of a sleeping laptop.
+/// Number of changes kept for clients that reconnect, such as a laptop that wakes from sleep. At
+/// two changes per second, they cover more than eight minutes.
 const STORED_CHANGES_MAX: usize = 1024;
 
 /// What a client needs to catch up: a full snapshot, or the changes that it missed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FeedUpdate {
-    /// The whole snapshot and its number: the reader is new, or the changes that it
-    /// missed are no longer kept.
+    /// The whole snapshot and its sequence number, for a client that is new or whose missed changes
+    /// are no longer stored.
     Whole(u64, Arc<Snapshot>),
-    /// The changes that the reader missed, in order, each with its number and its JSON.
+    /// The changes that the client missed, in order, as sequence number and JSON.
     Changes(Vec<(u64, Arc<str>)>),
 }
 
@@ -34,9 +34,9 @@ pub struct SnapshotFeed {
 }
 
 impl SnapshotFeed {
-    /// Starts numbering after `first`. Pass the current time: then all numbers are
-    /// higher than those of an earlier process, and a reader who resumes after a
-    /// restart gets the whole snapshot.
+    /// Creates a feed whose sequence numbers start after `first`. Pass the current time, so that
+    /// they exceed those of an earlier process and a client that resumes after a restart gets the
+    /// whole snapshot.
     #[must_use]
     pub fn new(first: u64, snapshot: Snapshot) -> Self {
         Self {
@@ -61,7 +61,7 @@ impl SnapshotFeed {
         self.lock_state().snapshot.clone()
     }
 
-    /// Stores a newer snapshot and gives the change a number.
+    /// Stores a newer snapshot and assigns the next sequence number to the change.
     pub fn publish(&self, snapshot: Snapshot) {
         let mut inner = self.lock_state();
         let Some(delta) = delta::diff_snapshots(&inner.snapshot, &snapshot) else {
@@ -80,7 +80,8 @@ impl SnapshotFeed {
         self.newest.send_replace(number);
     }
 
-    /// Returns the changes after number `seen`, or the whole snapshot if they are not available.
+    /// Returns the changes after sequence number `seen`, or the whole snapshot if they are no
+    /// longer stored.
     #[must_use]
     pub fn updates_since(&self, seen: Option<u64>) -> FeedUpdate {
         let inner = self.lock_state();
@@ -99,7 +100,7 @@ impl SnapshotFeed {
         }
     }
 
-    /// Returns a receiver that is notified of the number of each new change.
+    /// Returns a receiver for the sequence number of each new change.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<u64> {
         self.newest.subscribe()
@@ -124,7 +125,7 @@ mod tests {
     fn change_numbers(page: FeedUpdate) -> Vec<u64> {
         match page {
             FeedUpdate::Changes(changes) => changes.into_iter().map(|(number, _)| number).collect(),
-            FeedUpdate::Whole(..) => panic!("expected changes"),
+            FeedUpdate::Whole(..) => panic!("expected a list of changes, not a whole snapshot"),
         }
     }
 

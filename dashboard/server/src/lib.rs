@@ -44,7 +44,7 @@ pub struct DashboardConfig {
     pub hosts: Vec<String>,
     /// The user on whose behalf the buttons send commands, as the page shows it (`human:kim`).
     pub person: String,
-    /// The thresholds that an agent must meet to be promoted to the next phase.
+    /// The thresholds that an agent must meet to be promoted to the next autonomy phase.
     pub gate: GateRule,
     /// Pause between two polls of the coordinator and the bus, in real time.
     pub poll_ms: u64,

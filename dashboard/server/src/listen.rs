@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// Number of settled entries to fetch in addition to the open ones.
+/// Number of finished ledger entries to fetch in addition to the open ones.
 const SETTLED_ENTRIES_MAX: usize = 40;
 /// Number of incidents kept. Resolved ones are removed first, starting with the oldest.
 const INCIDENTS_MAX: usize = 80;
@@ -28,18 +28,19 @@ const CALL_DEADLINE: Duration = Duration::from_secs(3);
 pub struct SnapshotPoller<C, B> {
     /// A coordinator client that is authenticated as the dashboard, not as its user.
     pub coordinator: Arc<C>,
-    /// Where agents publish incidents and observers publish freshness.
+    /// The bus on which agents publish incidents and observers publish the time of their newest
+    /// telemetry.
     pub bus: Arc<B>,
     pub clock: Clock,
     /// Settings that do not change while the server runs.
     pub settings: ViewSettings,
     /// Where to publish snapshots.
     pub feed: Arc<SnapshotFeed>,
-    /// Notified after a button was pressed; starts a poll at once.
+    /// Notified after a button click, to start a poll at once.
     pub refresh: Arc<Notify>,
     /// The health of Picket's components.
     pub parts: PartStatesProvider,
-    /// Gets the result of every poll.
+    /// Receives the success or failure of every poll, to report the dashboard's own health.
     pub reporter: Arc<dyn WorkReporter>,
     /// Data count as old if their source has not answered for this long.
     pub old_after: Duration,

@@ -41,7 +41,7 @@ pub struct PolledState {
 /// Settings that do not change while the server runs.
 #[derive(Clone, Debug)]
 pub struct ViewSettings {
-    /// The thresholds that an agent must meet to be promoted to the next phase.
+    /// The thresholds that an agent must meet to be promoted to the next autonomy phase.
     pub gate: GateRule,
     /// The person on whose behalf the buttons send commands.
     pub person: String,
@@ -372,12 +372,12 @@ fn build_headline(
                 format!("STOP is set: Picket changes nothing until an operator releases it. {text}")
             }
             0 => format!(
-                "STOP is set: the fences of {} are not confirmed yet. {text}",
+                "STOP is set: waiting for {} to confirm that writes are blocked. {text}",
                 stop.fences_missing.join(", ")
             ),
             n => {
                 format!(
-                    "STOP is set: waiting for {} in flight. {text}",
+                    "STOP is set: waiting for {} still running. {text}",
                     words::format_count(n as usize, "action", "actions")
                 )
             }

@@ -103,7 +103,7 @@ fn stop_and_violations_come_first() {
     assert!(line.text.starts_with("I4 was violated"), "{}", line.text);
     assert!(
         line.text
-            .contains("STOP is set: waiting for 1 action in flight."),
+            .contains("STOP is set: waiting for 1 action still running."),
         "{}",
         line.text
     );
@@ -155,7 +155,7 @@ fn reports_stopped_after_all_fences_are_confirmed() {
     let line = build_headline(&stopping, &[], &[], None);
     assert!(
         line.text
-            .starts_with("STOP is set: the fences of east, west are not confirmed yet."),
+            .starts_with("STOP is set: waiting for east, west to confirm that writes are blocked."),
         "{}",
         line.text
     );

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-/// Largest request body that a button may send.
+/// Maximum size of the body of a command request.
 const BODY_BYTES_MAX: usize = 16 * 1024;
 /// Maximum number of pages that can receive events at the same time.
 const EVENT_STREAMS_MAX: usize = 64;

@@ -158,7 +158,7 @@ async fn event_stream_resumes_without_gap() {
     assert_eq!(
         (event.as_str(), next),
         ("delta", seen + 1),
-        "no change is missed or repeated"
+        "the resumed stream must neither skip nor repeat a change"
     );
     let second = |d: &Delta| d.incidents.iter().any(|i| i.id == "inc-2");
     if !second(&serde_json::from_str(&data).unwrap()) {
@@ -171,7 +171,7 @@ async fn event_stream_resumes_without_gap() {
         .await;
     assert_eq!(
         event, "snapshot",
-        "an event id from an earlier process gets a full snapshot"
+        "an event id from an earlier process must get a full snapshot"
     );
     running.shut_down().await;
 }
@@ -187,7 +187,7 @@ async fn approval_applies_only_to_the_displayed_action() {
     assert_eq!(
         events.next().await.0,
         "snapshot",
-        "a change before the snapshot is part of it"
+        "the stream must start with a snapshot"
     );
     running.coordinator.put(samples::entry_for_incident(
         "act-1",
@@ -244,7 +244,7 @@ async fn approval_applies_only_to_the_displayed_action() {
     assert_eq!(
         commands.len(),
         1,
-        "a retry is answered, not done again: {commands:?}"
+        "a retried request must not run the command again: {commands:?}"
     );
     assert!(
         matches!(&commands[0], Command::Approve { digest, stop_epoch: 0, .. } if digest.0 == entry.digest)
@@ -331,7 +331,7 @@ async fn ineffective_action_is_not_a_success() {
     );
     assert_eq!(
         incident.state.words, "resolved",
-        "the incident ended without Picket's help"
+        "an incident that ended without Picket's help must be shown as resolved"
     );
     assert!(
         incident.decision.starts_with("It did not help to ")
@@ -426,7 +426,7 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
             .await
             .0,
         409,
-        "the page is older than this STOP"
+        "a resume with an outdated stop epoch must be rejected"
     );
     assert_eq!(
         send_request(&running, "POST /api/resume", COMMAND_HEADERS, &resume(1))
@@ -472,7 +472,7 @@ async fn survives_unreadable_record_and_reports_outage() {
     assert_eq!(
         fetch_snapshot(&running).await.safety.agents.len(),
         3,
-        "the last figures stay"
+        "the snapshot must keep the last known data during an outage"
     );
     running.coordinator.set_down(false);
     events

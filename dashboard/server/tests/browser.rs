@@ -1,4 +1,5 @@
-//! Tests the page in a real browser: an incident appears and settles, and STOP takes effect.
+//! Tests the page in a real browser: an incident appears and is resolved, and STOP takes effect.
+//! Needs node, npm and Chromium.
 //!
 //! Needs node, npm and Chromium.
 
@@ -113,6 +114,6 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
         .into_iter()
         .filter(|c| matches!(c, picket_core::coordination::Command::Stop { .. }))
         .count();
-    assert_eq!(stops, 1, "one press, one STOP");
+    assert_eq!(stops, 1, "one click must send exactly one STOP command");
     running.shut_down().await;
 }

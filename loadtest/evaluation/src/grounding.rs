@@ -9,29 +9,29 @@ use picket_diagnosis::bm25::Bm25;
 use picket_diagnosis::compress::compress_passages;
 use serde::Serialize;
 
-/// Passages per question, as in the default configuration.
+/// Number of passages that the search returns for each query, as in the default configuration.
 const TOP_K: usize = 5;
 
-/// The result of the evaluation. Shares are 0 to 1.
+/// The result of evaluating passage compression. Shares are between 0 and 1.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct CompressionReport {
     /// Token budget for all passages of a question together.
     pub target_tokens: usize,
-    /// Questions for which the search found a right passage. Only these are evaluated.
+    /// Number of queries for which the search found a relevant passage. Only these are evaluated.
     pub questions: usize,
-    /// Questions whose passages were longer than the budget.
+    /// Number of queries whose passages exceeded the token budget and were compressed.
     pub shortened: usize,
-    /// Share of tokens that are left.
+    /// Number of tokens after compression, divided by the number before it.
     pub ratio: f64,
-    /// Maximum number of tokens left for one question.
+    /// Largest total number of tokens that the passages of any query have after compression.
     pub tokens_max: usize,
-    /// Share of questions whose right passage has the best BM25 score among the whole passages.
+    /// Share of queries for which a relevant passage has the best BM25 score before compression.
     pub right_before: f64,
-    /// The same share among the shortened passages.
+    /// Share of queries for which a relevant passage has the best BM25 score after compression.
     pub right_after: f64,
-    /// Share of code lines in the right passages that are left unchanged.
+    /// Share of the code lines in relevant passages that compression keeps unchanged.
     pub commands_kept: f64,
-    /// Share of numbers in the right passages that are left.
+    /// Share of the numbers in relevant passages that compression keeps.
     pub figures_kept: f64,
 }
 
@@ -63,7 +63,8 @@ fn numbers_in(text: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Returns how many items of the original text remain after shortening, and how many it had.
+/// Extracts items, such as code lines, with `of`. Returns how many items of the original text the
+/// compressed text still contains, and how many the original has.
 fn count_retained<'a>(
     whole: &'a str,
     left: &'a str,

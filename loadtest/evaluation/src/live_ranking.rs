@@ -18,7 +18,8 @@ pub(crate) const NOW: Timestamp = Timestamp(1_767_600_000_000);
 /// distribution is this many standard deviations above its mean.
 const Z_SCORE_OF_98TH_PERCENTILE: f64 = 2.054;
 
-/// Returns a context that contains only the call graph: no facts, no readings and no changes.
+/// Returns a diagnosis context that has only the call graph, without cluster facts, metric values
+/// or recent changes.
 pub(crate) fn graph_only_context(graph: &Arc<ServiceGraph>) -> DiagnosisContext {
     DiagnosisContext {
         graph: graph.clone(),
@@ -31,8 +32,8 @@ pub(crate) fn graph_only_context(graph: &Arc<ServiceGraph>) -> DiagnosisContext 
     }
 }
 
-/// Builds the incident and ranks its services; the incident is about the first one. Returns `None`
-/// if there are no anomalies.
+/// Builds an incident from the anomalies and ranks its services. The top-ranked service becomes the
+/// incident's root service. Returns `None` if there are no anomalies.
 pub(crate) fn build_and_rank_incident(
     name: &str,
     mut anomalies: Vec<Anomaly>,

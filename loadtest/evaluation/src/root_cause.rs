@@ -5,7 +5,7 @@ use crate::series_ranking::{MetricsPeriod, SuspectRanking};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// The result of one case.
+/// The ranking result for one labelled incident of a data set.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct CaseResult {
     /// The case's name in the data set.
@@ -22,7 +22,7 @@ pub struct CaseResult {
     pub first: Option<String>,
     /// Why that node was ranked first.
     pub reasons: Vec<String>,
-    /// Rank of the true cause by the largest z-score on the same readings, for comparison.
+    /// Rank of the true cause with the baseline method, which sorts nodes by their largest z-score.
     pub by_largest_z: Option<usize>,
     /// Rank of the true cause by the ranking that agents use.
     pub by_live_ranking: Option<usize>,
@@ -61,9 +61,9 @@ pub struct RootCauseReport {
     pub normal_windows: usize,
     /// Share of cases in which the true cause is first and was named.
     pub top1_named: f64,
-    /// Top 1, 3 and 5 with the largest z-score, for comparison.
+    /// Top-1, top-3 and top-5 accuracy of the baseline that sorts nodes by their largest z-score.
     pub largest_z: [f64; 3],
-    /// Top 1, 3 and 5 with the ranking that agents use.
+    /// Top-1, top-3 and top-5 accuracy of the ranking that agents use.
     pub live_ranking: [f64; 3],
     /// The scores of each part of the data set.
     pub parts: BTreeMap<String, PartScore>,

@@ -1,5 +1,5 @@
-//! Adjudicates simulated runs: compares diagnoses with the ground truth, and promotes agents that
-//! qualify.
+//! Acts as the operator who reviews diagnoses in a simulated run: compares them with the ground
+//! truth, and promotes agents that qualify for more autonomy.
 
 use picket_core::coordination::{Answer, Command};
 use picket_core::diagnosis::{Diagnosis, Verdict};
@@ -15,7 +15,8 @@ use picket_loadtest::truth::TruthRecord;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Event time between the start of an incident and its judgement.
+/// Event time from the opening of an incident until its diagnosis is compared with the ground
+/// truth.
 const JUDGE_AFTER_MS: i64 = 60_000;
 /// Minimum number of days in Assist before promotion to Autonomous. Real operators would also wait
 /// after the first approval.
@@ -36,16 +37,16 @@ struct IncidentOpenPeriod {
     is_judged: bool,
 }
 
-/// The phases that an agent has earned in a run.
+/// An agent's autonomy phase at the end of a run, with its accuracy and its promotions.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
 pub struct PhaseReport {
     pub seed: u64,
     pub agent: AgentKind,
-    /// The phase at the end.
+    /// The agent's autonomy phase at the end of the run.
     pub phase: Phase,
-    /// Number of judged episodes in which a cause was named.
+    /// Number of reviewed incidents for which the agent named a cause.
     pub episodes: u32,
-    /// Number of episodes with a correct diagnosis.
+    /// Number of reviewed incidents with a correct diagnosis.
     pub correct: u32,
     /// Number of judged incidents in which the agent abstained.
     pub abstained: u32,
@@ -53,9 +54,9 @@ pub struct PhaseReport {
     pub accuracy_low: f64,
     /// Share of judged incidents with a named cause.
     pub coverage: f64,
-    /// Unmet requirements for the next phase.
+    /// Unmet requirements for promotion to the next autonomy phase.
     pub missing: Vec<String>,
-    /// All changes of its phase.
+    /// The agent's promotions and demotions, in order.
     pub steps: Vec<PhaseChange>,
 }
 
@@ -63,7 +64,7 @@ pub struct PhaseReport {
 pub struct PhaseChange {
     /// Seconds since the start of the run, in event time.
     pub at_s: f64,
-    /// The new phase.
+    /// The new autonomy phase.
     pub to: Phase,
     pub because: String,
 }
@@ -93,7 +94,8 @@ impl fmt::Display for PhaseReport {
     }
 }
 
-/// Adjudicates incidents on behalf of an operator.
+/// Marks each incident's diagnosis as correct or wrong on behalf of an operator, and reports the
+/// result to the coordinator.
 pub struct Adjudicator<C> {
     operator: C,
     /// Length of a day for the promotion gate. `None` disables promotions.
@@ -128,7 +130,6 @@ impl<C> Adjudicator<C> {
         self
     }
 
-    /// Returns true if promotions are enabled.
     pub const fn promotions_enabled(&self) -> bool {
         self.day_ms.is_some()
     }
@@ -171,7 +172,8 @@ impl<C> Adjudicator<C> {
         }
     }
 
-    /// Returns true if an incident must be judged now.
+    /// Returns true if an incident is old enough for its diagnosis to be compared with the ground
+    /// truth, and this has not been done yet.
     pub fn has_due_incident(&self, now: Timestamp) -> bool {
         self.openings
             .values()
@@ -255,7 +257,7 @@ impl<C: Coordinator> Adjudicator<C> {
         }
     }
 
-    /// Returns what each agent has earned.
+    /// Returns each agent's autonomy phase, accuracy and promotions.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.
@@ -294,7 +296,8 @@ impl<C: Coordinator> Adjudicator<C> {
     }
 }
 
-/// Returns the next phase, if the agent was in the current one for long enough.
+/// Returns the autonomy phase to which the agent may be promoted. Returns `None` if it is already
+/// Autonomous or has not been in Assist for long enough.
 fn next_phase(state: &PhaseState, now: Timestamp, day_ms: i64) -> Option<Phase> {
     match state.phase {
         Phase::Observe => Some(Phase::Assist),

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 const DAY_S: f64 = 60.0;
 const DAY_MS: i64 = 60_000;
 
-/// An adjudicator, and a coordinator with shortened days in which phases must be earned.
+/// An adjudicator and a coordinator with shortened days. Agents gain autonomy only by promotion.
 struct Fixture {
     now: Arc<AtomicI64>,
     coordinator: InMemoryCoordinator,
@@ -188,7 +188,7 @@ async fn promotes_one_phase_at_a_time() {
     let sre = earned.iter().find(|e| e.agent == AgentKind::Sre).unwrap();
     assert_eq!((sre.phase, sre.correct), (Phase::Autonomous, sre.episodes));
     let [assist, autonomous] = &sre.steps[..] else {
-        panic!("two steps: {:?}", sre.steps)
+        panic!("expected two promotions: {:?}", sre.steps)
     };
     assert_eq!(
         (assist.to, autonomous.to),
@@ -196,11 +196,11 @@ async fn promotes_one_phase_at_a_time() {
     );
     assert!(
         assist.at_s >= 100.0 * DAY_S,
-        "a hundred episodes, one a day: {assist:?}"
+        "promotion to Assist should take 100 days at one incident a day: {assist:?}"
     );
     assert!(
         autonomous.at_s - assist.at_s >= 7.0 * DAY_S,
-        "a week of Assist between them"
+        "the agent should stay in Assist for a week before it becomes Autonomous"
     );
     assert!(!fixture.sre_phase().await.state.by_fiat);
     assert!(
@@ -234,7 +234,7 @@ async fn low_accuracy_prevents_promotion() {
     );
     assert!(
         view.gate.missing.iter().any(|m| m.starts_with("accuracy")),
-        "the lower bound is below 92 %: {:?}",
+        "accuracy should be listed as an unmet requirement: {:?}",
         view.gate
     );
 }
@@ -342,7 +342,7 @@ fn checks_cause_service_time_and_remedy() {
     assert_eq!(
         at(90, correct_verdict(&service)),
         (true, false),
-        "the fault had ended"
+        "a diagnosis long after the fault has ended should count as wrong"
     );
     let act = |remediation| Action {
         service: service.clone(),
@@ -364,7 +364,7 @@ fn checks_cause_service_time_and_remedy() {
             Some((Timestamp(10_000), with(Remediation::RolloutRestart)))
         ),
         (true, false),
-        "the act does not help"
+        "a diagnosis whose action would not fix the fault should count as wrong"
     );
     assert_eq!(at(10, abstaining_verdict(&service)), (false, false));
     assert_eq!(
@@ -412,7 +412,7 @@ fn uses_first_cause_until_incident_reopens() {
             correct_verdict(&service)
         ),
         (Some(10_000), 1),
-        "it would have been acted on"
+        "the first diagnosis that names a cause should remain the scored one"
     );
     incident.status = IncidentStatus::Resolved;
     assert_eq!(
@@ -433,7 +433,7 @@ fn uses_first_cause_until_incident_reopens() {
             correct_verdict(&service)
         ),
         (Some(10_000), 1),
-        "not judged yet: the same opening"
+        "reopening an incident before it is judged should keep its scored diagnosis"
     );
     incident.status = IncidentStatus::Resolved;
     observe(

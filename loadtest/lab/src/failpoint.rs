@@ -64,7 +64,7 @@ pub async fn run_actuator(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> 
 #[derive(Clone, Debug)]
 pub struct FailpointPort<P> {
     port: P,
-    /// The file for this cluster's actuator.
+    /// The file that names the step after which this actuator crashes.
     file: PathBuf,
 }
 

@@ -114,7 +114,7 @@ impl fmt::Display for ScoreTable<'_> {
     }
 }
 
-/// Displays one row of scores for each emitter, followed by the missed faults.
+/// Displays one row of scores for each monitoring setup, followed by the missed faults.
 pub struct EmitterTable<'a>(pub &'a [(Emitter, &'a Report)]);
 
 impl fmt::Display for EmitterTable<'_> {

@@ -83,8 +83,7 @@ pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
         "{elapsed_precise} {wide_bar:.dim} {pos} of {len} seeds, {eta} left",
     );
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-    // A seed of the mesh takes seconds. The steady tick keeps the displayed time current in
-    // between.
+    // One seed of the mesh simulation takes seconds, so redraw the progress bar on a timer.
     bar.enable_steady_tick(Duration::from_millis(500));
     let summary = (subject.run_seeds)(&seeds, &|outcome| {
         bar.suspend(|| print_findings(subject.name, outcome));
@@ -103,7 +102,7 @@ pub fn run(command: &SimCommand) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// Prints the findings of a seed, and the command that runs it again.
+/// Prints the violations that a seed found, and the command that reproduces them.
 fn print_findings(subject: &str, outcome: &SeedOutcome) {
     for finding in &outcome.findings {
         eprintln!("seed {}: {finding}", outcome.seed);

@@ -1,5 +1,5 @@
 //! Kills the actuator after each of its steps, one after the other, in a single run. Every action
-//! must take effect once or not at all, and every entry must end.
+//! must take effect at most once, and every ledger entry must reach a final state.
 
 #[path = "../../../tests/mesh/run.rs"]
 #[expect(dead_code, reason = "the tests of the product use the rest")]
@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-/// The actuator of one cluster dies at the odd steps and that of the other at the even ones, so
-/// that the actions in both clusters are used.
+/// The failpoints alternate between the actuators of these two clusters, so that the actions in
+/// both clusters can trigger them.
 const CLUSTERS: [&str; 2] = ["east", "west"];
 
-/// Writes the next step for each cluster's actuator after it died at the previous one. Returns true
-/// when all steps are done.
+/// Arms the next failpoint of each actuator whose previous one has fired. Returns true when all
+/// failpoints have fired.
 fn arm_next_failpoints(folder: &Path, left: &mut BTreeMap<&str, Vec<&str>>) -> bool {
     let mut all = true;
     for (cluster, steps) in left {

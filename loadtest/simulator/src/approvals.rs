@@ -25,7 +25,8 @@ pub struct ApprovalCounts {
 /// The results of the actions that were approved while their fault was active.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApprovalScore {
-    /// Actions on all faults except those in `resistant`. This includes wrong remedies and traps.
+    /// Counts for actions on all faults except those in `resistant`. This includes wrong remedies,
+    /// and faults on which Picket should not act.
     pub ordinary: ApprovalCounts,
     /// Actions on faults for which the scenario makes the correct remedy fail or do harm.
     pub resistant: ApprovalCounts,

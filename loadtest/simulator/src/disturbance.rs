@@ -191,7 +191,10 @@ mod tests {
         ];
         let arrived = channel.transmit(sent, Timestamp(0));
         let lost = 10_000 - arrived[0].signals.len();
-        assert!((900..1_100).contains(&lost), "{lost} of 10,000");
+        assert!(
+            (900..1_100).contains(&lost),
+            "about 1,000 of 10,000 points should be lost, not {lost}"
+        );
         assert_eq!(arrived[1].signals.len(), 100);
     }
 
@@ -221,6 +224,9 @@ mod tests {
             offsets.values().min().unwrap(),
             offsets.values().max().unwrap(),
         );
-        assert!(most - least > 20_000, "{least} to {most}");
+        assert!(
+            most - least > 20_000,
+            "clock offsets should span more than 20 s: {least} to {most}"
+        );
     }
 }

@@ -221,7 +221,7 @@ pub struct DeploymentView {
     pub replicas: u32,
     /// Hash of the pod template. It is part of the `ReplicaSet`'s name.
     pub template_hash: String,
-    /// The image and the resources below are those of the first container.
+    /// Image of the first container. The requests and limits below also refer to that container.
     pub image: String,
     pub memory_limit_bytes: Option<f64>,
     pub memory_request_bytes: f64,

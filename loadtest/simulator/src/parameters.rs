@@ -24,12 +24,12 @@ pub struct SimParameters {
     pub crash_back_off_s: (f64, f64),
     /// True if the simulation includes routine releases and autoscaling.
     pub routine: bool,
-    /// The emitter that sends telemetry. `None` selects the demo's telemetry, which is frequent and
+    /// The monitoring setup to simulate. `None` selects the demo's telemetry, which is frequent and
     /// complete, so that incidents appear within seconds.
     pub emitter: Option<Emitter>,
     /// Slowdown of faults relative to the demo. With 10, they develop ten times as slowly.
     pub pace: f64,
-    /// A self-healing release has warmed up this many seconds after a pod's start.
+    /// Time that a new pod needs to warm its caches in a `SelfHealingDeployment` fault.
     pub warm_after_s: i64,
     /// Interval of the demo's metrics, in seconds.
     pub metric_interval_s: i64,

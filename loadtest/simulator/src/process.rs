@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpListener;
 
-/// How often the model catches up with the clock, in real time.
+/// How often the simulated cluster is advanced to the current event time, in real time.
 const STEP_INTERVAL: Duration = Duration::from_millis(200);
 /// Time allowed for flushing telemetry at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -48,7 +48,7 @@ pub struct SimConfig {
     pub control_listen: SocketAddr,
     /// The ground truth file. An existing file is overwritten.
     pub truth_path: PathBuf,
-    /// Faults of other clusters are ignored.
+    /// The planned faults of the run. Those for other clusters are ignored.
     pub plans: Vec<FaultPlan>,
     pub parameters: SimParameters,
 }
@@ -241,7 +241,7 @@ fn step(
     truth.flush()
 }
 
-/// Ignores poisoning: the cluster stays consistent, because each step completes before the lock is
+/// Locks the cluster. Ignores mutex poisoning, because each step completes before the lock is
 /// released.
 fn lock(cluster: &Mutex<SimCluster>) -> MutexGuard<'_, SimCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)

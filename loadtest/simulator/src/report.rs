@@ -22,7 +22,8 @@ use std::collections::BTreeMap;
 /// An incident that opens within this time after a fault's end still belongs to the fault, because
 /// telemetry windows lag.
 pub const GRACE_MS: i64 = 60_000;
-/// Replaces [`GRACE_MS`] in runs with an emitter. It covers three export intervals of one minute.
+/// Replaces [`GRACE_MS`] in runs with `--emitter`, where telemetry may be exported only once a
+/// minute. It covers three such intervals.
 pub const GRACE_EMITTER_MS: i64 = 180_000;
 
 /// Picket's output during a run.
@@ -71,7 +72,8 @@ pub struct RecoveryCounts {
 /// samples.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// Number of faults, excluding traps and waste.
+    /// Number of injected faults, excluding wasted resources and those on which Picket should not
+    /// act.
     pub incidents_injected: u64,
     /// Faults detected on the correct service before they ended.
     pub incidents_detected: u64,
@@ -83,7 +85,7 @@ pub struct Report {
     pub mttr_p95_s: Option<f64>,
     /// Share of incidents that match no fault.
     pub false_positive_rate: f64,
-    /// Share of correct causes among the diagnosed catalogued faults.
+    /// Share of correct diagnoses among the diagnosed faults whose cause is in Picket's catalogue.
     pub diagnosis_accuracy: Option<f64>,
     /// One-sided 95 % Wilson lower bound of the accuracy. With several runs, the bootstrap bound
     /// replaces it if that is lower.
@@ -113,7 +115,7 @@ pub struct Report {
     #[serde(default)]
     pub judged: Vec<JudgedConfidence>,
 
-    /// Catalogued faults injected.
+    /// Number of injected faults whose cause is in Picket's catalogue.
     pub catalogued: u64,
     pub catalogued_detected: u64,
     /// Catalogued faults for which Picket named a cause.
@@ -135,7 +137,8 @@ pub struct Report {
     pub undos_failed: u64,
     /// Actions on a service that had no fault.
     pub actions_without_fault: u64,
-    /// Numbers of faults by what ended them, excluding traps and waste.
+    /// Numbers of faults by what ended them, excluding wasted resources and faults on which Picket
+    /// should not act.
     pub recovered_by: RecoveryCounts,
     #[serde(default)]
     pub approvals: ApprovalScore,
@@ -144,14 +147,14 @@ pub struct Report {
     pub notes: Vec<String>,
 }
 
-/// Scores a run.
+/// Scores a run with the demo's telemetry against its ground truth.
 #[must_use]
 pub fn score_run(truths: &[TruthRecord], seen: &Observations) -> Report {
     score_with_emitter(truths, seen, None)
 }
 
-/// Scores a run with an emitter. Only faults that are visible in its telemetry count, but the other
-/// faults still explain incidents.
+/// Scores a run against its ground truth, counting only the faults that the monitoring setup makes
+/// visible. An incident that another fault caused is not a false positive.
 #[must_use]
 pub fn score_with_emitter(
     truths: &[TruthRecord],

@@ -375,7 +375,7 @@ fn scores_missing_recovery_and_late_detection() {
     );
     assert_eq!(
         report.false_positives, 0,
-        "late, but it belongs to the fault"
+        "an incident that opens late should still be matched to its fault"
     );
     let json = serde_json::to_value(&report).unwrap();
     assert!(json["mttr_p95_s"].is_null());

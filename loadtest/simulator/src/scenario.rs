@@ -22,13 +22,13 @@ const UNTREATED_FAULT_DURATION_S: f64 = 600.0;
 /// A named set of rules for planning the faults of a run.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Scenario {
-    /// Every routine fault at least once, at least ten incidents, four traps, one remedy that
-    /// regresses.
+    /// At least ten incidents, covering every kind of fault that Picket can fix. It also has four
+    /// faults on which Picket should not act, and one that the usual remedy makes worse.
     Demo,
     /// A day without faults, with varying load, autoscaling and releases. Any waste exists from the
     /// start.
     Quiet,
-    /// Many incidents on compressed days: see [`EARN_DAY_S`].
+    /// Many incidents on shortened days ([`EARN_DAY_S`]), so that agents can qualify for promotion.
     Earn,
     /// A single OOM kill.
     OneOom,
@@ -303,7 +303,8 @@ impl FaultPlanner {
         });
     }
 
-    /// Plans the waste that every cluster has: two over-requested services and an idle one.
+    /// Plans the wasted resources that every cluster has: two services with oversized requests and
+    /// an idle one.
     fn plan_initial_waste(&mut self, cluster: &ClusterName) {
         for wasteful in candidate_services(FaultKind::OverRequested) {
             self.plan(FaultKind::OverRequested, cluster, wasteful, 0.0);

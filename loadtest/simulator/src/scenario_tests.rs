@@ -18,7 +18,10 @@ fn demo_meets_its_constraints() {
         );
         let of = |class: FaultClass| plans.iter().filter(move |p| p.kind.class() == class);
         let incidents = of(FaultClass::Catalogued).count() + of(FaultClass::Uncatalogued).count();
-        assert!(incidents >= 10, "seed {seed}: {incidents}");
+        assert!(
+            incidents >= 10,
+            "seed {seed} has only {incidents} incidents"
+        );
         assert_eq!(of(FaultClass::Trap).count(), 4);
         assert!(
             of(FaultClass::Uncatalogued).count() * 5 >= incidents,
@@ -57,7 +60,7 @@ fn demo_meets_its_constraints() {
             if plan.kind.class() != FaultClass::Waste {
                 assert!(
                     places.insert((plan.cluster.clone(), plan.service.clone())),
-                    "seed {seed}: {} twice",
+                    "seed {seed}: {} has two faults",
                     plan.service
                 );
                 assert!(
@@ -124,7 +127,7 @@ fn other_scenarios_meet_their_constraints() {
                 .namespace
         })
         .collect();
-    assert_eq!(namespaces.len(), 1, "all in one namespace");
+    assert_eq!(namespaces.len(), 1, "all faults should be in one namespace");
     let agents: BTreeSet<_> = conflict.iter().map(|p| p.kind.agent()).collect();
     assert_eq!(agents.len(), 2);
     let earn = plan_faults(Scenario::Earn, 1, &clusters(), 1500.0, 75.0);
@@ -132,11 +135,11 @@ fn other_scenarios_meet_their_constraints() {
     for agent in AgentKind::ALL {
         assert!(
             earn.iter().filter(|p| p.kind.agent() == agent).count() >= 10,
-            "{agent} has too few faults to earn a phase"
+            "{agent} has too few faults to qualify for promotion"
         );
     }
-    // Waste is harmless and lasts long. Operators repair other faults quickly, because Picket does
-    // not act in Observe.
+    // Wasted resources are harmless and may last long. Operators repair other faults quickly,
+    // because Picket does not act in Observe.
     assert!(
         earn.iter()
             .filter(|p| p.kind.agent() != AgentKind::FinOps)

@@ -152,7 +152,7 @@ impl ObjectStore {
         self.now
     }
 
-    /// The simulator calls this once per step.
+    /// Sets the time used for creation timestamps. The simulator calls this once per step.
     pub fn set_now(&mut self, now: Timestamp) {
         self.now = now;
     }
@@ -477,7 +477,7 @@ mod tests {
         assert_eq!(
             store.revision(),
             revision,
-            "a write without a change makes no version"
+            "a write that changes nothing should not create a new version"
         );
         assert!(matches!(
             store.create(stateful_set("a", "1Gi")),

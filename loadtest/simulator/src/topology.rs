@@ -27,7 +27,7 @@ impl Controller {
     }
 }
 
-/// The program in a service's main container. It determines which telemetry is sent.
+/// The kind of application in a service's main container. It determines which telemetry is sent.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Program {
     /// Python with Flask: request metrics in milliseconds, and spans.
@@ -281,7 +281,7 @@ mod tests {
                     all.iter()
                         .position(|s| s.name == call.to)
                         .is_some_and(|callee| callee > at),
-                    "{} calls {}",
+                    "{} should be listed before {}, which it calls",
                     spec.name,
                     call.to
                 );

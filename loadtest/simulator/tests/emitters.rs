@@ -1,4 +1,4 @@
-//! Compares the telemetry of the simulated emitters with recordings of real ones. Every name, unit,
+//! Compares the simulated telemetry with recordings of real Collectors and SDKs. Every name, unit,
 //! type and attribute must occur in the recordings.
 
 use picket_core::time::Timestamp;
@@ -22,7 +22,7 @@ const UNRECORDED_WORKLOAD_ATTRIBUTES: [&str; 4] = [
 /// autoscalers.
 const AUTOSCALER_METRIC_PREFIX: &str = "k8s.hpa.";
 
-/// The structure of the signals from one emitter.
+/// The names, units and attribute keys that one instrumentation scope sends, without their values.
 #[derive(Debug, Default)]
 struct SignalShape {
     /// Sets of attribute keys that occur together on a resource.
@@ -31,7 +31,8 @@ struct SignalShape {
     entries: BTreeMap<(String, String), BTreeSet<String>>,
 }
 
-/// Structures by name and version of the scope.
+/// The names, units and attribute keys that each instrumentation scope sends, by its name and
+/// version.
 type ShapesByScope = BTreeMap<(String, String), SignalShape>;
 
 fn string_field(value: &Value, key: &str) -> String {
@@ -118,7 +119,7 @@ fn recorded_shapes() -> ShapesByScope {
     shapes
 }
 
-/// Returns the structure of twenty minutes of telemetry.
+/// Returns the names, units and attribute keys in twenty minutes of simulated telemetry.
 fn simulated_shapes(emitter: Emitter) -> ShapesByScope {
     let mut cluster = SimCluster::new("east", 1, START, emitter.parameters(Scenario::Demo));
     let mut shapes = ShapesByScope::new();

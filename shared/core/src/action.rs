@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::fmt;
 
-/// The kind of an action. Cooldowns, phase caps and user rules are defined per kind.
+/// The kind of an action. Cooldowns, limits on autonomy and user rules are defined per kind.
 #[derive(
     Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -38,7 +38,7 @@ pub enum RemediationKind {
 pub enum Reversibility {
     /// An undo restores the previous values of the fields.
     Exact,
-    /// Another action compensates for it.
+    /// The change cannot be reverted exactly, but another action can compensate for it.
     Compensating,
     /// The action cannot be undone. It needs higher confidence and stronger evidence, and there is
     /// no automatic undo.
@@ -151,10 +151,10 @@ pub enum Remediation {
     SetReplicaBounds {
         /// The HorizontalPodAutoscaler.
         autoscaler: String,
-        /// At least 1.
+        /// The new minimum number of replicas; at least 1.
         min: u32,
         max: u32,
-        /// The maximum at the time of the proposal.
+        /// The autoscaler's maximum number of replicas when the action was proposed.
         from_max: u32,
     },
 }

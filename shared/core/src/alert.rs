@@ -119,8 +119,8 @@ impl Level {
         }
     }
 
-    /// Returns the anomaly score. A warning scores below 5, because a security finding of 5 or more
-    /// is enough for a diagnosis.
+    /// Returns the anomaly score for this alert level. A warning scores below 5, the score at which
+    /// a security finding is enough for a diagnosis.
     #[must_use]
     pub const fn score(self) -> f64 {
         match self {
@@ -131,7 +131,7 @@ impl Level {
         }
     }
 
-    /// Converts an anomaly score.
+    /// Returns the alert level that corresponds to an anomaly score.
     #[must_use]
     pub fn from_score(score: f64) -> Self {
         [Self::Critical, Self::Error, Self::Warning]

@@ -32,9 +32,9 @@ pub enum Symptom {
     Restarts,
     /// A container waits in CrashLoopBackOff.
     CrashLoop,
-    /// CPU is used up to its limit or far above the usual.
+    /// CPU use is near its limit or far above the baseline.
     CpuHigh,
-    /// CPU use fell far below the usual.
+    /// CPU use is far below the baseline.
     CpuLow,
     /// Fewer pods are available than desired.
     ReplicasUnavailable,
@@ -50,8 +50,8 @@ pub enum Symptom {
     ErrorLogsHigh,
     /// Resource requests far exceed usage over a long window.
     OverRequested,
-    /// The service receives no requests. [`Anomaly::is_observed_long_enough`] checks whether this has lasted
-    /// long enough.
+    /// The service receives no requests. [`Anomaly::is_observed_long_enough`] checks whether this
+    /// has lasted long enough.
     Idle,
     /// A security sensor fired.
     SecurityFinding,
@@ -83,7 +83,8 @@ pub enum DetectorKind {
     Baseline,
     /// The Isolation Forest of one service.
     IsolationForest,
-    /// A signal that needs no statistics (OOMKilled, certificate not-after).
+    /// A signal that shows a fault without statistics, such as an OOM kill or a certificate's
+    /// expiry date.
     Direct,
     /// A forecast that a limit will be reached, such as a volume filling up.
     Forecast,
@@ -122,7 +123,7 @@ pub struct Anomaly {
     /// alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
-    /// The name of the alert that `series` describes.
+    /// The name of the alert that `series` describes, if the anomaly comes from an alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alert: Option<String>,
 }

@@ -19,7 +19,7 @@ pub struct AuditEntry {
     pub detail: serde_json::Value,
 }
 
-/// An entry with its position in the chain.
+/// An audit entry with its position and hashes in the hash chain.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AuditRecord {
     /// Position, starting at 1, without gaps.

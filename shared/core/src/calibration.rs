@@ -89,14 +89,14 @@ impl Reliability {
     }
 }
 
-/// Returns the expected calibration error, 0..1: the mean distance between the stated confidence
-/// and the share of right statements over ten bins of equal width, weighted by the number of
-/// statements in each (Guo, Pleiss, Sun, Weinberger, "On calibration of modern neural networks",
-/// ICML 2017, eq. 3). `None` without data.
+/// Returns the expected calibration error, 0..1, or `None` without data. It is the mean distance
+/// between confidence and actual accuracy over ten bins of equal width, weighted by the number of
+/// diagnoses in each (Guo, Pleiss, Sun, Weinberger, "On calibration of modern neural networks",
+/// ICML 2017, eq. 3).
 #[must_use]
 pub fn expected_calibration_error(judged: &[JudgedConfidence]) -> Option<f64> {
-    // For each bin, the sum of the stated confidences minus the number of right statements. Divided
-    // by the number of all statements, it is the bin's weight times its distance.
+    // For each bin, the sum of the confidences minus the number of correct diagnoses. Divided by
+    // the total number of diagnoses, it is the bin's weighted calibration error.
     let mut excess = [0.0_f64; CONFIDENCE_BINS];
     for one in judged {
         let bin =

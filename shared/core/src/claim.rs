@@ -18,12 +18,12 @@ pub struct ClaimRequest {
     pub entry: EntryId,
     /// Digest of the permitted action or undo.
     pub digest: Digest,
-    /// The epoch that the actuator received when it registered.
+    /// The epoch that the actuator received when it registered. It identifies the running instance.
     pub actuator_epoch: u64,
-    /// Digest of the target as read before the claim. The write is conditional on that version
-    /// [M3], or on a later one that differs only in its status.
+    /// Digest of the Kubernetes object as read before the claim. The write succeeds only on that
+    /// version [M3], or on a later one that differs only in its status.
     pub before_digest: Digest,
-    /// Hash of the audit record that is already durable (I8).
+    /// Hash of this action's audit record, which must be stored durably before the claim (I8).
     pub audit_hash: Digest,
 }
 
@@ -35,11 +35,12 @@ pub struct ClaimBody {
     pub digest: Digest,
     /// Epoch of the claiming actuator.
     pub actuator_epoch: u64,
-    /// Coordinator time.
+    /// When the claim was committed, on the coordinator's clock.
     pub claimed_at: Timestamp,
-    /// The last moment for a report (coordinator time). The actuator's own deadline is shorter.
+    /// The time by which the actuator must report the result, on the coordinator's clock. The
+    /// actuator stops writing earlier than this.
     pub act_deadline: Timestamp,
-    /// The token that every write must carry.
+    /// The fencing token that every write of this action must carry.
     pub token: FencingToken,
 }
 
@@ -137,7 +138,7 @@ impl ClaimedAction {
         self.claim.token
     }
 
-    /// Returns the latest time for a report (coordinator time).
+    /// Returns the time by which the actuator must report the result, on the coordinator's clock.
     #[must_use]
     pub const fn act_deadline(&self) -> Timestamp {
         self.claim.act_deadline
@@ -204,7 +205,7 @@ mod tests {
         assert!(ClaimedAction::confirm(&permit, &good, 2, &key.verifying_key()).is_ok());
         assert!(
             ClaimedAction::confirm(&permit, &good, 3, &key.verifying_key()).is_err(),
-            "another actuator's"
+            "a confirmation for another actuator epoch must be rejected"
         );
         assert!(
             ClaimedAction::confirm(
@@ -219,7 +220,7 @@ mod tests {
         changed.body.reserved_pods = 0;
         assert!(
             ClaimedAction::confirm(&changed, &good, 2, &key.verifying_key()).is_err(),
-            "changed after signing"
+            "a permit that was changed after signing must be rejected"
         );
         let mut swapped = permit.body.clone();
         swapped.work = Work::Do {

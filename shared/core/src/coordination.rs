@@ -41,7 +41,8 @@ pub enum Resolution {
     Failed,
     /// Undo the action.
     Undo {
-        /// The stop epoch that the operator saw.
+        /// The STOP counter (epoch) that the operator saw. The undo is refused if STOP was set
+        /// since.
         stop_epoch: u64,
     },
 }
@@ -81,16 +82,18 @@ pub enum Command {
         entry: EntryId,
         /// Must match the entry's digest.
         digest: Digest,
-        /// Coordinator time obtained before the evidence was read again.
+        /// The coordinator's time just before the agent read the evidence again. The age of the
+        /// evidence is counted from it.
         evidence_echo: Timestamp,
     },
-    /// Human: approves exactly this digest under this stop epoch. If two approvals are needed, the
-    /// answer to the first is that the entry still awaits approval.
+    /// Human: approves the action with this digest, unless STOP was set since it was shown. If two
+    /// approvals are needed, the answer to the first is that the entry still awaits approval.
     Approve {
         entry: EntryId,
         /// The digest that the operator saw.
         digest: Digest,
-        /// The stop epoch that the operator saw.
+        /// The STOP counter (epoch) that the operator saw. The approval is refused if STOP was set
+        /// since.
         stop_epoch: u64,
     },
     /// Human: denies an action.
@@ -98,7 +101,7 @@ pub enum Command {
     /// Observer or actuator: becomes the active instance for its cluster. The answer is
     /// [`Answer::Epoch`].
     Register,
-    /// Observer: posts a complete reading of the cluster.
+    /// Observer: posts a complete snapshot of the cluster's state.
     PostFacts { facts: Box<ClusterFacts> },
     /// Actuator: claims a permit before executing the action.
     Claim { claim: ClaimRequest },
@@ -106,17 +109,19 @@ pub enum Command {
     Report {
         /// The claimed entry.
         entry: EntryId,
-        /// A report with an old epoch is only written to the audit log [M13].
+        /// Identifies the actuator instance. A report from a replaced instance is only written to
+        /// the audit log [M13].
         actuator_epoch: u64,
         report: Report,
     },
-    /// Actuator: confirms that the cluster's targets reject tokens below [`StopView::fence_token`].
+    /// Actuator: confirms that the cluster now rejects writes with a fencing token below
+    /// [`StopView::fence_token`].
     FenceRaised {
         actuator_epoch: u64,
-        /// The stop epoch for which the fences were raised.
+        /// Identifies the STOP whose fencing token the cluster now enforces.
         stop_epoch: u64,
     },
-    /// Observer: grades an applied action.
+    /// Observer: reports whether an applied action helped, had no effect or caused a regression.
     Grade {
         /// The entry being observed.
         entry: EntryId,
@@ -126,7 +131,8 @@ pub enum Command {
     /// Human: requests an undo.
     Undo {
         entry: EntryId,
-        /// The stop epoch that the operator saw.
+        /// The STOP counter (epoch) that the operator saw. The undo is refused if STOP was set
+        /// since.
         stop_epoch: u64,
     },
     /// Human: resolves an entry whose result is unknown or whose undo failed.
@@ -142,15 +148,16 @@ pub enum Command {
     /// Human: releases the STOP of this epoch, never a later one. Agents stay in Observe until they
     /// are promoted again.
     Resume {
-        /// The stop epoch that the operator saw.
+        /// Identifies the STOP to release, so that a later STOP is not released by accident.
         stop_epoch: u64,
     },
-    /// Human: sets an agent's phase. A promotion needs the current stop epoch and, except under the
-    /// demonstration CA, must pass the gate.
+    /// Human: sets an agent's autonomy phase. A promotion needs the current stop epoch and, except
+    /// under the demo CA, the agent must meet the promotion requirements.
     SetPhase {
         agent: AgentKind,
         phase: Phase,
-        /// The stop epoch that the operator saw. A demotion ignores it.
+        /// The STOP counter (epoch) that the operator saw. A promotion is refused if STOP was set
+        /// since; a demotion ignores it.
         stop_epoch: u64,
         /// The reason to record.
         why: String,
@@ -163,10 +170,10 @@ pub enum Command {
     /// Observer: reports that operators changed a workload on which Picket proposed an action but
     /// did not act.
     ForeignEvidence {
-        /// The entry must never have been claimed.
+        /// The ledger entry of Picket's proposal. No actuator may have claimed it.
         entry: EntryId,
         observer_epoch: u64,
-        /// The coordinator fills in `at`.
+        /// The operators' change. The coordinator fills in its time.
         evidence: Box<ForeignEvidence>,
     },
     /// Anyone: reports a violated invariant. Demotes the agent to Observe.
@@ -179,18 +186,18 @@ pub enum Command {
     /// Anyone but agents: leases all of these scopes immediately, or fails. It is meant for other
     /// automation; the ledger acquires its own leases.
     AcquireLease {
-        /// Sorted and unique; at most 16.
+        /// The scopes to lease, sorted and unique; at most 16.
         scopes: Vec<Scope>,
-        /// 1 s to 1 h.
+        /// Lifetime of the lease, 1 s to 1 h.
         ttl_ms: i64,
     },
     /// Anyone but agents: queues for a lease on these scopes. While they are held, the answer is
     /// [`Answer::Waiting`]. The client repeats the request with the same id to keep its place and
     /// to receive the lease. Otherwise the place expires.
     QueueLease {
-        /// Sorted and unique; at most 16.
+        /// The scopes to lease, sorted and unique; at most 16.
         scopes: Vec<Scope>,
-        /// 1 s to 1 h.
+        /// Lifetime of the lease, 1 s to 1 h.
         ttl_ms: i64,
         #[serde(default)]
         priority: LeasePriority,
@@ -214,13 +221,13 @@ pub enum Command {
     /// Anyone: acknowledges answers so that the coordinator can drop them. The client must not
     /// retry these requests.
     ForgetAnswers {
-        /// At most 1024.
+        /// The requests whose answers the client has received; at most 1024.
         requests: Vec<RequestId>,
     },
     /// Human: replaces the policy. It also applies to existing permits, because a claim checks the
     /// limits again.
     SetPolicy {
-        /// Its version must be the current version plus one.
+        /// The new policy. Its version must be the current version plus one.
         policy: Box<Policy>,
     },
     /// Human, or the agent itself: discards an agent's track record after its model, catalogue or
@@ -233,9 +240,10 @@ pub enum Command {
     /// Actuator: uploads a page of its journal after a restore from backup [M13].
     UploadJournal {
         actuator_epoch: u64,
-        /// At most 256 at once.
+        /// The journaled actions of this page; at most 256.
         acts: Vec<JournaledAct>,
-        /// Marks the final page. A claim that appeared on no page is not in the journal.
+        /// True for the final page. The coordinator then treats claims that appeared on no page as
+        /// missing from the journal.
         last: bool,
     },
     /// Human: lets a restore continue without a cluster's lost journal [M13].
@@ -267,16 +275,16 @@ pub enum Command {
     ChangeMembers { change: MemberChange },
     /// Leader: advances the replicated clock, which drives every expiry.
     Tick,
-    /// Leader: activates a rule level once every member supports it.
+    /// Leader: activates a newer version of the state machine's rules once every node supports it.
     RaiseRules {
         /// The state machine's `RuleLevel`.
         level: u16,
     },
-    /// Observer: posts the changes since an earlier reading.
+    /// Observer: posts only what has changed since an earlier cluster snapshot.
     PostChanges {
-        /// The newer reading, with only the new and changed services.
+        /// The newer snapshot, with only the new and changed services.
         facts: Box<ClusterFacts>,
-        /// `seq` of the earlier reading.
+        /// Sequence number of the earlier snapshot.
         since: u64,
         /// Services that are gone.
         gone: BTreeSet<ServiceId>,
@@ -305,7 +313,7 @@ pub enum Decision {
     Shadowed,
     /// The action needs approval.
     AwaitingApproval,
-    /// Another action holds the scope.
+    /// The action waits, because another action holds the lease that it needs.
     Queued {
         /// Number of waiters ahead of this entry.
         position: u32,
@@ -335,16 +343,16 @@ pub enum Answer {
     Decided { entry: EntryId, decision: Decision },
     /// Answer to Register.
     Epoch {
-        /// The caller's epoch from now on.
+        /// The number that identifies this observer or actuator instance in its later commands.
         epoch: u64,
     },
     /// Answer to Claim.
     Claimed { confirmation: ClaimConfirmation },
     /// Answer to AcquireLease, QueueLease and RenewLease.
     Leased {
-        /// One token per scope.
+        /// One fencing token per leased scope.
         tokens: BTreeMap<Scope, FencingToken>,
-        /// Coordinator time.
+        /// When the lease expires, on the coordinator's clock.
         expires_at: Timestamp,
         /// When a waiter with higher priority preempts the lease. A renewal cannot extend it beyond
         /// this time.
@@ -395,24 +403,24 @@ pub struct WatchPage {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LeaseView {
     pub scope: Scope,
-    /// An entry id or a principal.
+    /// The ledger entry or the client that holds the lease.
     pub holder: String,
     pub token: FencingToken,
-    /// Coordinator time.
+    /// When the lease expires, on the coordinator's clock.
     pub expires_at: Timestamp,
-    /// The first hundred waiters, in order.
+    /// The first hundred requests that wait for the lease, in order.
     pub waiting: Vec<String>,
     /// When a waiter with higher priority preempts the lease, unless its action is claimed first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preempt_at: Option<Timestamp>,
 }
 
-/// The state of STOP.
+/// The state of the emergency stop (STOP).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StopView {
     /// True until an operator releases STOP.
     pub set: bool,
-    /// Rises with every STOP.
+    /// Increases by one each time STOP is set.
     pub epoch: u64,
     /// True if undos may continue during STOP.
     #[serde(default)]
@@ -422,14 +430,15 @@ pub struct StopView {
     /// Number of claims whose writes may still be in flight. The status is "stopping" until it
     /// is 0.
     pub open_claims: u32,
-    /// True if STOP is set, but a write may still be in flight or a fence is unconfirmed.
+    /// True if STOP is set, but a write may still be in flight or a cluster has not confirmed that
+    /// it rejects older writes.
     #[serde(default)]
     pub stopping: bool,
-    /// Targets must reject all lower tokens. The last STOP issued it, so it is higher than every
-    /// earlier token.
+    /// The fencing token that the last STOP issued. Clusters must reject writes with a lower token,
+    /// which includes all writes permitted before that STOP.
     #[serde(default)]
     pub fence_token: FencingToken,
-    /// Clusters whose fences are confirmed for this stop epoch.
+    /// Clusters that have confirmed that they reject writes from before this STOP.
     #[serde(default)]
     pub fences_confirmed: Vec<ClusterName>,
     /// Clusters whose actuator must still raise its fences to `fence_token` and send
@@ -441,10 +450,10 @@ pub struct StopView {
     pub released_by: String,
 }
 
-/// The public view of an agent's phase.
+/// An agent's autonomy phase and its progress towards promotion, as shown to clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PhaseView {
-    /// Phase and counts.
+    /// The current autonomy phase and the agent's track record.
     pub state: PhaseState,
     /// Progress towards the next promotion.
     pub gate: GateReading,
@@ -457,7 +466,7 @@ pub struct PhaseView {
 /// [`Command::ResetBreaker`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BreakerView {
-    /// Coordinator time.
+    /// When the circuit breaker opened, on the coordinator's clock.
     pub since: Timestamp,
     /// Why the circuit breaker opened.
     pub why: String,
@@ -466,7 +475,8 @@ pub struct BreakerView {
 /// A summary of the coordinator's state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CoordinatorStatus {
-    /// The replicated clock. Observers and agents use it to timestamp facts and evidence.
+    /// The coordinator's replicated clock. Observers and agents use it to timestamp cluster
+    /// snapshots and evidence.
     pub now: Timestamp,
     /// Revision of the ledger.
     pub revision: u64,
@@ -486,7 +496,7 @@ pub struct CoordinatorStatus {
     /// Number of violations of each invariant since counting began. An invariant that is not listed
     /// was never violated.
     pub violations: BTreeMap<Invariant, u64>,
-    /// Age of the newest facts by cluster, in milliseconds.
+    /// Age of each cluster's newest snapshot from its observer, in milliseconds.
     pub facts_age_ms: BTreeMap<ClusterName, i64>,
     /// The epoch of each cluster's active actuator; 0 if none has registered.
     #[serde(default)]
@@ -500,7 +510,8 @@ pub struct CoordinatorStatus {
     /// The ledger is backed up as far as this revision ([`Command::BackupTaken`]).
     #[serde(default)]
     pub backup_revision: u64,
-    /// After a restore from backup: what must still happen before anything is claimed.
+    /// After a restore from backup, the steps that remain before actuators can execute actions
+    /// again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreView>,
 }

@@ -52,8 +52,8 @@ pub enum Abstention {
         /// The two causes.
         between: [Cause; 2],
     },
-    /// The structural checks reject the cause: its service is not upstream, it started after the
-    /// symptoms, or required evidence is missing.
+    /// Validation rejected the cause: its service is not upstream, it started after the symptoms,
+    /// or required evidence is missing.
     Contradicted {
         /// The contradiction in words.
         why: String,

@@ -14,12 +14,14 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of groups per day. Further causes are counted in the last group.
+/// Maximum number of causes whose reviewed diagnoses are counted separately on one day. Further
+/// causes are counted with the last one.
 const GROUPS_PER_DAY_MAX: usize = 64;
-/// Maximum number of episodes in a group. A larger group is scaled down to this size, and its
-/// number of correct episodes is rounded down.
+/// Maximum number of reviewed diagnoses that count for one cause on one day. Larger counts are
+/// scaled down to this, and the number of correct ones is rounded down.
 const GROUP_SIZE_MAX: u32 = 20;
-/// Number of alternative accuracies over which the betting test averages (see the module docs).
+/// Number of alternative hypotheses about the accuracy over which the sequential test averages its
+/// statistic.
 const ALTERNATIVE_ACCURACY_COUNT: u32 = 16;
 
 /// Accuracies closer than this to 0 or 1 are not tested.
@@ -30,9 +32,10 @@ const UNTESTED_ACCURACY_MARGIN: f64 = 1e-4;
 pub struct EpisodeGroups {
     /// The current day, as a day number on the coordinator's clock.
     day: i64,
-    /// Groups of the current day. They count towards the accuracy bounds once the day has ended.
+    /// Today's reviewed diagnoses, by cause. They count towards the accuracy bounds once the day
+    /// has ended.
     open: Vec<Group>,
-    /// Groups of past days, counted by size and number of correct episodes.
+    /// The per-cause groups of past days, counted by their size and number of correct diagnoses.
     over: Vec<Alike>,
 }
 
@@ -43,7 +46,7 @@ struct Group {
     of: u32,
 }
 
-/// The number of groups that have `right` correct episodes out of `of`.
+/// The number of groups in which `right` out of `of` diagnoses were correct.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 struct Alike {
     right: u32,
@@ -52,7 +55,7 @@ struct Alike {
 }
 
 impl EpisodeGroups {
-    /// Creates groups of one episode each, all from past days.
+    /// Creates a track record in which every diagnosis is independent and counts immediately.
     #[must_use]
     pub fn from_independent_episodes(right: u32, wrong: u32) -> Self {
         let over = [(1, right), (0, wrong)]
@@ -90,7 +93,7 @@ impl EpisodeGroups {
         group.right += u32::from(right);
     }
 
-    /// Closes the groups of all days before this one.
+    /// Makes the diagnoses of all days before `day` count towards the accuracy bounds.
     pub fn end_days_before(&mut self, day: i64) {
         if day <= self.day {
             return;
@@ -164,8 +167,8 @@ impl EpisodeGroups {
         self.ln_test_statistic(p, 1.0) >= -alpha.ln()
     }
 
-    /// Returns the logarithm of the test statistic against the accuracy `p`: the product from the
-    /// module docs, averaged over alternative accuracies between `p` and `to`.
+    /// Returns the logarithm of the likelihood ratio against the accuracy `p`, averaged over
+    /// alternative accuracies between `p` and `to`.
     fn ln_test_statistic(&self, p: f64, to: f64) -> f64 {
         let bet = |n: u32| {
             let instead =
@@ -232,7 +235,7 @@ mod tests {
         shared.end_days_before(20);
         assert!(
             apart.accuracy_lower_bound(0.05) > before,
-            "the last day was still open"
+            "the last day's diagnoses must raise the bound once that day has ended"
         );
         assert_eq!(
             apart.accuracy_lower_bound(0.05),

@@ -14,7 +14,7 @@ pub enum EvidenceSource {
     Graph,
     /// A change: rollout, scaling, configuration.
     Change,
-    /// The observer's facts.
+    /// The cluster state that the observer reported.
     Facts,
     /// A runbook or post-mortem.
     Knowledge,

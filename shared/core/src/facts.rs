@@ -9,25 +9,26 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of pods of one service. A reading with more is refused, so readers can stop
-/// counting there.
+/// Maximum number of pods of one service. The coordinator rejects a cluster snapshot with more, so
+/// the observer can stop counting at this number.
 pub const PODS_MAX: u32 = 1_000_000;
-/// Maximum number of labels that are reported for a service. It keeps readings small.
+/// Maximum number of labels that are reported for a service. It keeps cluster snapshots small.
 pub const LABELS_MAX: usize = 8;
 /// The key in [`ServiceFacts::labels`] of the label that allows scaling a workload to zero without
 /// approval.
 pub const SCALE_TO_ZERO_LABEL: &str = "scale-to-zero";
 
-/// A snapshot (reading) of the state of a cluster's services.
+/// A snapshot of the state of a cluster's services, taken by its observer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterFacts {
     pub cluster: ClusterName,
     /// Increases each time a new observer registers. Facts are ordered by (`observer_epoch`,
     /// `seq`).
     pub observer_epoch: u64,
-    /// Rises with every reading of one observer.
+    /// Increases with every snapshot that one observer takes.
     pub seq: u64,
-    /// Coordinator time obtained *before* reading: the facts' age is now − `echo` [M9].
+    /// The coordinator's time just *before* the cluster was read. The age of the snapshot is
+    /// counted from it [M9].
     pub echo: Timestamp,
     /// Version of the service graph that the dependants were taken from.
     pub graph_version: u64,
@@ -65,7 +66,7 @@ impl ClusterFacts {
         FleetTotals::from_services(counted.map(|(_, facts)| facts))
     }
 
-    /// Returns the number of ready pods of the fleet.
+    /// Returns the number of ready pods in the cluster, excluding those of DaemonSets.
     #[must_use]
     pub fn fleet_ready(&self) -> u32 {
         self.fleet_totals().ready
@@ -77,7 +78,7 @@ impl ClusterFacts {
         self.fleet_totals().disrupted_by_others
     }
 
-    /// Returns this reading with only the services that are new or changed since `before`, and the
+    /// Returns this snapshot with only the services that are new or changed since `before`, and the
     /// set of services that are gone.
     #[must_use]
     pub fn changes_since(&self, before: &Self) -> (Self, BTreeSet<ServiceId>) {
@@ -105,7 +106,7 @@ impl ClusterFacts {
         )
     }
 
-    /// Applies a later reading that contains only the changes.
+    /// Applies a later snapshot that contains only the changed services.
     pub fn apply_changes(&mut self, changes: Self, gone: &BTreeSet<ServiceId>) {
         let mut services = std::mem::take(&mut self.services);
         services.retain(|service, _| !gone.contains(service));
@@ -114,7 +115,7 @@ impl ClusterFacts {
         *self = Self { services, ..later };
     }
 
-    /// Returns the reading without its services.
+    /// Returns a copy of the snapshot without its services.
     #[must_use]
     pub fn without_services(&self) -> Self {
         let Self {
@@ -153,7 +154,8 @@ pub struct ServiceFacts {
     pub dependants: Vec<ServiceId>,
     /// Namespaces that a failure of this service affects, including its own.
     pub namespaces_touched: Vec<String>,
-    /// User-facing error budget burn rate (1 = exactly spent at the period's end); 0 when unknown.
+    /// Burn rate of the user-facing error budget. At 1, the budget lasts exactly one SLO period; 0
+    /// if unknown.
     pub error_budget_burn: f64,
     /// Number of disruptions that its PodDisruptionBudgets allow; `None` if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -76,7 +76,7 @@ fn human_manager(manager: Option<&String>) -> Option<&str> {
         .filter(|manager| !AUTOMATED_FIELD_MANAGERS.contains(manager))
 }
 
-/// Returns the changes that people made to a workload between two readings, each with its field
+/// Returns the changes that people made to a workload between two observations, each with its field
 /// manager.
 #[must_use]
 pub fn detect_manual_changes(before: &Readings, after: &Readings) -> Vec<(ForeignChange, String)> {
@@ -188,7 +188,7 @@ mod tests {
         assert_eq!(
             found(readings(3, "v3", "v2", 512.0, "kubectl-edit")),
             [],
-            "a new release may be anything"
+            "a new pod template must not count as a manual remedy"
         );
         for controller in AUTOMATED_FIELD_MANAGERS {
             assert_eq!(
@@ -226,7 +226,7 @@ mod tests {
         assert_eq!(
             change_agrees_with_proposal(&up, &ForeignChange::RolledBack),
             Some(false),
-            "the release was the cause"
+            "a manual rollback must contradict a proposal to scale up"
         );
         let back = Remediation::Rollback { to_revision: 1 };
         assert_eq!(
@@ -236,7 +236,7 @@ mod tests {
         assert_eq!(
             change_agrees_with_proposal(&back, &ForeignChange::Scaled { from: 3, to: 5 }),
             None,
-            "a stopgap says nothing of the cause"
+            "a manual scale-up must neither confirm nor contradict a proposed rollback"
         );
         let limit = Remediation::SetMemoryLimit {
             container: "cart".into(),

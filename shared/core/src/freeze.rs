@@ -34,9 +34,9 @@ pub struct Freeze {
 pub enum FreezeTime {
     /// A single period.
     Between {
-        /// Inclusive.
+        /// Start of the freeze, inclusive.
         from: Timestamp,
-        /// Exclusive.
+        /// End of the freeze, exclusive.
         until: Timestamp,
     },
     /// A period that repeats every week.
@@ -165,12 +165,12 @@ mod tests {
         let sunday = weekly(&[Weekday::Sunday], 23 * 60, 120);
         assert!(
             sunday.is_active(after(2 * 24 * 60 + 60)) && sunday.is_active(after(2 * 24 * 60 + 179)),
-            "over the end of the week"
+            "a freeze that starts on Sunday must continue into Monday"
         );
         assert!(!weekly(&[], 0, 1440).is_active(FRIDAY_EVENING));
         assert!(
             weekly(&[Weekday::Saturday], 0, u16::MAX).is_active(FRIDAY_EVENING),
-            "a week at most, which is always"
+            "a weekly freeze that lasts a week or longer must always be active"
         );
     }
 

@@ -290,7 +290,7 @@ mod tests {
         assert_eq!(
             graph.version(),
             version,
-            "a known edge changes nothing of the shape"
+            "a call on a known edge must not change the graph's version"
         );
         graph.forget_calls_before(Timestamp(50));
         assert!(graph.version() > version);

@@ -200,12 +200,12 @@ mod tests {
             assert_eq!(
                 approval_reasons(remediation.clone(), &unguarded_service(1, None)),
                 [LimitRule::LastReadyPod],
-                "unknown strategy"
+                "a rollout must need approval if the update strategy is unknown"
             );
             assert_eq!(
                 approval_reasons(remediation, &unguarded_service(0, Some(0))),
                 [],
-                "there is none to lose"
+                "a workload without ready pods must not need approval for a rollout"
             );
         }
         assert_eq!(
@@ -260,7 +260,7 @@ mod tests {
             )
             .len(),
             2,
-            "facts of an older observer"
+            "both reasons for approval must apply if the observer did not check the workload"
         );
     }
 

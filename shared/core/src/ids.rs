@@ -123,7 +123,7 @@ impl TryFrom<String> for ServiceId {
     }
 }
 
-/// The agents. Each has its own phase, budget priority and remediation catalogue.
+/// The kinds of agent. Each has its own autonomy phase, priority and set of allowed actions.
 #[derive(
     Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -163,7 +163,8 @@ impl fmt::Display for AgentKind {
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Principal {
-    /// A reasoning agent: may only propose and refresh.
+    /// A diagnosing agent. It may only propose actions and confirm that their evidence is still
+    /// valid.
     Agent(AgentKind),
     /// The observer of one cluster.
     Observer(ClusterName),
@@ -215,7 +216,7 @@ impl Principal {
 impl std::str::FromStr for Principal {
     type Err = String;
 
-    /// Reads the output of `Display`, which is the common name in a Picket certificate.
+    /// Parses the output of `Display`, which is the common name in a Picket certificate.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let unknown = || {
             format!(

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum IncidentStatus {
     /// Anomalies are still detected.
     Open,
-    /// No anomaly was detected during the quiet period.
+    /// None of the incident's anomalies has been detected for the configured time.
     Resolved,
 }
 

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 pub enum EntryState {
     /// The proposal violates a limit. Terminal.
     Denied,
-    /// Recorded but not executed, because the agent is in the Observe phase. Terminal; scored
-    /// later.
+    /// Recorded but not executed, because the agent may only observe. Terminal; the diagnosis is
+    /// reviewed later.
     Shadowed,
     /// Waits for a lease.
     Queued,
@@ -29,21 +29,22 @@ pub enum EntryState {
     Observing,
     /// The result could not be graded. Pages an operator, who may undo the action.
     Inconclusive,
-    /// A child entry is undoing the action.
+    /// A separate ledger entry is undoing the action.
     Undoing,
-    /// It is unknown whether the action took effect. Keeps its budget and pages an operator.
+    /// It is unknown whether the action took effect. The entry keeps its share of the disruption
+    /// budget and pages an operator.
     Indeterminate,
-    /// The undo failed. Keeps its budget and pages an operator.
+    /// The undo failed. The entry keeps its share of the disruption budget and pages an operator.
     UndoFailed,
-    /// The action was graded or resolved. Terminal.
+    /// The action stays in effect: the observer graded it, or an operator accepted it. Terminal.
     Settled,
     /// The action had no effect. Terminal.
     Failed,
     /// The action was undone. Terminal.
     RolledBack,
-    /// A deadline passed before the claim. Terminal.
+    /// A deadline passed before an actuator claimed the action. Terminal.
     Expired,
-    /// Stopped, demoted or preempted. Terminal.
+    /// STOP was set, the agent was demoted, or a more urgent action took the lease. Terminal.
     Cancelled,
 }
 
@@ -83,8 +84,8 @@ impl EntryState {
         )
     }
 
-    /// Returns true if the entry was claimed and its action is not resolved. No other entry can
-    /// lease its scopes [M12], and its cooldown stays in force [M11].
+    /// Returns true if an actuator started the action and its final result is still open. Meanwhile
+    /// no other entry can lease its scopes [M12], and its cooldown stays in force [M11].
     #[must_use]
     pub const fn is_unresolved_claim(self) -> bool {
         matches!(
@@ -93,8 +94,8 @@ impl EntryState {
         )
     }
 
-    /// Returns true if the entry reserves disruption budget in this state, whether or not its fence
-    /// is confirmed.
+    /// Returns true if this state alone makes an entry reserve disruption budget. An entry in
+    /// another state also reserves it while one of its writes may still arrive.
     #[must_use]
     pub const fn holds_budget(self) -> bool {
         matches!(
@@ -130,9 +131,10 @@ pub enum LedgerEvent {
     Cancel,
     /// An actuator claimed the permit.
     Claim,
-    /// The actuator reported the action as applied, or raising the fence showed that it was.
+    /// The actuator reported the action as applied, or found it applied when it checked the
+    /// cluster.
     Applied,
-    /// The action was proven to have had no effect.
+    /// The actuator verified that the action's write did not take effect and never can.
     ProvenAbsent,
     /// The actuator could not determine whether the action took effect.
     CannotTell,
@@ -146,11 +148,11 @@ pub enum LedgerEvent {
     BeginUndo,
     /// The undo was applied.
     ChildApplied,
-    /// The undo ended in any other way [M14].
+    /// The undo ended without being applied [M14].
     ChildEndedOtherwise,
-    /// A user resolved the entry as settled.
+    /// A user decided that the action took effect and should be kept.
     ResolveSettled,
-    /// A user resolved the entry as failed.
+    /// A user decided that the action did not take effect.
     ResolveFailed,
 }
 

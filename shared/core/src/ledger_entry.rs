@@ -33,20 +33,20 @@ pub struct LedgerEntry {
     pub severity: Severity,
     /// Number of pods that the entry reserves from the disruption budget.
     pub cost_pods: u32,
-    /// Broken limits, when denied.
+    /// The limits that the proposal violates, if it was denied.
     pub violations: Vec<Violation>,
     /// The approver; the second one if two are required.
     pub approved_by: Option<String>,
     /// The first approver if two are required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_approved_by: Option<String>,
-    /// The lease's tokens, when permitted.
+    /// The fencing token of each leased scope, once the action is permitted.
     pub tokens: BTreeMap<Scope, FencingToken>,
     /// Epoch of the actuator that claimed the entry.
     pub actuator_epoch: Option<u64>,
     pub claim: Option<ClaimRequest>,
-    /// True if no write of the claim is in flight: its effect, its absence or its fence was
-    /// confirmed.
+    /// True once no write of this action can still arrive: it was applied, verified as not applied,
+    /// or blocked by a higher fencing token.
     #[serde(default)]
     pub fenced: bool,
     /// The input of the user's rules at the time of the proposal; `None` for undos and if no rules
@@ -55,7 +55,7 @@ pub struct LedgerEntry {
     pub asked: Option<Box<RuleQuestion>>,
     /// The actuator's report.
     pub report: Option<Report>,
-    /// The observer's grade.
+    /// The observer's assessment of whether the action helped.
     pub outcome: Option<Outcome>,
     /// A change that operators made while Picket did not act.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -83,8 +83,8 @@ impl LedgerEntry {
         self.state.holds_budget() || self.waits_for_fence()
     }
 
-    /// Returns whether the action restored the service. `None` until the entry is settled, and if a
-    /// user settled it without a grade.
+    /// Returns whether the action restored the service. `None` while the entry is open, and if a
+    /// user closed it without the observer's assessment.
     #[must_use]
     pub const fn helped(&self) -> Option<bool> {
         match (self.state, &self.outcome) {
@@ -94,10 +94,9 @@ impl LedgerEntry {
         }
     }
 
-    /// Returns the reason why the entry ended without an effect, worded as the end of a sentence.
-    /// Returns `None` for all other entries.
-    ///
-    /// The coordinator stores this text for a failed undo, so a change needs a rule level.
+    /// Returns why the entry ended without an effect, worded as the end of a sentence, or `None`
+    /// for all other entries. This text is part of the replicated state, so changing it needs a new
+    /// version of the state machine's rules.
     #[must_use]
     pub fn why_not_done(&self) -> Option<String> {
         // A cancelled entry may still contain the reasons for which it needed an approval. They do

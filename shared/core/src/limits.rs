@@ -1,5 +1,5 @@
-//! Hard limits as pure functions. Agents evaluate them early to explain a refusal. The evaluation
-//! in the coordinator's `apply` is the one that decides.
+//! Hard limits on actions, as pure functions. Agents evaluate them early to explain a refusal, but
+//! the coordinator's state machine makes the decision.
 
 use crate::action::{Action, Remediation, RemediationKind, Reversibility};
 use crate::facts::{ClusterFacts, FleetTotals, ServiceFacts};
@@ -44,7 +44,7 @@ pub enum BlastRadius {
 /// The limits in force.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LimitRules {
-    /// Share of the fleet's ready pods, and of its services, that may be disrupted at once,
+    /// Share of a cluster's ready pods, and of its services, that may be disrupted at once,
     /// 0..=0.25.
     pub max_fleet_restart_ratio: f64,
     /// Minimum time from the resolution of an action to the next one of the same kind on that
@@ -55,13 +55,13 @@ pub struct LimitRules {
     pub min_confidence: f64,
     /// Minimum confidence for an action that cannot be undone, 0..1.
     pub min_confidence_irreversible: f64,
-    /// Maximum age of the evidence at the time of a claim.
+    /// Maximum age of a diagnosis's evidence when the actuator claims the action.
     pub evidence_ttl_ms: i64,
-    /// Maximum age of the facts at the time of a claim.
+    /// Maximum age of the observer's cluster snapshot when the actuator claims an action.
     pub facts_ttl_ms: i64,
     /// Maximum number of open actions per cluster.
     pub max_open_actions: u32,
-    /// Maximum number of claims per cluster and hour, 1..=1024.
+    /// Maximum number of actions started per cluster and hour, 1..=1024.
     #[serde(default = "max_actions_per_hour")]
     pub max_actions_per_hour: u32,
     /// Number of bad outcomes (regression, unknown result, failed undo) within an hour that opens a
@@ -114,7 +114,7 @@ pub enum LimitRule {
     BlastRadius,
     /// The confidence of the diagnosis is too low.
     Confidence,
-    /// Facts are missing or too old.
+    /// The observer's cluster snapshot is missing or too old.
     StaleFacts,
     /// Evidence is too old.
     StaleEvidence,
@@ -128,7 +128,7 @@ pub enum LimitRule {
     ReplicaCeiling,
     /// The cluster has too many open actions.
     OpenActions,
-    /// The service is not in the facts.
+    /// The service is not in the observer's cluster snapshot.
     UnknownService,
     /// Another action on the same target is in progress.
     TargetBusy,
@@ -156,7 +156,7 @@ pub enum LimitRule {
     ColdStart,
     /// The action would violate a PodDisruptionBudget.
     DisruptionBudget,
-    /// The coordinator was restored from a backup and not released yet.
+    /// The coordinator was restored from a backup, and no operator has resumed actions yet.
     Restoring,
     /// A former leader proposed the command. It had no effect; retry the same request.
     Deposed,
@@ -259,7 +259,7 @@ pub fn cost_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) ->
 fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
     match &action.remediation {
         _ if action.kind().replaces_pods() => match facts.kept_ready {
-            // A rollout cannot make a pod unavailable that is not ready.
+            // Only pods that are ready now can become unavailable.
             Some(kept) if counted == RolloutCost::Strategy => {
                 facts.desired.saturating_sub(kept).min(facts.ready)
             }
@@ -529,7 +529,8 @@ pub fn check_confidence(
     })
 }
 
-/// I11: checks the age of the evidence and of the facts, in coordinator time.
+/// I11: checks that neither the evidence nor the cluster snapshot is too old, on the coordinator's
+/// clock.
 #[must_use]
 pub fn check_age(
     rules: &LimitRules,

@@ -85,7 +85,7 @@ pub struct MemberView {
 /// A requested membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberRecord {
-    /// Coordinator time.
+    /// When the change was requested, on the coordinator's clock.
     pub at: Timestamp,
     /// The principal that requested it.
     pub by: String,

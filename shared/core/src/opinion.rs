@@ -13,7 +13,7 @@ pub struct ModelRequest {
     pub instructions: String,
     /// The incident as JSON. It is marked as data.
     pub data: String,
-    /// JSON schema of the answer. It only allows values from closed catalogues.
+    /// JSON schema of the answer. It allows only values from fixed lists, such as the known causes.
     pub schema: serde_json::Value,
     /// Maximum number of tokens in the answer, including those that the model uses for thinking.
     pub output_tokens_max: u32,
@@ -59,11 +59,11 @@ pub enum UnusableReason {
         /// How the answer violates the schema.
         why: String,
     },
-    /// The answer contains something that is in no catalogue, or an action that is not a remedy for
-    /// the cause here.
+    /// The answer names something outside the allowed values, or an action that does not remedy the
+    /// cause on this service.
     #[error("its answer is outside the catalogue: {why}")]
     OffCatalogue {
-        /// What is not in the catalogue.
+        /// The value that is not allowed.
         why: String,
     },
     /// The answer cites nothing, evidence that does not exist, or no evidence for its cause.
@@ -145,8 +145,8 @@ pub enum ModelAgreement {
     },
     /// The model names no cause.
     Unknown,
-    /// Only the model names a cause, and the cause passes the structural checks. It is shown as a
-    /// hint, and Picket never acts on it.
+    /// Only the model names a cause, and the cause passes validation. It is shown as a hint, and
+    /// Picket never acts on it.
     Suggests {
         /// The cause that the model names.
         cause: Cause,

@@ -1,4 +1,5 @@
-//! The results of actions: receipts, reports, grades and judgements.
+//! The results of actions: what was written, what the actuator reported, whether the action helped,
+//! and whether the diagnosis was correct.
 
 use crate::time::Timestamp;
 use schemars::JsonSchema;
@@ -10,8 +11,8 @@ use std::collections::BTreeMap;
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub struct ObjectRef {
-    /// `Deployment`, `PersistentVolumeClaim`, `Secret` or `NetworkPolicy`. Prefixed with [`GIT_KIND_PREFIX`]
-    /// for a manifest in a repository.
+    /// `Deployment`, `PersistentVolumeClaim`, `Secret` or `NetworkPolicy`. Prefixed with
+    /// [`GIT_KIND_PREFIX`] for a manifest in a repository.
     pub kind: String,
     pub namespace: String,
     pub name: String,
@@ -58,23 +59,24 @@ pub struct Receipt {
 pub enum Report {
     /// The action took effect.
     Applied { receipt: Receipt },
-    /// The action had no effect and never will: the fence was raised on exactly the version that
-    /// the write required [M1].
+    /// The action had no effect and never will: the actuator wrote a higher fencing token to
+    /// exactly the object version that the action's write required [M1].
     NoEffect { why: String },
-    /// Neither effect nor absence could be proven, or only some writes landed.
+    /// The actuator could not determine whether the action took effect, or only some of its writes
+    /// were applied.
     CannotTell {
         why: String,
         /// The writes that landed, if they can be undone.
         landed: Option<Receipt>,
-        /// True if no further write can land: the fence was raised, or the required version no
-        /// longer exists.
+        /// True if no further write can be applied: the object has a higher fencing token, or the
+        /// version that the write required no longer exists.
         #[serde(default)]
         fenced: bool,
     },
 }
 
 impl Report {
-    /// Returns true if no write of the claim can land any more.
+    /// Returns true if no write of the action can still be applied.
     #[must_use]
     pub const fn is_fenced(&self) -> bool {
         match self {
@@ -84,7 +86,7 @@ impl Report {
     }
 }
 
-/// The observer's grade of an applied action (I10).
+/// The observer's assessment of whether an applied action helped (I10).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum Outcome {
@@ -97,7 +99,7 @@ pub enum Outcome {
     NoEffect { why: String },
     /// The service is worse than before the action.
     Regressed { why: String },
-    /// Too little data.
+    /// There was too little telemetry to tell whether the action helped.
     Inconclusive { why: String },
 }
 
@@ -129,7 +131,8 @@ impl Outcome {
 pub struct Adjudication {
     pub incident: crate::ids::IncidentId,
     pub agent: crate::ids::AgentKind,
-    /// `service|cause`. An episode counts once in 24 hours.
+    /// The service and the cause, as `service|cause`. Each pair counts towards the agent's accuracy
+    /// at most once in 24 hours.
     pub episode: String,
     /// True when cause and action were right.
     pub correct: bool,
@@ -140,12 +143,13 @@ pub struct Adjudication {
     pub stated: Option<f64>,
     /// The principal that made the judgement.
     pub by: String,
-    /// Coordinator time.
+    /// When the judgement was recorded, on the coordinator's clock.
     pub at: Timestamp,
 }
 
 impl Adjudication {
-    /// Returns the cause. Episodes with the same cause on one day may depend on each other.
+    /// Returns the diagnosed cause. Accuracy statistics group by it, because diagnoses of the same
+    /// cause on one day may be correlated.
     #[must_use]
     pub fn cause(&self) -> &str {
         self.episode.rsplit('|').next().unwrap_or_default()

@@ -98,7 +98,8 @@ impl fmt::Display for ManagingTool {
     }
 }
 
-/// Reads a name. Annotations can hold any text, which must not reach a suggested command.
+/// Returns the value if it is a valid name. Annotations can hold any text, which must not end up in
+/// a command that Picket suggests.
 fn read_name(value: &Value) -> Option<String> {
     valid_name(value.as_str()?)
 }

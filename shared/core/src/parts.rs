@@ -16,8 +16,8 @@ use std::sync::Arc;
 
 /// Minimum time between two reports of a component.
 pub const REPORT_EVERY_MS: u64 = 3_000;
-/// A component without a successful step for this long is silent or failing. The longest usual
-/// step, reading a large cluster, takes a third of it.
+/// A component counts as unhealthy if none of its operations has succeeded for this long. The
+/// slowest usual one, reading a large cluster, takes a third of this time.
 pub const SILENT_AFTER_MS: i64 = 30_000;
 /// The bus counts as down if it has not answered a poll for this long.
 pub const BUS_SILENT_AFTER_MS: i64 = 10_000;
@@ -27,7 +27,7 @@ const UNEXPECTED_PART_EXPIRY_MS: i64 = 3_600_000;
 /// Maximum length of the reason in a report.
 const FAILURE_REASON_CHARS_MAX: usize = 300;
 
-/// A component of the mesh.
+/// One of Picket's components.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(tag = "role", rename_all = "snake_case")]
 pub enum Part {
@@ -161,7 +161,7 @@ pub struct PartReport {
     pub instance: String,
     /// When the report was made.
     pub at: Timestamp,
-    /// When a step last succeeded; `None` before the first.
+    /// When an operation of the component last succeeded; `None` if none has yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succeeded_at: Option<Timestamp>,
     /// The latest failures. They stay in the report after the next success.
@@ -173,7 +173,7 @@ impl PartReport {
     /// Prefix of the topics of all components.
     pub const TOPIC_PREFIX: &'static str = "part.";
 
-    /// Creates the report of a component that has not completed a step yet.
+    /// Creates the health report of a component that has just started.
     #[must_use]
     pub const fn new(part: Part, instance: String, now: Timestamp) -> Self {
         Self {
@@ -185,7 +185,7 @@ impl PartReport {
         }
     }
 
-    /// Records the result of a step.
+    /// Records whether an operation of the component succeeded.
     pub fn record_step_result(&mut self, outcome: Result<(), &PortError>, now: Timestamp) {
         self.at = now;
         let Err(error) = outcome else {
@@ -221,9 +221,9 @@ impl PartReport {
 /// The health of a component.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum PartHealth {
-    /// Its steps succeed.
+    /// The component's operations succeed.
     Working,
-    /// It sends reports, but no step has succeeded for a while.
+    /// The component sends health reports, but none of its operations has succeeded recently.
     Failing,
     /// It has sent reports before, but none for a while.
     Silent,
@@ -258,7 +258,7 @@ impl PartHealth {
 pub struct PartState {
     pub part: Part,
     pub standing: PartHealth,
-    /// Its last known successful step.
+    /// When an operation of the component last succeeded, as far as is known.
     pub succeeded_at: Option<Timestamp>,
     /// Its latest failures.
     pub failure: Option<FailureStreak>,

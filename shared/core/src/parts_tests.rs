@@ -130,7 +130,7 @@ fn reports_missing_part_and_drops_unexpected_one() {
     assert_eq!(
         health_of(&tracker, &part, at_second(29)),
         None,
-        "it may be starting"
+        "a component must not be reported as missing while it may still be starting"
     );
     assert_eq!(
         health_of(&tracker, &part, at_second(30)),
@@ -203,7 +203,7 @@ fn bus_outage_does_not_count_as_silence() {
     assert_eq!(
         health_of(&tracker, &sre_agent_part(), at_second(130)),
         Some(PartHealth::Silent),
-        "no report since the bus recovered"
+        "a component that sends no report after the bus recovers must count as silent"
     );
 }
 

@@ -20,13 +20,13 @@ pub struct PermitBody {
     pub work: Work,
     /// Digest of `work`.
     pub digest: Digest,
-    /// The lease's token for each scope.
+    /// The fencing token of each leased scope.
     pub tokens: BTreeMap<Scope, FencingToken>,
     /// Pods reserved from the disruption budget.
     pub reserved_pods: u32,
-    /// Coordinator time.
+    /// When the permit was issued, on the coordinator's clock.
     pub issued_at: Timestamp,
-    /// Coordinator time.
+    /// When the permit expires, on the coordinator's clock.
     pub expires_at: Timestamp,
     /// A later STOP invalidates the permit.
     pub stop_epoch: u64,

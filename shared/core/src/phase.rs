@@ -1,4 +1,4 @@
-//! The phases of autonomy, and the gate that decides on promotions (docs/autonomy.md).
+//! The autonomy phases of an agent, and the requirements for promotion (docs/autonomy.md).
 
 use crate::episodes::EpisodeGroups;
 use crate::limits::Wording;
@@ -43,7 +43,7 @@ impl Phase {
         }
     }
 
-    /// Returns the next lower phase.
+    /// Returns the next less autonomous phase.
     #[must_use]
     pub const fn lower(self) -> Self {
         match self {
@@ -59,21 +59,21 @@ impl fmt::Display for Phase {
     }
 }
 
-/// An agent's phase and track record.
+/// An agent's autonomy phase and track record.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PhaseState {
     pub phase: Phase,
-    /// Start of the phase (coordinator time).
+    /// When the agent entered this autonomy phase, on the coordinator's clock.
     pub since: Timestamp,
-    /// The reason for the last phase change.
+    /// The reason for the last promotion or demotion.
     pub because: String,
     /// True if the phase was granted under the demo CA, without meeting the promotion requirements.
     pub by_fiat: bool,
-    /// Adjudicated episodes in which Picket named a cause.
+    /// Number of reviewed incidents in which the agent named a cause.
     pub episodes: u32,
-    /// Number of those episodes that were correct.
+    /// Number of reviewed incidents in which the agent named the correct cause.
     pub correct: u32,
-    /// The episodes grouped by day and cause, for computing accuracy bounds.
+    /// The reviewed diagnoses, grouped by day and cause for computing accuracy bounds.
     #[serde(default)]
     pub groups: EpisodeGroups,
     /// Reviewed incidents in which the agent named no cause.
@@ -104,9 +104,9 @@ pub struct GateRule {
     pub accuracy_threshold: f64,
     /// Number of violations of safety invariants that still allows a promotion.
     pub violation_limit: u32,
-    /// Minimum number of judged episodes.
+    /// Minimum number of reviewed diagnoses.
     pub episodes_min: u32,
-    /// Minimum number of days that the episodes must span.
+    /// Minimum number of days between the first and the latest reviewed diagnosis.
     pub days_min: f64,
     /// Minimum share of incidents with a diagnosis, 0..1. It prevents an agent from passing by
     /// abstaining.
@@ -128,14 +128,15 @@ impl Default for GateRule {
 /// An agent's progress towards the requirements for promotion.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReading {
-    /// Share of right episodes; `None` without episodes.
+    /// Share of reviewed diagnoses that were correct; `None` if there are none.
     pub accuracy: Option<f64>,
     /// Lower 95 % bound of the accuracy. It stays valid under repeated evaluation
     /// ([`EpisodeGroups::accuracy_lower_bound`]).
     pub accuracy_low: f64,
-    /// Upper bound of the accuracy, with episodes treated as independent. Demotions use it.
+    /// Upper confidence bound of the accuracy, with diagnoses treated as independent. Demotions are
+    /// based on it.
     pub accuracy_high: f64,
-    /// Share of adjudicated incidents that had a diagnosis.
+    /// Share of reviewed incidents in which the agent named a cause.
     pub coverage: f64,
     /// Unmet requirements. Empty if the agent can be promoted.
     pub missing: Vec<String>,
@@ -151,8 +152,8 @@ pub fn evaluate_promotion_gate(state: &PhaseState, rule: &GateRule) -> GateReadi
     evaluate_promotion_gate_with_wording(state, rule, Wording::Current)
 }
 
-/// Like [`evaluate_promotion_gate`], but with the message texts of `wording`, for replies that become part of the
-/// replicated state.
+/// Like [`evaluate_promotion_gate`], but with the message texts of `wording`, for replies that
+/// become part of the replicated state.
 #[must_use]
 pub fn evaluate_promotion_gate_with_wording(
     state: &PhaseState,
@@ -160,8 +161,8 @@ pub fn evaluate_promotion_gate_with_wording(
     wording: Wording,
 ) -> GateReading {
     let low = state.groups.accuracy_lower_bound(ERROR_PROBABILITY);
-    // The upper bound treats episodes as independent and includes those of the current day, so that
-    // demotions come early. A needless demotion only costs time, but a late one does harm.
+    // The upper bound treats diagnoses as independent and includes those of the current day, so
+    // that demotions come early. A needless demotion only costs time, but a late one does harm.
     let high = EpisodeGroups::from_independent_episodes(
         state.correct,
         state.episodes.saturating_sub(state.correct),

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Limits, approval requirements and phase caps.
+/// The coordinator's policy: hard limits, approval requirements and limits on the agents' autonomy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Policy {
     /// Must be the previous version plus one, so that concurrent edits cannot overwrite each other.
@@ -22,7 +22,7 @@ pub struct Policy {
     /// Severities for which an approval needs two different people.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub two_person_severities: Vec<u8>,
-    /// Upper limits on the phase of matching actions; at most 64.
+    /// Upper limits on the autonomy phase for matching actions; at most 64.
     pub caps: Vec<PhaseCap>,
     /// Periods in which Picket makes no changes; at most 64.
     #[serde(default)]
@@ -33,8 +33,8 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Returns the highest phase that the policy allows the agent. Ignores caps that apply only to
-    /// one kind of action, cluster or namespace.
+    /// Returns the highest autonomy phase that the policy allows the agent. Ignores limits that
+    /// apply only to one kind of action, cluster or namespace.
     #[must_use]
     pub fn highest_phase(&self, agent: AgentKind) -> Phase {
         let is_for_all = |cap: &&PhaseCap| {
@@ -51,7 +51,7 @@ impl Policy {
     }
 }
 
-/// Lowers the phase for matching actions. It never raises a phase.
+/// An upper limit on the autonomy phase for matching actions. It never raises an agent's phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PhaseCap {
     /// `None` matches all agents.
@@ -66,12 +66,12 @@ pub struct PhaseCap {
     /// `None` matches all namespaces.
     #[serde(default)]
     pub namespace: Option<String>,
-    /// The highest phase for matching actions.
+    /// The highest autonomy phase in which matching actions are handled.
     pub at_most: Phase,
 }
 
 impl PhaseCap {
-    /// Returns true if the cap applies to this action.
+    /// Returns true if this limit on autonomy applies to the agent's action.
     #[must_use]
     pub fn covers(&self, agent: AgentKind, action: &Action) -> bool {
         self.agent.is_none_or(|a| a == agent)

@@ -59,7 +59,8 @@ pub struct Subscription {
 
 /// Durable, ordered delivery of telemetry, and a store for the latest value of each topic.
 pub trait Bus: Send + Sync {
-    /// Publishes a batch once per `dedupe` key (within the bus's window). `Ok` MUST mean durable.
+    /// Publishes a batch, unless one with the same `dedupe` key was published within the bus's
+    /// deduplication window. `Ok` MUST mean that the batch is stored durably.
     fn publish(
         &self,
         batch: &SignalBatch,
@@ -96,7 +97,7 @@ pub trait Bus: Send + Sync {
 pub struct TopicValue {
     pub topic: String,
     pub value: Vec<u8>,
-    /// Rises with every put on the bus.
+    /// Increases each time any topic on the bus is updated.
     pub revision: u64,
 }
 
@@ -104,7 +105,7 @@ pub struct TopicValue {
 #[derive(Clone, Debug)]
 pub struct DiagnosisContext {
     pub graph: std::sync::Arc<ServiceGraph>,
-    /// The observer's facts about the incident's cluster.
+    /// The observer's latest snapshot of the incident's cluster.
     pub facts: Option<std::sync::Arc<ClusterFacts>>,
     /// Recent changes, newest last.
     pub changes: Vec<ChangeEvent>,
@@ -136,13 +137,14 @@ pub trait SafetyPolicyEngine: Send + Sync {
     fn check(&self, proposal: &Proposal, facts: &ClusterFacts, now: Timestamp) -> Vec<Violation>;
 }
 
-/// The target as it was read before the claim: the write's precondition.
+/// The object that an action changes, as read before the action was claimed. The write succeeds
+/// only if the object is still at this version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TargetSnapshot {
     pub object: crate::outcome::ObjectRef,
     /// The write is conditional on exactly this version [M3].
     pub resource_version: String,
-    /// The highest fencing token on it; `None` when it has none yet.
+    /// The highest fencing token written to the object; `None` if it has none yet.
     pub token: Option<FencingToken>,
     /// The complete object.
     pub content: serde_json::Value,
@@ -166,10 +168,10 @@ impl TargetSnapshot {
 /// no response.
 #[derive(Clone, Debug, PartialEq)]
 pub enum EffectProof {
-    /// The action took effect: the target is marked with its id.
+    /// The action took effect: the changed object is marked with the action's id.
     Effect(Receipt),
-    /// The fence was raised on exactly the version that the write required, so the write never
-    /// landed and never will.
+    /// The actuator wrote a higher fencing token to exactly the object version that the write
+    /// required, so the write was never applied and never will be.
     Absence,
     /// The required version no longer exists, so the write cannot land any more. It is unknown
     /// whether it landed earlier.
@@ -178,8 +180,8 @@ pub enum EffectProof {
 
 /// Carries out actions. It is the only component with write credentials.
 pub trait RemediationExecutor: Send + Sync {
-    /// Reads the target and checks that the work can be done: access, preconditions, a dry run.
-    /// Changes nothing.
+    /// Reads the object to change and checks that the action or undo is possible: permissions,
+    /// preconditions and a dry run. Changes nothing.
     fn prepare(&self, work: &Work) -> impl Future<Output = PortResult<TargetSnapshot>> + Send;
     /// Writes the change, conditional on `before` and stamped with the action id and token. MUST
     /// NOT read the target again [M3]. After `Conflict` or `Timeout` the result is unknown; call
@@ -190,9 +192,9 @@ pub trait RemediationExecutor: Send + Sync {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> impl Future<Output = PortResult<Receipt>> + Send;
-    /// Reads the target again after `conflicts` writes in a row have conflicted. Returns `before`
-    /// at the current version if only the target's status has changed, and otherwise `None`. The
-    /// caller MUST confirm its epoch after this call and before it writes again.
+    /// Reads the object again after `conflicts` writes in a row have conflicted. Returns `before`
+    /// at the current version if only the object's status has changed, and otherwise `None`. Before
+    /// it writes again, the caller MUST check that it is still the active actuator.
     fn refresh(
         &self,
         _work: &Work,
@@ -201,8 +203,9 @@ pub trait RemediationExecutor: Send + Sync {
     ) -> impl Future<Output = PortResult<Option<TargetSnapshot>>> + Send {
         std::future::ready(Ok(None))
     }
-    /// Proves effect by the stamp or absence by raising the fence on `before` [M1, M2, M4]. Writes
-    /// nothing but the fence.
+    /// Determines whether the action took effect. It did if the object is marked with its id.
+    /// Otherwise, writing the fencing token to the version in `before` shows that it never will
+    /// [M1, M2, M4]. Writes nothing else.
     fn prove(
         &self,
         entry: &EntryId,
@@ -211,23 +214,22 @@ pub trait RemediationExecutor: Send + Sync {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> impl Future<Output = PortResult<EffectProof>> + Send;
-    /// Raises the fence of the work's target to at least `token`, whatever its current version, so
-    /// that no write with a lower token can land. `Ok` MUST mean that a read confirmed the fence,
-    /// or that the target is permanently gone. Idempotent.
+    /// Raises the fencing token on the action's object to at least `token`, whatever its current
+    /// version, so that writes with a lower token are rejected. `Ok` MUST mean that a read
+    /// confirmed the token, or that the object is permanently gone. Idempotent.
     fn fence(
         &self,
         work: &Work,
         token: FencingToken,
     ) -> impl Future<Output = PortResult<()>> + Send;
-    /// Raises the fences of all possible targets in the cluster to at least `token`, with the same
-    /// guarantee as [`Self::fence`]. Returns the namespaces that need no fence because the
-    /// credentials may not write there.
+    /// Like [`Self::fence`], but for every object in the cluster that an action could change.
+    /// Returns the namespaces that were skipped because the credentials may not write there.
     fn fence_all(
         &self,
         token: FencingToken,
     ) -> impl Future<Output = PortResult<Vec<String>>> + Send;
-    /// Cleans up what `prepare` created, such as a pull request, for work that will not be done.
-    /// Succeeds if there is nothing to clean up, as with most executors.
+    /// Cleans up what `prepare` created, such as a pull request, for an action that will not be
+    /// executed. Succeeds if there is nothing to clean up, as with most executors.
     fn abandon(&self, _work: &Work) -> impl Future<Output = PortResult<()>> + Send {
         std::future::ready(Ok(()))
     }
@@ -235,7 +237,7 @@ pub trait RemediationExecutor: Send + Sync {
 
 /// Reads the target of an action that another executor carries out.
 pub trait TargetInspector: Send + Sync {
-    /// Reads the target and checks the preconditions of the work. Unlike
+    /// Reads the object to change and checks the action's preconditions. Unlike
     /// [`RemediationExecutor::prepare`], it needs no permission to write, and its result MUST NOT
     /// be used for a claim.
     fn inspect(&self, work: &Work) -> impl Future<Output = PortResult<TargetSnapshot>> + Send;
@@ -263,8 +265,8 @@ pub trait ClusterReader: Send + Sync {
         &self,
         receipt: &crate::outcome::Receipt,
     ) -> impl Future<Output = PortResult<bool>> + Send;
-    /// Returns how far the last reading may lag behind the cluster; 0 if every reading queries the
-    /// API.
+    /// Returns how far the data from the last `read` may lag behind the cluster; 0 if every `read`
+    /// queries the API.
     fn staleness_ms(&self) -> i64 {
         0
     }
@@ -298,8 +300,8 @@ pub trait Coordinator: Send + Sync {
     ) -> impl Future<Output = PortResult<Answer>> + Send;
     /// Returns a summary of the state. The read is linearizable.
     fn status(&self) -> impl Future<Output = PortResult<CoordinatorStatus>> + Send;
-    /// Returns all open entries and up to `settled_max` of the newest ended ones. An entry has
-    /// ended once it is terminal and, if it was claimed, fenced.
+    /// Returns all open ledger entries and up to `settled_max` of the newest ended ones. An entry
+    /// has ended once its state is terminal and none of its writes can still arrive.
     fn entries(
         &self,
         settled_max: usize,
@@ -375,7 +377,7 @@ pub trait ModelClient: Send + Sync {
 
 /// Append-only, hash-chained record.
 pub trait AuditLog: Send + Sync {
-    /// Appends. `Ok` MUST mean durable (I8).
+    /// Appends an entry to the audit log. `Ok` MUST mean that it is stored durably (I8).
     fn append(&self, entry: AuditEntry) -> impl Future<Output = PortResult<AuditRecord>> + Send;
     /// Returns at most `max` records, starting at `from_seq`.
     fn read(
@@ -387,11 +389,12 @@ pub trait AuditLog: Send + Sync {
 
 /// Publishes the health of this component (`crate::parts`).
 pub trait WorkReporter: Send + Sync {
-    /// Records the result of one step. MUST do so immediately, without blocking.
+    /// Records whether an operation of the component succeeded. MUST do so immediately, without
+    /// blocking.
     fn record_step(&self, outcome: Result<(), &PortError>);
 }
 
-/// Reports one step for several parts that share a process.
+/// Passes each result to the reporters of several components that share a process.
 impl<R: WorkReporter> WorkReporter for Vec<R> {
     fn record_step(&self, outcome: Result<(), &PortError>) {
         self.iter()
@@ -406,7 +409,7 @@ impl WorkReporter for () {
 
 /// Sends notifications to operators.
 pub trait Notifier: Send + Sync {
-    /// Sends once per `key`.
+    /// Sends a notification, unless one with the same `key` was already sent.
     fn notify(&self, key: &str, text: &str) -> impl Future<Output = PortResult<()>> + Send;
 }
 
@@ -500,14 +503,14 @@ impl From<JournalEntry> for JournaledAct {
 /// The actuator's durable record of pending actions and of the highest token of each scope.
 /// Completed actions stay in it until a backup of the ledger covers them.
 pub trait Journal: Send + Sync {
-    /// Records an entry. `Ok` MUST mean durable.
+    /// Records an action in the journal. `Ok` MUST mean that it is stored durably.
     fn write(&self, entry: &JournalEntry) -> impl Future<Output = PortResult<()>> + Send;
     /// Returns all entries that have not been removed.
     fn open_entries(&self) -> impl Future<Output = PortResult<Vec<JournalEntry>>> + Send;
     /// Removes an entry. Succeeds if it does not exist.
     fn forget(&self, entry: &EntryId) -> impl Future<Output = PortResult<()>> + Send;
-    /// Raises the high-water mark of a scope, durably. `Ok(false)` when a higher token was seen
-    /// before: the permit is old.
+    /// Durably records `token` as the highest fencing token of the scope. Returns `Ok(false)` if a
+    /// higher one was seen before, which means that the permit is outdated.
     fn raise(
         &self,
         scope: &Scope,

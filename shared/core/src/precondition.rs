@@ -1,5 +1,5 @@
-//! Conditions that the target of an action must meet. They belong to the catalogue of remedies. The
-//! actuator checks them before its claim, on the same reading that its write is conditioned on.
+//! Conditions that a workload must meet for each kind of action. The actuator checks them before it
+//! claims the action, on the same object version that its write requires.
 
 use crate::action::RemediationKind;
 use schemars::JsonSchema;
@@ -23,8 +23,8 @@ pub enum Precondition {
     NotAutoscaled,
     /// The autoscaler targets this workload.
     ScalesTheService,
-    /// No value grows by more than a factor of [`GROWTH_FACTOR_MAX`]. A larger step is unnecessary and may
-    /// indicate a wrong unit.
+    /// No value grows by more than a factor of [`GROWTH_FACTOR_MAX`]. A larger step is unnecessary
+    /// and may indicate a wrong unit.
     NoGreatLeap,
     /// The change fits the namespace's quotas and LimitRanges. Otherwise the API would accept it
     /// but reject the new pods.

@@ -32,8 +32,8 @@ pub struct Proposal {
     /// Coordinator time obtained *before* the evidence was read [M9]. The age of the evidence is
     /// measured from this time.
     pub evidence_echo: Timestamp,
-    /// True if the evidence is replayed telemetry (`replay.>`). The proposal is then handled as in
-    /// the Observe phase.
+    /// True if the evidence is replayed telemetry (`replay.>`). The proposal is then recorded but
+    /// never executed.
     pub replay: bool,
     /// Saving, in US dollars a month (FinOps).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,7 +42,7 @@ pub struct Proposal {
     pub sentence: String,
 }
 
-/// The work of a ledger entry: an action or its undo.
+/// What a ledger entry executes: an action or its undo.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "work", rename_all = "snake_case")]
 pub enum Work {
@@ -52,7 +52,8 @@ pub enum Work {
     Undo {
         /// The parent's action.
         action: Action,
-        /// The parent's changes. The undo restores `before` if the fields still equal `after` [M5].
+        /// The fields that the original action changed. The undo restores `before` if they still
+        /// equal `after` [M5].
         receipt: Receipt,
     },
 }
@@ -75,7 +76,7 @@ impl Work {
         Digest::of(&serde_json::to_vec(self).expect("serialization cannot fail"))
     }
 
-    /// Returns the scopes that the work needs, sorted.
+    /// Returns the scopes that must be leased for this action or undo, sorted.
     #[must_use]
     pub fn scopes(&self) -> Vec<Scope> {
         vec![Scope::of(&self.action().service)]

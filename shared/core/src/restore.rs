@@ -36,13 +36,15 @@ pub struct RestoreView {
     pub since: Timestamp,
     /// When all cooldowns and action deadlines from before the restore have passed.
     pub ready_at: Timestamp,
-    /// Clusters whose targets are not yet fenced at the new epoch.
+    /// Clusters that do not yet reject writes from before the restore.
     pub fences_missing: Vec<ClusterName>,
-    /// Clusters whose journal was neither uploaded nor waived.
+    /// Clusters whose actuator has not uploaded its journal, unless an operator chose to continue
+    /// without it.
     pub journals_missing: Vec<ClusterName>,
     /// Journaled actions whose claims are missing from the backup. They are now Indeterminate, and
-    /// an operator should review them before the release.
+    /// an operator should review them before resuming.
     pub unknown_acts: Vec<EntryId>,
-    /// Total number of such actions. `unknown_acts` lists only the first ones.
+    /// Total number of journaled actions that are missing from the backup. `unknown_acts` lists
+    /// only the first ones.
     pub unknown_acts_total: u64,
 }

@@ -70,8 +70,8 @@ impl RevisionHistory {
         *self == Self::default()
     }
 
-    /// Adds the templates that are healthy now. Ready pods can still fail requests, so the time
-    /// before `degraded_at` does not count.
+    /// Records the pod templates that are healthy now. Ready pods can still fail requests, so a
+    /// template must also have run long enough since the service was last degraded (`degraded_at`).
     pub fn record_healthy(&mut self, degraded_at: Option<Timestamp>, now: Timestamp) {
         let is_old = |at| now.since_ms(at) >= HEALTHY_AFTER_MS;
         for revision in &self.revisions {

@@ -30,13 +30,13 @@ pub struct RuleQuestion {
     pub severity: Severity,
     /// Confidence of the diagnosis, 0..1.
     pub confidence: f64,
-    /// The phase that applies to this action.
+    /// The autonomy phase that applies to this action.
     pub phase: Phase,
-    /// Coordinator time.
+    /// When the action was proposed, on the coordinator's clock.
     pub at: Timestamp,
     /// Pods that the action takes down at once.
     pub cost_pods: u32,
-    /// Tier of the service in the observer's last reading.
+    /// Tier of the service in the observer's last cluster snapshot.
     pub tier: u8,
     /// Pods that are ready.
     pub ready: u32,

@@ -1,4 +1,4 @@
-//! Scopes, which leases cover, and their fencing tokens.
+//! The resources that a lease can cover (scopes), and their fencing tokens.
 
 use crate::ids::{ClusterName, ServiceId};
 use schemars::JsonSchema;

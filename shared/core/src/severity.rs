@@ -1,5 +1,5 @@
-//! The severity of an incident, a pure function of the observer's facts (docs/protocol.md,
-//! "Limits").
+//! Computes the severity of an incident from the cluster state that the observer reports
+//! (docs/protocol.md, "Limits").
 
 use crate::anomaly::Symptom;
 use crate::facts::ServiceFacts;
@@ -93,10 +93,9 @@ pub const fn has_impact(symptom: Symptom) -> bool {
     )
 }
 
-/// Grades an incident by its symptoms, the number of degraded services, and the observer's facts
-/// about its service.
-///
-/// Without facts the service counts as tier 1, because an unknown service may be important.
+/// Computes an incident's severity from its symptoms, the number of degraded services, and the
+/// observed state of its service. Without `facts` the service counts as tier 1, because an unknown
+/// service may be important.
 #[must_use]
 pub fn assess_severity(
     symptoms: &[Symptom],

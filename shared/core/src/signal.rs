@@ -51,7 +51,8 @@ impl SignalBatch {
     /// Resource attribute of signals that the observer publishes from the cluster's API.
     pub const SOURCE_ATTRIBUTE: &'static str = "picket.source";
 
-    /// `telemetry.<cluster>.<namespace>.<kind>`, or `replay.…`; tokens are already cleaned.
+    /// Returns the NATS subject `telemetry.<cluster>.<namespace>.<kind>`, or `replay.…` for
+    /// replayed telemetry. Its tokens are sanitised.
     #[must_use]
     pub fn subject(&self) -> String {
         let root = if self.replay { "replay" } else { "telemetry" };

@@ -15,7 +15,7 @@ pub fn graph_topic(cluster: &ClusterName) -> String {
     format!("graph.{}", sanitize_subject_token(cluster.as_str()))
 }
 
-/// Returns the topic for the last reading of a cluster; value: [`PublishedFacts`].
+/// Returns the topic for the latest snapshot of a cluster; value: [`PublishedFacts`].
 #[must_use]
 pub fn facts_topic(cluster: &ClusterName) -> String {
     format!("facts.{}", sanitize_subject_token(cluster.as_str()))
@@ -34,11 +34,11 @@ pub fn stop_report_topic(cluster: &ClusterName) -> String {
     format!("stop.{}.report", sanitize_subject_token(cluster.as_str()))
 }
 
-/// What an actuator found when it raised the fences of a STOP.
+/// What an actuator found when it blocked older writes in its cluster after a STOP.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopReport {
     pub stop_epoch: u64,
-    /// Namespaces without a fence, because the actuator may not write there.
+    /// Namespaces in which the actuator set no fencing token, because it may not write there.
     pub read_only_namespaces: Vec<String>,
 }
 
@@ -76,13 +76,14 @@ pub fn workload_names_topic(workload: &ServiceId) -> String {
     )
 }
 
-/// The observer publishes this for the agents after each reading. The coordinator receives the
-/// facts separately.
+/// The cluster snapshot that the observer publishes for the agents each time it reads the cluster.
+/// The coordinator receives its copy separately.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PublishedFacts {
-    /// The cluster's facts. Services that are published on separate topics are left out.
+    /// The cluster snapshot. Services that are published on separate topics are left out.
     pub facts: ClusterFacts,
-    /// The readings of each service from the cluster's API, if the services are in `facts`.
+    /// Each service's resource settings and measurements from the cluster's API, if the services
+    /// are in `facts`.
     pub readings: BTreeMap<ServiceId, Readings>,
     /// Whether each service has its own topic. Observers of the first releases publish all services
     /// in this topic.
@@ -90,13 +91,13 @@ pub struct PublishedFacts {
     pub services_apart: bool,
 }
 
-/// The observer publishes this for the agents when a service has changed.
+/// The state of one service, which the observer publishes for the agents when it has changed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PublishedService {
     pub service: ServiceId,
-    /// The facts; `None` if the service no longer exists.
+    /// The observed state of the service; `None` if it no longer exists.
     pub facts: Option<ServiceFacts>,
-    /// The readings from the cluster's API.
+    /// The service's resource settings and measurements from the cluster's API.
     pub readings: Readings,
 }
 

@@ -78,13 +78,13 @@ impl ChangeObstacles {
     }
 }
 
-/// A setting that keeps a new pod template from some or all pods.
+/// A setting that prevents a new pod template from reaching some or all pods.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UpdateHold {
     Paused,
     OnDelete,
-    /// This many pods keep their template.
+    /// The update strategy's partition: this many pods keep their old template.
     Partition(u32),
 }
 

@@ -1,5 +1,5 @@
-//! Measures how often the promotion gate is wrong, and how soon it promotes a good agent, if it is
-//! evaluated after every episode.
+//! Measures how often an agent is wrongly promoted, and how soon a good agent is promoted, if the
+//! requirements are checked after every reviewed diagnosis.
 
 use picket_core::episodes::EpisodeGroups;
 use picket_core::phase::{ERROR_PROBABILITY, GateRule};
@@ -11,17 +11,19 @@ const SEED: u64 = 20_261_127;
 /// Three standard deviations of a share of 0.05 in this number of runs.
 const SAMPLING_ERROR: f64 = 0.0066;
 
-/// How the episodes of one day depend on each other. There are five a day.
+/// How the five simulated diagnoses of one day depend on each other.
 enum DailyCorrelation {
-    /// Each has its own cause.
+    /// Each diagnosis has a different cause.
     Independent,
-    /// They have one cause, and all are right or all are wrong.
+    /// The diagnoses have the same cause, and are either all correct or all wrong.
     OfOneCause,
-    /// They have one cause, and each has the result of the previous one with probability 0.8.
+    /// The diagnoses have the same cause, and each repeats the previous result with probability
+    /// 0.8.
     MostlyAlike,
 }
 
-/// Returns true if the gate accepts the accuracy at any time within this number of episodes.
+/// Returns true if the agent meets the accuracy requirement at any time within `episodes` reviewed
+/// diagnoses.
 fn is_promoted(
     days: &DailyCorrelation,
     accuracy: f64,
@@ -42,8 +44,8 @@ fn is_promoted(
             right = rng.random_bool(accuracy);
         }
         groups.record_episode(day, cause, right);
-        // The bounds ignore episodes of the current day, so the result only changes at the end of a
-        // day.
+        // The accuracy bounds ignore the current day's diagnoses, so the result only changes at the
+        // end of a day.
         if place == 4 {
             groups.end_days_before(day + 1);
             if n + 1 >= rule.episodes_min
@@ -95,7 +97,8 @@ fn a_good_agent_is_promoted_soon() {
 
 #[test]
 fn ungrouped_correlated_episodes_promote_too_often() {
-    // Shows that grouping is necessary, and that these runs would notice if it were missing.
+    // Shows that correlated diagnoses must be grouped by day and cause, and that this simulation
+    // would detect it if they were not.
     let (rule, mut rng) = (GateRule::default(), ChaCha8Rng::seed_from_u64(SEED));
     let mut promoted = 0;
     for _ in 0..1000 {
@@ -111,5 +114,8 @@ fn ungrouped_correlated_episodes_promote_too_often() {
                     .proves_accuracy_above(rule.accuracy_threshold, ERROR_PROBABILITY)
         }));
     }
-    assert!(promoted > 150, "{promoted} of 1000");
+    assert!(
+        promoted > 150,
+        "expected over 150 wrong promotions in 1000 runs, got {promoted}"
+    );
 }

@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 const CLIP_SIGMA: f64 = 3.0;
 /// Converts the median absolute deviation (MAD) of normal data to a standard deviation.
 pub(crate) const MAD_TO_SIGMA: f64 = 1.4826;
-/// The deviation of `n` points is multiplied by `1 + SMALL_SAMPLE_CORRECTION / n`, because a small
-/// sample is uncertain.
+/// The standard deviation of `n` points is multiplied by `1 + SMALL_SAMPLE_CORRECTION / n`, because
+/// a small sample is uncertain.
 const SMALL_SAMPLE_CORRECTION: f64 = 4.0;
 
 /// A stored baseline is valid for this many time constants. After that, its values would have

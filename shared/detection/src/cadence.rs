@@ -4,14 +4,14 @@ use picket_core::time::Timestamp;
 
 /// Number of intervals without a report after which a sender counts as stopped.
 const TIMEOUT_INTERVALS: f64 = 2.5;
-/// Intervals after which a report is late.
+/// Number of reporting intervals without a report after which the next one counts as late.
 const OVERDUE_INTERVALS: f64 = 1.5;
 /// The estimated interval grows if two long pauses occur within this many reports. A single long
 /// pause is treated as an outage.
 const LONG_PAUSE_REMEMBERED_FOR_REPORTS: u8 = 16;
 
-/// The reporting interval of a series or sender. If several emitters report in turn, it is the
-/// longest pause between them.
+/// The reporting interval of a series or sender. If several senders report in turn, it is the
+/// longest pause between their reports.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReportingInterval {
     last: Option<Timestamp>,
@@ -91,18 +91,26 @@ mod tests {
 
     #[test]
     fn timeout_scales_with_interval() {
-        assert_eq!(timeout_s(&[0]), 20, "nothing is known yet");
-        assert_eq!(timeout_s(&[0, 5, 10]), 20, "the least");
+        assert_eq!(
+            timeout_s(&[0]),
+            20,
+            "the minimum timeout must apply until the interval is known"
+        );
+        assert_eq!(
+            timeout_s(&[0, 5, 10]),
+            20,
+            "the timeout must not fall below its minimum"
+        );
         assert_eq!(timeout_s(&[0, 60, 120]), 150);
         assert_eq!(
             timeout_s(&[0, 60, 120, 900, 960]),
             150,
-            "an outage is no interval"
+            "one long pause must not change the estimated interval"
         );
         assert_eq!(
             timeout_s(&[0, 60, 360, 660]),
             750,
-            "another interval is one from the second pause on"
+            "two long pauses must increase the estimated interval"
         );
         assert_eq!(
             timeout_s(&[0, 60, 60, 1, 120]),
@@ -112,7 +120,7 @@ mod tests {
         assert_eq!(
             timeout_s(&[0, 1, 61, 62, 122, 123]),
             131,
-            "two emitters in turns"
+            "with two alternating senders, the timeout must follow the longer pause"
         );
     }
 }

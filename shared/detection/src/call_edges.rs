@@ -1,5 +1,5 @@
-//! Derives calls from the signals of one side only. This adds databases, third parties and programs
-//! without traces to the service graph.
+//! Derives calls between services from the telemetry of only the caller or only the callee. This
+//! adds databases, third parties and programs without traces to the service graph.
 
 use crate::detector::Detector;
 use crate::directory::described_resource;

@@ -61,8 +61,8 @@ impl ChangeLog {
         }
     }
 
-    /// Reads a Kubernetes event about a rollout or the scaling of a service. `at` is the time of
-    /// the event by our clock.
+    /// Records a Kubernetes event about a rollout or the scaling of a service. `at` is the time of
+    /// the event on the local clock.
     pub fn observe_event(
         &mut self,
         log: &LogRecord,

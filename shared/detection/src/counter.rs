@@ -5,14 +5,14 @@ use crate::idleness::{CounterGrowth, GaplessReportPeriod};
 use picket_core::signal::{MetricValue, Temporality};
 use picket_core::time::Timestamp;
 
-/// After a longer gap, the increment is discarded because it does not show the current rate.
-/// Five-minute intervals are common.
+/// If two points of a counter are further apart than this, their increment is discarded because it
+/// does not show the current rate. The limit allows for five-minute reporting intervals.
 const POINT_GAP_MAX_MS: i64 = 400_000;
 /// The first point of a counter that is at most this old counts in full, so that a new pod's first
 /// requests are included.
 const NEW_COUNTER_AGE_MAX_MS: i64 = 30_000;
-/// Minimum age for computing a rate, so that one request right after the start does not look like a
-/// surge.
+/// A new counter's first rate is computed over at least this time, so that one request right after
+/// the start does not look like a surge.
 const COUNTER_AGE_FOR_RATE_MIN_MS: i64 = 1_000;
 
 /// The increase since the previous point.
@@ -111,7 +111,7 @@ impl<'a> CounterPoint<'a> {
 }
 
 impl Counter {
-    /// Returns the latest run of points without a gap or a reset.
+    /// Returns the latest period in which the counter was reported without a gap or a reset.
     pub const fn gapless_report_period(&self) -> Option<GaplessReportPeriod> {
         self.reports
     }
@@ -286,7 +286,7 @@ mod tests {
             counter
                 .advance(Timestamp(100_000), &histogram([5, 5, 5], 1), None)
                 .is_none(),
-            "the counter started long ago"
+            "the first point of an old counter must yield no increment"
         );
         let step = counter
             .advance(Timestamp(105_000), &histogram([7, 6, 5], 1), None)
@@ -326,7 +326,8 @@ mod tests {
                 .count,
             3.0
         );
-        // Nor is it a reset if a scraper uses the time of its first point as the start.
+        // A scraper may use the time of its first point as the start time, which is not a reset
+        // either.
         let mut scraped = Counter::default();
         scraped.advance(Timestamp(100_000), &cumulative_sum(500.0, 100_000), None);
         assert_eq!(
@@ -428,7 +429,7 @@ mod tests {
             counter
                 .advance(Timestamp(1_000_000), &cumulative_sum(90.0, 1), None)
                 .is_none(),
-            "the gap is too long"
+            "a point after a long gap must yield no increment"
         );
         assert_eq!(
             counter

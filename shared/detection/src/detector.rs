@@ -238,8 +238,8 @@ impl Detector {
         true
     }
 
-    /// Closes the window and returns all active anomalies. If less than 80 % of an interval has
-    /// passed, which allows for jitter, returns the previous result.
+    /// Ends the current aggregation window and returns all active anomalies. If less than 80 % of
+    /// the evaluation interval has passed, which allows for jitter, returns the previous result.
     pub fn tick(&mut self, now: Timestamp) -> Vec<Anomaly> {
         self.recent = None;
         let closed = *self.closed.get_or_insert(now);
@@ -343,7 +343,7 @@ impl Detector {
         }
     }
 
-    /// Returns the latest readings of a service. They are empty if the service is unknown.
+    /// Returns the latest measurements of a service. They are empty if the service is unknown.
     #[must_use]
     pub fn readings(&self, service: &ServiceId, now: Timestamp) -> Readings {
         self.services

@@ -18,7 +18,8 @@ pub struct CallEdgeFinder {
     totals: HashMap<(ServiceId, ServiceId), f64>,
 }
 
-/// Maximum number of spans per side. The oldest are dropped first.
+/// Maximum number of client spans, and of server spans, that wait for their counterpart. The oldest
+/// are dropped first.
 const PENDING_SPANS_MAX: usize = 50_000;
 /// Maximum number of network flow counters. All counters are cleared at this limit.
 const FLOW_COUNTERS_MAX: usize = 50_000;

@@ -22,8 +22,8 @@ const LOOKBACK_POINT_COUNTS: [usize; 3] = [6, 24, 96];
 /// line through six points by about 1.4 standard deviations.
 const CHANGE_MIN_SIGMA: f64 = 6.0;
 
-/// Maximum share of a change that a single step may have. A larger step is a jump to another level,
-/// which does not continue.
+/// Maximum share of the total change that one step between points may have. A larger step is a
+/// level shift, not a trend.
 const SINGLE_STEP_SHARE_OF_CHANGE_MAX: f64 = 0.7;
 
 /// A trend counts as ongoing while its slope over `TREND_POINTS` points is at least this share of
@@ -221,7 +221,7 @@ mod tests {
             assert_eq!(
                 find_significant_rise(&points, 0.02),
                 None,
-                "{after} points after it"
+                "a level shift followed by {after} points must not count as a trend"
             );
         }
     }

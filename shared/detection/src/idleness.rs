@@ -22,15 +22,19 @@
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A pause longer than this many usual intervals is a gap. Two lost reports in a row are tolerated.
+/// A counter's reports have a gap if none arrives for more than this many usual intervals. Two lost
+/// reports in a row are tolerated.
 const INTERVALS_WITHOUT_REPORT_MAX: i64 = 3;
-/// A longer pause is always a gap.
+/// A counter's reports always have a gap if none arrives for longer than this, whatever their usual
+/// interval.
 const REPORT_INTERVAL_MAX_MS: i64 = 3_600_000;
-/// Interval assumed after the first report. It is the default of the OpenTelemetry SDKs.
+/// Reporting interval that is assumed until the second report. It is the default of the
+/// OpenTelemetry SDKs.
 const INITIAL_REPORT_INTERVAL_MS: i64 = 60_000;
 /// A longer gap in the reports resets the idle time.
 const IDLE_RESET_GAP_MS: i64 = 600_000;
-/// A service is idle only after this multiple of its longest observed pause.
+/// A service counts as idle only after it has had no requests for this multiple of its longest
+/// earlier pause between requests.
 const IDLE_TO_LONGEST_PAUSE_FACTOR: i64 = 3;
 
 /// A period in which a counter was reported regularly, without gaps.
@@ -58,8 +62,8 @@ impl GaplessReportPeriod {
         if spacing_ms > tolerated_ms.min(REPORT_INTERVAL_MAX_MS) {
             self.from = at;
         }
-        // The interval grows in steps, so that one outage does not become usual. It shrinks slowly,
-        // because the containers of a pod may report in turn.
+        // The estimated interval grows in limited steps, so that one outage does not become the
+        // usual interval. It shrinks slowly, because the containers of a pod may report in turn.
         self.spacing_ms = spacing_ms
             .min(tolerated_ms)
             .max(self.spacing_ms - self.spacing_ms / 10);
@@ -95,12 +99,12 @@ impl GaplessReportPeriod {
 /// How a counter changed since its previous point, regardless of that point's age.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 pub enum CounterGrowth {
-    /// Nothing was added.
+    /// The counter did not increase.
     #[default]
     None,
-    /// Something was added.
+    /// The counter increased.
     Grew,
-    /// The first point is already above zero.
+    /// The counter's first point is already above zero, so the time of the increase is unknown.
     Unknown,
 }
 
@@ -159,8 +163,8 @@ impl IdleTracker {
         self.pause_since = self.pause_since.max(Some(at));
     }
 
-    /// Adds the time that all pods have reported. Time after `now` is excluded, because a sender's
-    /// clock may be wrong.
+    /// Adds a period in which all pods reported and served no requests to the idle time. Time after
+    /// `now` is excluded, because a sender's clock may be wrong.
     pub fn add_idle_period(&mut self, reported: GaplessReportPeriod, now: Timestamp) {
         let counted = *self.until.get_or_insert(reported.from);
         self.pause_since.get_or_insert(counted);
@@ -238,27 +242,27 @@ mod tests {
         assert_eq!(
             reports_at_minutes([0, 1, 2, 5, 6]).from,
             at_minute(0),
-            "two reports were lost"
+            "two lost reports must not count as a gap"
         );
         assert_eq!(
             reports_at_minutes([0, 1, 2, 6, 7]).from,
             at_minute(6),
-            "three were"
+            "three lost reports must count as a gap"
         );
         assert_eq!(
             reports_at_minutes((0..100).map(|n| 5 * n)).from,
             at_minute(5),
-            "every five minutes is a spacing, too, once it is known"
+            "reports every five minutes must have no gaps once the interval is learned"
         );
         assert_eq!(
             reports_at_minutes([0, 1, 2, 32, 33, 63, 64]).from,
             at_minute(63),
-            "an outage does not make the next one usual"
+            "a second outage must count as a gap too"
         );
         assert_eq!(
             reports_at_minutes((0..100).map(|n| 90 * n)).from,
             at_minute(99 * 90),
-            "an hour and a half says nothing of the time between"
+            "a pause of 90 minutes must always count as a gap"
         );
     }
 
@@ -270,7 +274,7 @@ mod tests {
         assert_eq!(
             watch.idleness(0, true).quiet_ms,
             112 * MINUTE_MS,
-            "eight minutes are missing"
+            "a gap of eight minutes must pause the idle time"
         );
         watch.add_idle_period(reports_at_minutes(120..=130), at_minute(125));
         assert_eq!(
@@ -282,7 +286,7 @@ mod tests {
         assert_eq!(
             watch.idleness(0, true).quiet_ms,
             10 * MINUTE_MS,
-            "eleven minutes are missing"
+            "a gap of eleven minutes must reset the idle time"
         );
     }
 

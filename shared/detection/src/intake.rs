@@ -46,8 +46,8 @@ impl BacklogTicker {
         }
     }
 
-    /// Takes the time of the next signal. Returns the time for which the caller must update the
-    /// baselines before it processes that signal.
+    /// Advances to `at`, the time of the next signal. If an update of the baselines is due before
+    /// that signal is processed, returns the time of the update.
     pub fn advance(&mut self, at: Timestamp) -> Option<Timestamp> {
         if at > self.now || self.newest.is_some_and(|newest| at <= newest) {
             return None;
@@ -190,7 +190,10 @@ mod tests {
         let (bus, hour) = (InMemoryBus::default(), Timestamp(3_600_000));
         let mut intake = TelemetryConsumer::new("test", &"east".into(), false);
         intake.drain(&bus, |_| ()).await.unwrap();
-        assert!(!intake.is_caught_up(hour, 20_000), "nothing was ever sent");
+        assert!(
+            !intake.is_caught_up(hour, 20_000),
+            "a consumer that has received nothing must not count as caught up"
+        );
         let alert = LogRecord {
             resource: Resource::default(),
             at: Timestamp(0),
@@ -202,7 +205,7 @@ mod tests {
         assert_eq!(intake.drain(&bus, |_| ()).await.unwrap(), 1);
         assert!(
             !intake.is_caught_up(hour, 20_000),
-            "more backlog may follow"
+            "the consumer must not count as caught up while more backlog may follow"
         );
         assert_eq!(intake.drain(&bus, |_| ()).await.unwrap(), 0);
         assert!(intake.is_caught_up(hour, 20_000));
@@ -235,7 +238,7 @@ mod tests {
         assert_eq!(
             looks(&[10, 10, 40, 40, 70, 70]),
             [10, 40],
-            "the last is still coming in"
+            "the newest timestamp must cause no tick, because more of its signals may follow"
         );
         assert_eq!(looks(&[10, 11, 12, 13, 14, 15, 16, 17]), [10, 15]);
         assert_eq!(

@@ -18,7 +18,7 @@ const LEAF_MARKER: u32 = u32::MAX;
 struct TreeNode {
     /// Index of the feature that the node splits on, or [`LEAF_MARKER`] for a leaf.
     feature: u32,
-    /// The threshold of the cut. For a leaf, the estimated remaining path length of its rows.
+    /// The threshold of the split. For a leaf, the estimated remaining path length of its rows.
     value: f32,
     /// Index of the left child; the right one follows it.
     left: u32,
@@ -48,7 +48,7 @@ impl TrainingRows {
     /// Picks a random feature and a threshold between its minimum and maximum in these rows.
     /// Returns `None` if all rows are equal.
     fn random_cut(&self, rows: &[u32], rng: &mut ChaCha8Rng) -> Option<(usize, f32)> {
-        // Only features that still vary can be cut: start at a random one and take the first that
+        // Only features that still vary can be split: start at a random one and take the first that
         // does.
         let start = random_below(rng, self.features);
         let (feature, low, high) = (0..self.features)
@@ -66,8 +66,8 @@ impl TrainingRows {
         Some((feature, low + (high - low) * random_fraction(rng)))
     }
 
-    /// Moves the rows at or below the cut to the front and returns their number. Swapping every row
-    /// is cheaper than a branch that is mispredicted half of the time.
+    /// Moves the rows at or below the split threshold to the front and returns their number.
+    /// Swapping every row is cheaper than a branch that is mispredicted half of the time.
     fn partition(&self, rows: &mut [u32], feature: usize, cut: f32) -> usize {
         let mut split = 0;
         for i in 0..rows.len() {
@@ -216,7 +216,7 @@ impl IsolationForest {
         (-(total / self.roots.len() as f32) / self.normal_path).exp2()
     }
 
-    /// Returns the score above which the share `contamination` of these rows lies.
+    /// Returns the anomaly score that the fraction `contamination` of these rows exceeds.
     #[must_use]
     pub fn score_threshold<R: AsRef<[f32]>>(&self, rows: &[R], contamination: f64) -> f32 {
         let mut scores: Vec<f64> = rows

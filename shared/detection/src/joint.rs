@@ -69,7 +69,8 @@ impl MultivariateDetector {
             .as_ref()
             .map(|(forest, threshold)| (forest.score(&row), threshold.max(ANOMALY_SCORE_MIN)));
         let breach = quiet && judged.is_some_and(|(score, threshold)| score >= threshold);
-        // Require one more window than the baselines do, because this is the weakest evidence.
+        // Require one more anomalous window than for a single metric, because an unusual
+        // combination of normal values is the weakest evidence.
         let active = self
             .gate
             .record_window(breach, at, settings.persistence + 1);
@@ -144,12 +145,15 @@ mod tests {
         let found = (600..608)
             .filter_map(|i| joint.observe(Timestamp(i * 5_000), odd, true, &settings))
             .next();
-        assert!(found.is_some(), "no load, yet slow");
+        assert!(
+            found.is_some(),
+            "high latency without load must be reported"
+        );
         assert!(
             joint
                 .observe(Timestamp(609 * 5_000), odd, false, &settings)
                 .is_none(),
-            "another detector reports it"
+            "a window that another detector flags must not be reported again"
         );
     }
 }

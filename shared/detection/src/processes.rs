@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 /// At this limit, the process that has been silent longest is evicted.
 const PROCESSES_MAX: usize = 64;
 
-/// Number of deltas that are remembered to detect duplicates.
+/// Number of recent points with delta temporality that are remembered to detect duplicates.
 const DELTAS_MAX: usize = 32;
 
 /// The counters of one series.

@@ -10,13 +10,14 @@ use std::collections::BTreeMap;
 
 /// Slots per day, of 5 minutes each.
 const SLOTS_PER_DAY: i64 = 288;
-/// A deviation is expected once it has occurred on this many earlier days or weeks.
+/// A deviation from the baseline counts as normal once it has occurred at the same time on this
+/// many earlier days or weeks.
 const CYCLES_WITH_DEVIATION_MIN: u32 = 2;
-/// A slot is reset after more than this many cycles without a deviation.
+/// A time slot forgets its recurring deviation after more than this many days or weeks without it.
 const CYCLES_WITHOUT_DEVIATION_MAX: i64 = 2;
-/// Factor by which a deviation may exceed the earlier ones.
+/// A deviation still counts as recurring if it is at most this multiple of the earlier ones.
 const TOLERANCE_FACTOR: f64 = 1.3;
-/// Weight of the newest cycle.
+/// Weight of the newest day or week in a time slot's expected deviation.
 const NEWEST_CYCLE_WEIGHT: f64 = 0.4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -48,8 +49,9 @@ impl SeasonalProfiles {
         self.daily.expects_deviation(at, deviation) || self.weekly.expects_deviation(at, deviation)
     }
 
-    /// Records a deviation. The weekly profile has seven times as many slots as the daily one, so
-    /// to save memory it records only breaches and deviations that it already expects.
+    /// Records a deviation from the baseline. The weekly profile has seven times as many slots as
+    /// the daily one, so to save memory it records only anomalous deviations and those that it
+    /// already expects.
     pub fn record_deviation(
         &mut self,
         at: Timestamp,
@@ -117,7 +119,8 @@ impl SeasonalProfile {
         self.record_in_slot(self.cycle_and_slot(at), deviation, large);
     }
 
-    /// Continues from `earlier`. Cycles that both have seen count once.
+    /// Merges in a profile from before a restart. Days or weeks that both profiles have seen count
+    /// once.
     fn resume_from(&mut self, earlier: &Self) {
         if (earlier.period_ms, earlier.days) != (self.period_ms, self.days) {
             return;
@@ -193,7 +196,11 @@ mod tests {
         let mut season = SeasonalProfile::new(DAY_MS, 1);
         for day in 0..3 {
             let at = Timestamp(day * DAY_MS + 7_200_000);
-            assert_eq!(season.expects_deviation(at, 0.8), day >= 2, "day {day}");
+            assert_eq!(
+                season.expects_deviation(at, 0.8),
+                day >= 2,
+                "the swing must be expected from day 2 on (day {day})"
+            );
             assert!(!season.expects_deviation(at, -0.8));
             season.record_deviation(at, 0.8, true);
         }
@@ -201,11 +208,11 @@ mod tests {
         assert!(season.expects_deviation(fourth, 0.9));
         assert!(
             !season.expects_deviation(fourth, 2.0),
-            "larger than ever before"
+            "a much larger deviation than the earlier ones must not be expected"
         );
         assert!(
             !season.expects_deviation(Timestamp(3 * DAY_MS + 14_400_000), 0.8),
-            "another hour"
+            "the deviation must not be expected at another time of day"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! A series with its history, baseline and breach detection.
+//! A time series with its history and baseline, and the detection of deviations from that baseline.
 
 mod learned;
 
@@ -30,12 +30,13 @@ pub(crate) enum SeriesKind {
     ErrorLogs,
 }
 
-/// Minimum number of points that a baseline covers, and that a breach must last before it becomes
-/// the new level.
+/// Minimum number of points that a baseline covers, and for which a deviation must last before the
+/// baseline adapts to it.
 const POINTS_MIN: i64 = 8;
 /// Added to a rate, in requests per second, so that the logarithm of zero is finite.
 const LOG_RATE_OFFSET: f64 = 0.1;
-/// Smallest relevant increase of the error ratio. A briefly full queue sheds about this share.
+/// Smallest increase of the error ratio that is reported. A briefly full queue rejects about this
+/// share of requests.
 const ERROR_INCREASE_MIN: f64 = 0.02;
 
 impl SeriesKind {
@@ -223,8 +224,8 @@ impl Series {
                 breach.is_some(),
             );
         }
-        // Do not learn during a breach, or the fault would become the baseline. A long breach is
-        // accepted as the new level.
+        // Do not update the baseline during an anomaly, or the fault would become normal. Only a
+        // long-lasting anomaly is accepted as the new baseline.
         let accepted = self.gate.is_active()
             && at.since_ms(self.gate.onset())
                 > settings
@@ -277,8 +278,8 @@ impl Series {
         })
     }
 
-    /// Returns true while the last report of a slow sender is valid because the next is not
-    /// overdue.
+    /// Returns true if the sender reports less often than the series is evaluated, and its next
+    /// report is not overdue yet.
     pub fn is_last_report_valid(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
         self.is_slow_sender(settings)
             && self

@@ -9,12 +9,12 @@ pub struct DetectionSettings {
     /// Length of the rolling baseline; its time constant is half of it (the mean age of a plain
     /// window of that length).
     pub baseline_window_ms: i64,
-    /// Standard deviations from the baseline at which a value is a breach.
+    /// Distance from the baseline at which a value counts as anomalous, in standard deviations.
     pub threshold_sigma: f64,
     /// Share of a service's windows that the Isolation Forest may flag as unusual, from 0 to 0.5.
     pub contamination: f64,
-    /// Consecutive breaches until an anomaly is raised; two are enough when the score is twice the
-    /// threshold.
+    /// Number of consecutive anomalous windows after which an anomaly is reported. Two are enough
+    /// if the score is twice the threshold.
     pub persistence: u32,
     /// Minimum number of windows before a baseline is used.
     pub warmup_points: u32,
@@ -24,7 +24,7 @@ pub struct DetectionSettings {
     pub interval_ms: i64,
     /// After a deviation has lasted this long, the baseline gradually adapts to it.
     pub accept_after_ms: i64,
-    /// How long a single event (OOM kill, restart, security finding) counts as present.
+    /// How long a single event (OOM kill, restart, security finding) is reported as an anomaly.
     pub event_hold_ms: i64,
     /// How long fewer replicas than desired are tolerated, to allow for rollouts.
     pub replicas_patience_ms: i64,

@@ -1,11 +1,12 @@
-//! Raises an anomaly after consecutive breaches and clears it with hysteresis.
+//! Raises an anomaly after a threshold is breached in several consecutive windows, and clears it
+//! with hysteresis.
 
 use picket_core::time::Timestamp;
 
-/// Number of consecutive windows without a breach after which an anomaly is cleared.
+/// Number of consecutive windows with normal values after which an anomaly is cleared.
 const CLEAR_AFTER_QUIET_WINDOWS: u32 = 2;
 
-/// Counts the consecutive breaches of one series or condition.
+/// Counts the consecutive windows in which one series or condition breaches its threshold.
 #[derive(Clone, Debug, Default)]
 pub struct BreachCounter {
     breaches: u32,
@@ -42,19 +43,20 @@ impl BreachCounter {
         self.active
     }
 
-    /// Returns true after a breach, even if there are not yet enough to raise an anomaly.
+    /// Returns true if the threshold was breached recently, even if not often enough to raise an
+    /// anomaly.
     #[must_use]
     pub const fn has_recent_breach(&self) -> bool {
         self.active || self.breaches > 0
     }
 
-    /// Returns the time of the first breach of the current run.
+    /// Returns when the current sequence of threshold breaches began.
     #[must_use]
     pub const fn onset(&self) -> Timestamp {
         self.onset
     }
 
-    /// Returns the time of the last breach.
+    /// Returns when the threshold was last breached.
     #[must_use]
     pub const fn last_breach_time(&self) -> Timestamp {
         self.last_seen
@@ -80,7 +82,7 @@ mod tests {
         );
         assert!(
             gate.record_window(false, Timestamp(63), 3),
-            "one quiet window does not end it"
+            "one normal window must not clear the anomaly"
         );
         assert!(gate.record_window(true, Timestamp(64), 3));
         assert_eq!(gate.onset(), Timestamp(60));

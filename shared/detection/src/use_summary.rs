@@ -1,9 +1,9 @@
-//! Summarises resource usage over a long window in bounded memory, for rightsizing.
+//! Summarises long-term resource usage in bounded memory, for rightsizing.
 
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Resource usage of one service over the long window.
+/// Long-term resource usage of one service, used for rightsizing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct UsageSummary {
     /// 95th percentile of a pod's CPU use, in cores (to within 5 %, rounded up).
@@ -56,8 +56,8 @@ impl HalfWindowUsage {
     }
 }
 
-/// CPU and memory usage over the long window, stored as two halves. The older half is dropped as a
-/// whole, which bounds memory and expires old peaks.
+/// Long-term CPU and memory usage, stored as two halves of the rightsizing period. The older half
+/// is dropped as a whole, which bounds memory and expires old peaks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageHistory {
     now: Option<HalfWindowUsage>,
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(
             (summary.points, summary.hours),
             (5, 10),
-            "of the last day five, and every fifth hour of two days"
+            "only windows and hours with both CPU and memory usage must count"
         );
     }
 }

@@ -14,8 +14,8 @@ const ROWS_PER_BLOCK_MAX: usize = 16 * TILE_ROWS;
 /// product instead of the rows.
 const ROWS_PER_THREAD_MIN: usize = 4 * TILE_ROWS;
 
-/// Tokens per pass, unless a single text has more. This limits memory: with MiniLM's sizes
-/// a pass takes about 4 MB.
+/// Maximum number of tokens per forward pass, unless a single text has more. This limits memory:
+/// with MiniLM's sizes a pass takes about 4 MB.
 const TOKENS_PER_PASS: usize = 256;
 
 /// The fields of `config.json` that determine the network.
@@ -275,8 +275,8 @@ impl Bert {
         Ok(found.into_iter().map(|(_, made)| made).collect())
     }
 
-    /// Returns the vectors of all tokens, text after text. A text's vectors are identical to the
-    /// last bit, whichever texts share its pass and however many threads there are.
+    /// Returns the vectors of all tokens, text after text. A text's vectors are bit-identical,
+    /// regardless of the other texts in the batch and of the number of threads.
     fn forward(&self, texts: &[Tokens<'_>]) -> Result<Vec<f32>, String> {
         let hidden = self.config.hidden_size;
         let mut rows = self.input_embeddings(texts)?;
@@ -395,8 +395,8 @@ impl Bert {
     }
 }
 
-/// Groups the texts into passes, longest texts first, so that no thread starts a long text
-/// when the others are done.
+/// Groups the texts into batches, one per forward pass. The longest texts come first, so that no
+/// thread starts a long text when the others are done.
 fn group_into_passes(texts: &[Tokens<'_>]) -> Vec<Vec<usize>> {
     let mut order: Vec<_> = (0..texts.len()).collect();
     order.sort_by_key(|place| std::cmp::Reverse(texts[*place].ids.len()));

@@ -141,7 +141,7 @@ mod tests {
             assert_eq!(
                 embedder.embed_tokens(&texts).unwrap(),
                 first,
-                "a damaged file is recomputed"
+                "an embedding with a damaged cache file must be recomputed"
             );
         }
         embedder.stop_writing();

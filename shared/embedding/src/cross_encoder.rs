@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use tokenizers::{Encoding, Tokenizer};
 
-/// Maximum number of tokens of a query and a passage together; the longer of the two is cut to fit.
+/// Maximum number of tokens of a query and a passage together. The longer one is truncated to fit.
 const PAIR_TOKENS_MAX: usize = 512;
 /// Maximum number of passages in one call, which limits the call's duration.
 const PASSAGES_MAX: usize = 256;
@@ -226,7 +226,10 @@ mod tests {
                     .iter()
                     .flat_map(|one| encoder.score(&query, &[one]).unwrap())
                     .collect();
-                assert_eq!(found, alone, "to the last bit");
+                assert_eq!(
+                    found, alone,
+                    "scores must be bit-identical in a batch and alone"
+                );
                 assert!(
                     found.len() == scores.len()
                         && found.iter().zip(&scores).all(|(a, b)| (a - b).abs() < 1e-5),

@@ -23,9 +23,10 @@ use std::path::Path;
 use tokenizers::{Encoding, Tokenizer, TruncationParams};
 use weights::Weights;
 
-// The embedder cuts texts after `TOKENS_MAX` (256) tokens, the length that the model was tuned for.
+// The embedder truncates texts to `TOKENS_MAX` (256) tokens, the length that the model was tuned
+// for.
 
-/// Texts are cut to this many characters before they are tokenised, which limits the work. In every
+/// Texts are truncated to this many characters to limit the time spent tokenising. In every
 /// language this is more than [`TOKENS_MAX`] tokens.
 const TEXT_CHARS_MAX: usize = 8 * 1024;
 
@@ -153,7 +154,7 @@ impl Embedder for MiniLm {
     }
 }
 
-/// Reads a tokenizer from a file's bytes and sets it to cut texts after `window` tokens.
+/// Parses a tokenizer and configures it to truncate texts to `window` tokens.
 fn load_tokenizer(bytes: &[u8], window: usize) -> Result<Tokenizer, String> {
     let mut tokenizer = Tokenizer::from_bytes(bytes).map_err(|e| e.to_string())?;
     // The file may ask for padding to a fixed length, which this implementation does not need.

@@ -276,7 +276,10 @@ mod tests {
             for parts in [1, 2, 3, 99] {
                 let mut divided = vec![f32::NAN; rows * columns];
                 packed.product_in_parallel(&close, Some(&bias), &mut divided, parts);
-                assert_eq!(divided, out, "in {parts} parts to the last bit");
+                assert_eq!(
+                    divided, out,
+                    "the product on {parts} threads must be bit-identical"
+                );
             }
         }
     }

@@ -231,7 +231,7 @@ mod tests {
         }
         assert!(
             (rows[1] / rows[0] - 0.5_f32.exp()).abs() < 1e-5,
-            "0 and 1 are half apart"
+            "inputs 0 and 1, scaled by 0.5, must give outputs in the ratio e^0.5"
         );
         let norm = LayerNorm {
             weight: vec![2.0; 20],

@@ -70,7 +70,7 @@ mod tests {
         assert_eq!((counter.count(""), counter.count("memory")), (0, 1));
         assert!(
             counter.count("kubectl") > 1,
-            "a word that the vocabulary lacks is several tokens"
+            "a word outside the vocabulary must count as several tokens"
         );
         assert_eq!(counter.count(&"memory ".repeat(3_000)), 3_000);
     }

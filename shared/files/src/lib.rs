@@ -63,8 +63,8 @@ impl FileVersion {
         })
     }
 
-    /// Returns true if no process is writing to the file any more. The clock of a file server may
-    /// be ahead, so a time far in the future also counts as old.
+    /// Returns true if the file was last modified long enough ago to count as fully written. A file
+    /// server's clock may be ahead, so a time far in the future also counts.
     fn is_complete(&self, now: SystemTime) -> bool {
         match now.duration_since(self.modified) {
             Ok(age) => age >= WRITE_SETTLE_TIME,

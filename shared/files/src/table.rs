@@ -26,7 +26,7 @@ pub struct TableError {
 /// The meaning of a comma in the numbers of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DecimalMark {
-    /// No number contains a comma.
+    /// No number contains a comma, so the decimal mark is a point.
     Point,
     Comma,
     /// Every comma could be a decimal comma or a thousands separator.

@@ -59,7 +59,7 @@ fn rereads_only_changed_file() {
     assert_eq!(
         file.replacement_for_refused("second").as_deref(),
         Some("thirds"),
-        "a refused token is reason enough to read"
+        "a refused token must cause the file to be read again"
     );
 }
 
@@ -85,7 +85,7 @@ fn ignores_partly_written_token() {
     assert_eq!(
         &*token_after_refresh(&file, 2),
         "new-token",
-        "it has not changed for two seconds"
+        "a file that has not changed for two seconds must be read"
     );
 }
 
@@ -126,7 +126,7 @@ fn replaces_refused_token_only_with_different_one() {
     assert_eq!(
         file.replacement_for_refused("expired").as_deref(),
         Some("fresh"),
-        "another caller was refused with the same one"
+        "a second caller with the same refused token must also get the new one"
     );
     assert!(!format!("{file:?}").contains("fresh"));
 }

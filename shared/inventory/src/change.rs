@@ -5,7 +5,7 @@ use crate::record::{ConfigMap, ConfigSources, ReplicaSet};
 use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 
-/// Changes older than this are unlikely causes.
+/// A change more than this long before a problem is not reported as a possible cause.
 const CHANGE_LOOKBACK_MS: i64 = 30 * 60_000;
 /// A change may have a slightly later timestamp than the problem that it causes.
 const CHANGE_TIMESTAMP_TOLERANCE_MS: i64 = 60_000;
@@ -109,7 +109,8 @@ pub fn config_map_changes_before(
         .collect()
 }
 
-/// Describes how long before `since` a change happened. `None` if it is not a likely cause.
+/// Describes how long before `since` a change happened. Returns `None` if the change is too old or
+/// too late to be the cause.
 fn describe_lead_time(since: Timestamp, changed: Timestamp) -> Option<String> {
     let distance_ms = since.since_ms(changed);
     (-CHANGE_TIMESTAMP_TOLERANCE_MS..CHANGE_LOOKBACK_MS)

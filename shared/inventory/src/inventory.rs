@@ -1,4 +1,4 @@
-//! The objects of one cluster that were read.
+//! Stores the objects that were read from one cluster.
 
 use crate::Kind;
 use crate::fields::str_at;

@@ -161,7 +161,7 @@ mod tests {
         );
         assert!(
             agent.pods["agent-x"].ips.is_empty(),
-            "the node's address is not the pod's"
+            "a pod on the host network must not get its node's IP address"
         );
     }
 }

@@ -24,7 +24,7 @@ pub enum InventoryUpdate {
         /// The keys of all objects in the list.
         listed: BTreeSet<NamespacedName>,
     },
-    /// The way in which a kind can be read has changed.
+    /// Picket's access to a kind has changed, for example from watched to forbidden.
     Access {
         kind: Kind,
         /// The namespace; `None` for all.
@@ -86,7 +86,8 @@ impl LiveInventory {
                 namespace,
                 access,
             } => drop(self.access.insert((kind, namespace), access)),
-            // The view tracks which kinds are readable, but not how recent their objects are.
+            // `LiveInventory` tracks which kinds are readable, but not how recent their objects
+            // are.
             InventoryUpdate::Current { .. } => {}
         }
     }

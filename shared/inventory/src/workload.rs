@@ -27,8 +27,7 @@ pub(crate) struct WorkloadObjects<'a> {
 }
 
 impl WorkloadObjects<'_> {
-    /// Returns the pods that count for the workload: those that have not ended and are not being
-    /// deleted.
+    /// Returns the workload's pods that have not finished and are not being deleted.
     pub fn live_pods(&self) -> impl Iterator<Item = &Pod> {
         self.pods
             .iter()

@@ -13,7 +13,8 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// An audit record without secrets. Its hashes are those of the original.
+/// An audit record with its secrets removed. It keeps the original's hashes, which therefore may
+/// not match its contents.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RedactedAuditRecord {
     pub cluster: ClusterName,
@@ -29,7 +30,8 @@ impl RedactedAuditRecord {
     }
 }
 
-/// Removes the values that were read from or written to objects. Their keys are JSON pointers.
+/// Removes the field values of Kubernetes objects from an audit entry. They are recognized by their
+/// keys, which are JSON pointers.
 fn remove_object_contents(detail: &mut Value) {
     match detail {
         Value::Array(items) => items.iter_mut().for_each(remove_object_contents),
@@ -65,7 +67,8 @@ pub async fn put_records(
         .await
 }
 
-/// Returns the records after a time and hash, oldest first.
+/// Returns one page of audit records, oldest first. `at` and `hash` identify the last record on the
+/// previous page.
 pub async fn list_records(
     store: &impl SqlBackend,
     (at, hash): &(Timestamp, Digest),

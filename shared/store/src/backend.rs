@@ -31,8 +31,8 @@ pub trait SqlBackend: Send + Sync {
     }
     /// Returns the index that is searched if the database can't compare embeddings.
     fn vector_index(&self) -> &VectorIndex;
-    /// Drops the partitions of a table of measures that end before a time, and returns the number
-    /// of their rows.
+    /// Drops the partitions of a metric summary table that end before the given time, and returns
+    /// the number of rows in them.
     fn drop_partitions(&self, _: &Table, _: i64) -> impl Future<Output = PortResult<u64>> + Send {
         async { Ok(0) }
     }

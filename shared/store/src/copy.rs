@@ -21,7 +21,8 @@ pub struct CopiedTable {
     pub different: u64,
 }
 
-/// Copies all rows. Each is read back and compared. Can be repeated after an error.
+/// Copies all rows, then reads each back and compares it with its source. It is safe to run the
+/// copy again after an error.
 ///
 /// # Errors
 /// Returns an error if a store does not answer, or `Damaged` if a row comes back with other

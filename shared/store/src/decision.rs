@@ -29,7 +29,7 @@ pub struct Decision {
     pub id: EntryId,
     /// Time of the decision, by the coordinator's clock.
     pub made_at: Timestamp,
-    /// Time of the last change of state, or of the evidence in `by_others` if that is later.
+    /// Time of the last state change, or of the manual change in `by_others` if that is later.
     pub changed_at: Timestamp,
     pub agent: AgentKind,
     pub incident: IncidentId,
@@ -41,7 +41,7 @@ pub struct Decision {
     pub undoes: Option<EntryId>,
     /// The action that the agent proposed, and its reasons.
     pub proposal: Proposal,
-    /// The facts about the service that the coordinator passed to the rules.
+    /// The input that the coordinator passed to the policy rules for this proposal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked: Option<RuleQuestion>,
     /// The limits that the proposal violated, if it was denied.
@@ -51,7 +51,7 @@ pub struct Decision {
     pub approved_by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<Outcome>,
-    /// Evidence of a change that people made themselves when Picket did not act.
+    /// A change that users made manually when Picket did not act.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_others: Option<ForeignEvidence>,
     /// All states of the entry, with the time of each change.
@@ -130,10 +130,10 @@ impl Batch {
         }
     }
 
-    /// Creates a batch from one-minute measures.
+    /// Creates a batch from one-minute metric summaries.
     ///
     /// # Errors
-    /// Returns `Refused` if a measure is invalid.
+    /// Returns `Refused` if a summary is invalid.
     pub fn from_measures(measures: Vec<Measure>) -> PortResult<Self> {
         match measures.iter().find_map(Measure::validation_error) {
             Some(why) => Err(PortError::refused("a measure", why)),

@@ -58,8 +58,8 @@ pub struct TeamDocument {
     pub added_at: Timestamp,
     /// The remedies that the runbook recommends, by cause.
     pub supports: Vec<(Cause, Vec<RemediationKind>)>,
-    /// The person who confirmed `supports`. Until then, diagnoses may cite the document, but do not
-    /// use its causes and remedies.
+    /// The user who confirmed the remedies in `supports`. Until someone has, diagnoses may cite the
+    /// runbook, but do not use its causes and remedies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_by: Option<String>,
     pub passages: u32,
@@ -280,8 +280,8 @@ async fn documents_with_words(
         .collect())
 }
 
-/// Returns the number, the text and the embedding of each passage. Embeddings stay text, because
-/// only few of them are needed.
+/// Returns the number, text and embedding of each passage. Embeddings are not parsed here, because
+/// the caller needs only a few of them.
 async fn load_passages(
     store: &impl SqlBackend,
     id: &str,

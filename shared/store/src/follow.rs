@@ -8,25 +8,25 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, Coordinator, PortResult};
 use serde::de::DeserializeOwned;
 
-/// Maximum number of ended entries to read when the ledger no longer has all changes since the last
-/// step. The ledger keeps fewer entries.
+/// Maximum number of finished ledger entries to read when the ledger has compacted changes that
+/// were not read yet. It is higher than the number that the ledger keeps.
 const ENDED_ENTRIES_MAX: usize = 10_000;
-/// Maximum number of pages of changes per step. The limit leaves time for queries and other work.
+/// Maximum number of pages of ledger changes that one poll reads, so that it does not delay queries
+/// to the store.
 const PAGES_PER_STEP_MAX: usize = 16;
 /// Maximum number of ledger entries per batch.
 const ENTRIES_PER_BATCH: usize = 100;
 /// Maximum number of messages per batch.
 const MESSAGES_PER_BATCH: usize = 50;
-/// Maximum size of an incident record. The follower ignores larger records, because no incident is
-/// that large.
+/// Maximum size of an incident record on the bus. Larger records are ignored, because no real
+/// incident is that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
-/// Number of steps after which the follower reads the bus from the beginning again. A bus that was
-/// recreated restarts its revision numbers, so the follower would otherwise miss the first
-/// messages.
+/// Number of polls after which the bus is read from the beginning again. A recreated bus restarts
+/// its revision numbers, so its first messages would otherwise be missed.
 const STEPS_PER_RESCAN: u32 = 600;
 
-/// The read positions in the ledger and on the bus. After a start, the follower reads both from the
-/// beginning, so it misses no record that they still hold.
+/// Copies new records from the ledger and the bus to the store, and tracks how far it has read.
+/// After a start, it reads both from the beginning, so it misses no record that they still hold.
 #[derive(Debug, Default)]
 pub struct Follower {
     ledger: u64,
@@ -36,21 +36,21 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Reads the new records once. A position advances only after the owner has accepted the
-    /// records.
+    /// Polls the ledger and the bus once. A read position advances only after the records are
+    /// durable.
     ///
     /// # Errors
-    /// Returns an error if the ledger or the bus does not answer, if the owner does not accept a
-    /// batch, or if the store does not accept the batches in the journal. Call the function again
-    /// after an error.
+    /// Returns an error if the ledger or the bus does not answer, if a batch cannot be saved, or if
+    /// the store does not accept the batches in the journal. Call the function again after an
+    /// error.
     pub async fn step<S: Store>(
         &mut self,
         ledger: &impl Coordinator,
         bus: &impl Bus,
         owner: &StoreOwner<S>,
     ) -> PortResult<()> {
-        // An error here does not end the step, because the owner accepts records without its
-        // database.
+        // A failed flush does not end the poll, because new records can still go to the journal
+        // while the database is down.
         let caught_up = owner.flush_journal().await;
         let followed = self.follow_ledger(ledger, owner).await;
         self.follow_bus(bus, owner).await?;

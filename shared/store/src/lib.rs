@@ -1,11 +1,11 @@
-//! Long-term storage for decisions, incidents, measures and the team's runbooks. The store keeps
-//! records longer than the ledger and the bus do.
+//! Long-term storage for decisions, incidents, metric summaries and the team's runbooks. The store
+//! keeps records longer than the ledger and the bus do.
 //!
 //! The port [`Store`] has two implementations: SQLite and PostgreSQL. One process owns the store.
 //! It reads the ledger and the bus ([`Follower`]), writes the records ([`StoreOwner`]) and answers
 //! queries from other processes.
 //!
-//! The store serves as evidence only. No component reads it to decide whether an action is allowed.
+//! The store is for information only. No component reads it to decide whether an action is allowed.
 
 mod audit;
 mod backend;

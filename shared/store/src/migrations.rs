@@ -19,8 +19,8 @@ const MIGRATIONS: [Migration; 3] = [
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
     name: "decisions and incidents",
-    // Ids are not unique over time: a new group of coordinators restarts its counter, and a
-    // workload can have the same problem twice.
+    // An id alone is not a key: a recreated coordinator cluster numbers its entries from the start,
+    // and an incident id is reused when a workload has the same problem again.
     up: "
         CREATE TABLE decisions (
             id TEXT NOT NULL, made_at BIGINT NOT NULL, changed_at BIGINT NOT NULL,

@@ -1,5 +1,5 @@
-//! Queries from other processes to the owner of the store, and its answers. The bus carries both as
-//! JSON.
+//! Requests from other processes to the process that owns the database, and its responses. The bus
+//! carries both as JSON.
 
 use crate::confirmation::RunbookConfirmation;
 use crate::documents::TeamDocument;
@@ -16,23 +16,23 @@ use picket_core::time::Timestamp;
 use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage};
 use serde::{Deserialize, Serialize};
 
-/// The bus subject on which the owner receives queries.
+/// The bus subject on which the process that owns the database receives requests.
 pub const QUERY_SUBJECT: &str = "picket.store";
 
 /// Maximum size of an answer in bytes of JSON, unless a single record is larger. The limit can
 /// exceed the 1 MiB that the bus accepts per message, because the bus compresses the answer.
 const ANSWER_BYTES_MAX: usize = 2 << 20;
 
-/// A query for the owner of the store. `since_ms` is relative to the current time of the owner's
-/// clock, because the clock of a demo differs from the users' clocks.
+/// A request to the process that owns the database. `since_ms` counts back from that process's
+/// current time, because in a demo its clock differs from the caller's.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub enum Question {
     Status,
-    /// Removes records that are past the configured retention. A query over the bus cannot remove
-    /// more.
+    /// Removes records that are past the configured retention. It has no parameters, so a bus
+    /// client cannot remove newer records.
     Prune,
-    /// Lists the actions that agents in Observe would have taken.
+    /// Lists the actions that agents would have taken if they had not been in observe-only mode.
     ShadowedActs {
         since_ms: i64,
         agent: Option<AgentKind>,
@@ -50,7 +50,7 @@ pub enum Question {
     SeenBefore {
         incident: IncidentOccurrence,
     },
-    /// Adds one-minute measures.
+    /// Adds one-minute metric summaries.
     PutMeasures {
         measures: Vec<Measure>,
     },
@@ -88,7 +88,7 @@ pub enum Question {
     /// Records that a user has confirmed the remedies that a runbook recommends.
     ConfirmDocument {
         confirmation: RunbookConfirmation,
-        /// The user's signature of [`RunbookConfirmation::statement`].
+        /// The user's signature of [`RunbookConfirmation::bytes_to_sign`].
         signature: String,
     },
     /// Lists the runbooks whose ids follow `after`.
@@ -102,8 +102,8 @@ pub enum Question {
     },
 }
 
-/// An answer of the owner. `next` is the value of `after` for the next page, and `None` on the last
-/// page.
+/// A response from the process that owns the database. `next` is the value of `after` for the next
+/// page, and `None` on the last page.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub enum Answer {

@@ -5,9 +5,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Keys whose values are names or come from a closed list. Redaction would damage some of them: the
-/// number in an entry's id looks like a telephone number. All other texts are redacted, including
-/// those of fields that are added later.
+/// Keys whose values are names or enum variants. Redaction would damage some of them: the number in
+/// an entry's id looks like a telephone number. All other texts are redacted, including those of
+/// fields that are added later.
 const UNREDACTED_KEYS: &[&str] = &[
     "id",
     "incident",

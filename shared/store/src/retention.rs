@@ -12,16 +12,16 @@ use serde::{Deserialize, Serialize};
 /// How long the baselines of a service are kept after they were last saved. By then, the weekly
 /// pattern that the detector learned has expired.
 pub const KEEP_BASELINES_MS: i64 = 21 * 86_400_000;
-/// Number of rows that one statement removes, apart from rows with the same time. The limit keeps
-/// the statements short, because writes wait for them.
+/// Number of rows that one `DELETE` removes; it may remove more if rows share a timestamp. The
+/// limit keeps the statements short, because writes wait for them.
 const ROWS_PER_STATEMENT: u32 = 5_000;
 
-/// Retention times of records. Grades are kept as long as decisions.
+/// How long each kind of record is kept. Users' reviews of diagnoses are kept as long as decisions.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Retention {
     pub decisions_ms: i64,
     pub incidents_ms: i64,
-    /// In the order of [`MeasureInterval::ALL`].
+    /// Retention of metric summaries for each resolution, in the order of [`MeasureInterval::ALL`].
     pub measures_ms: [i64; 3],
     pub audit_ms: i64,
 }

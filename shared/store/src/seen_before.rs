@@ -21,7 +21,8 @@ const SELECT_EARLIER_INCIDENTS: &str = "
 const SELECT_DECISIONS_OF_INCIDENT: &str =
     "SELECT body FROM decisions WHERE incident = $1 AND service = $2";
 
-/// The fields of an incident that tell whether it repeats another.
+/// The fields of an incident that are needed to decide whether it is a recurrence of an earlier
+/// one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct IncidentOccurrence {
     pub id: IncidentId,
@@ -50,11 +51,12 @@ struct StoredIncident {
     incident: IncidentOccurrence,
 }
 
-/// How often a service had the same first symptom, and how the observer graded the actions.
+/// How often a service has had an incident with the same first symptom, and how often each kind of
+/// remedy helped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecurrenceSummary {
     times: u64,
-    /// True if older incidents were not compared.
+    /// True if the search reached its limit, so older incidents may be missing from the count.
     may_be_more: bool,
     helped: BTreeMap<RemediationKind, u64>,
     did_not_help: BTreeMap<RemediationKind, u64>,

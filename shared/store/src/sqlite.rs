@@ -1,5 +1,5 @@
-//! The SQLite implementation of the store. It is the default, for a mesh whose dashboard has a
-//! disk.
+//! The SQLite implementation of the store. It is the default, and needs a persistent disk for the
+//! dashboard process.
 
 use crate::backend::{DatabaseInfo, SqlBackend};
 use crate::migrations::{

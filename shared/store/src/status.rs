@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 const SELECT_VERSION_AND_CREATION_TIME: &str =
     "SELECT COALESCE(MAX(version), 0), MIN(at) FROM versions";
-/// Counts series, because counting their measures would take too long.
+/// Counts metric series, because counting all of their summaries would take too long.
 const SELECT_SERIES_STATUS: &str = "
     SELECT COUNT(*),
         COALESCE((SELECT MIN(at) FROM measures_60m), (SELECT MIN(at) FROM measures_1m)),
@@ -25,7 +25,7 @@ pub struct StoreStatus {
     pub size_bytes: u64,
     pub decisions: TableStatus,
     pub incidents: TableStatus,
-    /// The team's documents.
+    /// The team's runbooks.
     #[serde(default)]
     pub documents: TableStatus,
     #[serde(default)]
@@ -34,14 +34,14 @@ pub struct StoreStatus {
     pub audit: TableStatus,
     #[serde(default)]
     pub baselines: TableStatus,
-    /// The number of series, and the time range of their measures.
+    /// The number of metric series, and the time range of their summaries.
     #[serde(default)]
     pub series: TableStatus,
-    /// True if the measures are in hypertables of TimescaleDB.
+    /// True if the metric summaries are in TimescaleDB hypertables.
     #[serde(default)]
     pub hypertables: bool,
-    /// True if the database compares embeddings with an index. Otherwise the owner of the store
-    /// compares all of them.
+    /// True if PostgreSQL searches embeddings with a pgvector index. Otherwise Picket compares all
+    /// of them in memory.
     #[serde(default)]
     pub pgvector: bool,
 }

@@ -34,8 +34,8 @@ impl Table {
         }
     }
 
-    /// Defines a table of measures. On a key conflict, the row with the higher count is kept,
-    /// because an agent that restarts during an interval has seen only part of it.
+    /// Defines a table of metric summaries. On a key conflict, the row with the higher count is
+    /// kept, because an agent that restarts during an interval has seen only part of it.
     const fn for_measures(name: &'static str) -> Self {
         Self::new(name, 2, "at, series, count, sum, min, max, sketch")
             .replaced_if("excluded.count > known.count")
@@ -65,15 +65,16 @@ impl Table {
     }
 }
 
-/// Comparing the bodies avoids disk writes that change nothing: after each start, the follower
-/// reads the ledger and the bus from the beginning.
+/// A row is replaced only if its body has changed. This avoids needless disk writes after each
+/// start, when the whole ledger and bus are read again.
 pub const DECISIONS: Table = Table::new(
     "decisions",
     2,
     "id, made_at, changed_at, state, agent, incident, service, body",
 )
 .replaced_if("excluded.changed_at >= known.changed_at AND excluded.body <> known.body");
-/// Keeps only the first diagnosis that names the decision, because that one led to it.
+/// Stores the diagnosis that led to each decision. Later diagnoses that refer to the same decision
+/// do not replace it.
 pub const DECISION_INPUTS: Table =
     Table::new("decision_inputs", 2, "decision, incident, seen_at, body");
 pub const INCIDENTS: Table = Table::new(
@@ -83,7 +84,8 @@ pub const INCIDENTS: Table = Table::new(
 )
 .replaced_if("excluded.updated_at >= known.updated_at AND excluded.body <> known.body");
 pub const GRADES: Table = Table::new("grades", 2, "incident, at, correct, body");
-/// The hash is the key, because an actuator on a new disk numbers its records from 1 again.
+/// The key uses the hash instead of the sequence number, because an actuator on a new disk numbers
+/// its records from 1 again.
 pub const AUDIT: Table = Table::new("audit", 2, "at, hash, cluster, seq, body");
 pub const BASELINES: Table =
     Table::new("baselines", 2, "agent, service, at, body").replaced_if("excluded.at >= known.at");
@@ -92,7 +94,8 @@ pub const SERIES: Table = Table::new("series", 1, "id, service, name, used_until
 pub const MEASURES_1M: Table = Table::for_measures("measures_1m");
 pub const MEASURES_10M: Table = Table::for_measures("measures_10m");
 pub const MEASURES_60M: Table = Table::for_measures("measures_60m");
-/// The steps that must be aggregated again, with one row for each write that changed them.
+/// The ten-minute and hourly intervals that need another roll-up, with one row for each write that
+/// changed them.
 pub const STALE_STEPS: Table = Table::new("stale_steps", 3, "minutes, at, write_id");
 
 /// All tables but the one of migrations. A test compares them with the schema.

@@ -51,7 +51,8 @@ impl VectorIndex {
         Ok(best.map(|(_, (id, number))| (id.clone(), number)).collect())
     }
 
-    /// Makes the next search read a document again, even if its time has not changed.
+    /// Makes the next search reload a document's embeddings, even if its `added_at` has not
+    /// changed.
     pub async fn invalidate(&self, id: &str) {
         self.0.lock().await.remove(id);
     }

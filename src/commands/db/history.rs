@@ -75,7 +75,10 @@ pub async fn print_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Res
     table::print(
         ["SERIES", "TIME", "COUNT", "MEAN", "MIN", "P95", "MAX"],
         &measures.iter().map(row).collect::<Vec<_>>(),
-        &format!("no measures of {} for this period and step", args.workload),
+        &format!(
+            "no stored metrics of {} for this period and step",
+            args.workload
+        ),
     );
     Ok(())
 }

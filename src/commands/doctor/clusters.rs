@@ -63,7 +63,8 @@ async fn check_prometheus(cluster: &Cluster) -> CheckResult {
     }
 }
 
-/// Checks whether the observer can find out which workloads the cluster depends on (I13).
+/// Checks whether the observer has the permissions to find the workloads that the cluster itself
+/// depends on. Actions on those always need approval (invariant I13).
 async fn check_protected_workloads(cluster: &Cluster) -> CheckResult {
     let name = format!("{}: protected workloads", cluster.name);
     match with_timeout(async {
@@ -75,7 +76,7 @@ async fn check_protected_workloads(cluster: &Cluster) -> CheckResult {
     .await
     {
         Ok(missing) if missing.is_empty() => {
-            CheckResult::ok(name, "the observer can tell what the cluster depends on")
+            CheckResult::ok(name, "the observer can identify critical workloads")
         }
         Ok(missing) => CheckResult::warning(
             name,

@@ -169,7 +169,7 @@ fn without_password(repository: &str) -> String {
     format!("{scheme}://{host}/{path}")
 }
 
-/// Clones the newest state of a repository.
+/// Clones the latest commit of a git repository into a temporary directory.
 ///
 /// # Errors
 /// Returns an error if git fails. It does not ask for a password.

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Leases for other automation. Each write should carry the lease's token, and its target should
-/// reject lower tokens.
+/// Lets scripts and other tools take leases. Each of their writes should carry the lease's fencing
+/// token, and the system that they write to should reject lower tokens.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum HoldCommand {
     /// Acquire a lease on all given scopes, or fail if any is unavailable. Prints one fencing token

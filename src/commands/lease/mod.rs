@@ -32,7 +32,7 @@ pub enum LeaseCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Commands for other automation.
+    /// Commands with which scripts and other tools acquire, renew and release leases.
     #[command(flatten)]
     Hold(HoldCommand),
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Time between two queries.
+/// Time between two queries for the coordinator's leases.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A change of a scope's lease between two queries.

@@ -36,7 +36,8 @@ pub struct HistorySync {
     writes_measures: bool,
     loading: JoinSet<Vec<(ServiceId, LearnedServiceState)>>,
     clusters: BTreeMap<ClusterName, ClusterUploads>,
-    /// The fingerprint with which each incident was looked up.
+    /// For each incident, the fingerprint that was last used to search the store for earlier
+    /// occurrences.
     looked_up: BTreeMap<IncidentId, String>,
     lookup: JoinSet<(IncidentId, Option<String>)>,
 }
@@ -113,7 +114,7 @@ impl HistorySync {
     }
 }
 
-/// Tracks the uploads of one cluster's measures and baselines to the store.
+/// Tracks the uploads of one cluster's metric summaries and baselines to the store.
 #[derive(Default)]
 struct ClusterUploads {
     measures: JoinSet<()>,
@@ -155,7 +156,7 @@ impl ClusterUploads {
             .collect();
         let (bus, question) = (bus.clone(), |measures| Question::PutMeasures { measures });
         self.measures
-            .spawn(async move { send_records(&bus, "store measures", measures, question).await });
+            .spawn(async move { send_records(&bus, "store metrics", measures, question).await });
     }
 
     fn send_baselines(

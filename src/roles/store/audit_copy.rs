@@ -13,7 +13,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Kept small, because redacting the records blocks the actuator's main loop.
 const RECORDS_PER_READ: usize = 50;
 
-/// Never returns. It has its own connections, so no action depends on the bus or the store.
+/// Copies the actuator's audit records to the store and never returns. It opens its own
+/// connections, so that actions do not depend on the bus or the store.
 pub async fn copy_audit_log(wiring: &Wiring, cluster: &str) {
     let open = || async {
         let file = wiring

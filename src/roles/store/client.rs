@@ -16,7 +16,7 @@ const BACKOFF: Backoff = Backoff {
 /// The first failures are not logged, because the dashboard may start after the other roles.
 const FAILURES_BEFORE_WARNING: u32 = 8;
 
-/// Sends a query to the dashboard process, which owns the store, and returns the response.
+/// Sends a query to the dashboard process, which runs the store, and returns the response.
 pub async fn query_store(bus: &JetStreamBus, question: &Question) -> anyhow::Result<Answer> {
     let text = match bus.ask(QUERY_SUBJECT, serde_json::to_vec(question)?).await {
         Err(PortError::NotFound { .. }) => bail!(

@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-/// Maximum number of steps. A correct history of a run needs far fewer.
+/// Maximum number of steps in the linearizability search. A correct history needs far fewer.
 pub const SEARCH_STEPS_MAX: u64 = 5_000_000;
 
 /// The result of a search.

@@ -3,7 +3,7 @@
 
 use crate::history::{LockRequest, LockResponse, Operation};
 
-/// The holder of the lock.
+/// The current lease on the modelled lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Holder {
     /// `None` if the answer with the token was lost.
@@ -18,8 +18,8 @@ pub struct Lock {
     /// The highest token known to have been granted.
     pub last: u64,
     pub holder: Option<Holder>,
-    /// The earliest possible current time. A lease was seen to have expired, so calls that ended
-    /// before this time cannot come next.
+    /// A lower bound for the current time, raised when a lease is seen to have expired. Calls that
+    /// ended before it cannot be ordered next.
     pub now_us: u64,
 }
 

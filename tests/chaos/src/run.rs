@@ -23,7 +23,8 @@ const WRITER_COUNT: u32 = 20;
 const REGISTER_COUNT: usize = 5;
 /// Deadline of a writer's call. It is short, so that some outcomes stay unknown.
 const WRITER_CALL_TIMEOUT_MS: u64 = 3_000;
-/// After healing, every node must serve within this time. It allows for other load on the machine.
+/// After all faults have ended, every node must serve within this time. It allows for other load on
+/// the machine.
 const HEAL_DEADLINE_S: u64 = 45;
 /// Deadline of a call that must be answered.
 const LONG_TIMEOUT_MS: u64 = 40_000;
@@ -111,7 +112,7 @@ async fn run_schedule(
     let mut findings = Vec::new();
     match wait_until_serving(group).await {
         Ok(took) => println!(
-            "every node served {:.1} s after the healing",
+            "every node served {:.1} s after the faults ended",
             took.as_secs_f64()
         ),
         Err(error) => findings.push(format!("not healed: {error}")),

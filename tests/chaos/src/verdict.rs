@@ -22,7 +22,7 @@ pub struct RunReport {
     pub refused: u64,
     /// Writes attempted after the end of their lease.
     pub late: u64,
-    /// Steps of the search for a sequential order.
+    /// Number of steps that the linearizability search took.
     pub steps: u64,
     /// Acknowledged commands that were sent again at the end.
     pub resent: u64,
@@ -143,7 +143,7 @@ fn check_tokens(scope: usize, granted: &[(u64, &Operation)]) -> Vec<String> {
         }
         if operation.ended_us < began_us_max {
             found.push(format!(
-                "scope {scope}: token {token} was known before a lower one was asked for (I2)"
+                "scope {scope}: token {token} was granted before a lower one was requested (I2)"
             ));
         }
         began_us_max = began_us_max.max(operation.began_us);

@@ -22,7 +22,7 @@ const LEASE_END_MARGIN_MS: u64 = 250;
 /// Maximum number of polls for a place in the queue.
 const QUEUE_POLLS_MAX: u32 = 30;
 
-/// The registers, each protected by the scope with the same number.
+/// The state that all writers share: the registers and the flag that stops the writers.
 pub struct SharedState {
     /// One register for each scope.
     pub registers: Vec<Register>,
@@ -54,7 +54,7 @@ pub struct GrantedLease {
     pub holds_until_us: u64,
 }
 
-/// What a writer recorded.
+/// The calls, leases and errors that one test client recorded for the checks after the run.
 #[derive(Debug, Default)]
 pub struct WriterRecord {
     /// The writer's calls, each with the index of its scope.
@@ -252,8 +252,8 @@ impl Writer {
             priority: LeasePriority::Repair,
         };
         let (began_us, request_id) = (clock::now_us(), self.next_id());
-        // The lease was granted after this time. An earlier, unanswered call may have
-        // been the one that took it.
+        // A lower bound for when the lease is granted. An earlier poll whose response was lost may
+        // already have acquired it.
         let mut since_us = began_us;
         let mut call = Operation {
             client: self.number,

@@ -34,7 +34,7 @@ const MEMORY_GROWTH_MAX_MB: u64 = 120;
 const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
 /// How long to wait for an answer or the end of the connection.
 const RESPONSE_WAIT: Duration = Duration::from_millis(40);
-/// The node whose certificate is misused. The other nodes are fuzzed with it.
+/// The node whose certificate the fuzzer uses to connect to the other nodes.
 const SENDER_NODE_ID: u64 = 2;
 
 /// ALPN protocols offered in the handshake. The last two are unknown to the node.

@@ -286,7 +286,7 @@ fn rejects_invalid_histories() {
             ],
         ),
     ] {
-        assert!(!is_linearizable(&history), "not found: {why}");
+        assert!(!is_linearizable(&history), "violation not detected: {why}");
     }
 }
 

@@ -9,10 +9,10 @@ use crate::id::Id;
 use crate::setup::TARGET_COUNT;
 use crate::sink::TargetReading;
 
-/// The progress of a claim.
+/// How far an actuator has got with executing one ledger entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClaimStage {
-    /// The claim was sent and is not answered.
+    /// The actuator has asked the coordinator for permission to execute, and has no response yet.
     Sent,
     /// A write was sent and is not answered.
     Writing {
@@ -46,7 +46,7 @@ pub struct JournaledClaim {
     pub id: Id,
     /// The actuator's epoch when it started the claim.
     pub epoch: u8,
-    /// The permit's token.
+    /// The fencing token of the permit.
     pub token: u8,
     /// The targets as read before the claim.
     pub before: [TargetReading; TARGET_COUNT],
@@ -58,7 +58,7 @@ pub struct JournaledClaim {
 /// A process that registers as the cluster's actuator.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash, Default)]
 pub struct Actuator {
-    /// Its epoch; 0 until it registers.
+    /// The epoch that the coordinator assigned at registration; 0 until then.
     pub epoch: u8,
     /// The claim in progress.
     pub job: Option<JournaledClaim>,

@@ -43,7 +43,7 @@ pub fn search_all_states(setup: Setup) -> SearchResult {
     // The checker also reports that it is done if it stopped at the limit.
     assert!(
         checker.is_done() && checker.state_count() < VISITED_STATES_MAX,
-        "{}: given up after {} visits",
+        "{}: the search stopped at its limit after {} states",
         setup.name,
         checker.state_count()
     );

@@ -61,7 +61,7 @@ pub const GENERATION: Setup = Setup {
 };
 
 /// A write is sent again after a status update, while a second actuator takes over and other
-/// writers change the target or remove its fence.
+/// writers change the target or remove its fencing token.
 pub const RETRY: Setup = Setup {
     name: "retry",
     bounds: Bounds {
@@ -228,9 +228,9 @@ pub const WITHDRAWAL: Setup = Setup {
     ..Setup::DEFAULTS
 };
 
-/// A cost-saving action and a repair act on one target, and both settle. Then the observer finds a
-/// regression or a user requests an undo, while another writer and the next action may have
-/// changed the target.
+/// A cost-saving action and a repair act on one target, and both finish with a good grade. Then the
+/// observer finds a regression or a user requests an undo, while another writer and the next action
+/// may have changed the target.
 pub const LATE_UNDO: Setup = Setup {
     name: "late undo",
     acts: &[
@@ -361,7 +361,7 @@ pub const TWO_TARGETS: Setup = Setup {
     ..Setup::DEFAULTS
 };
 
-/// Two observers, only one of them current, and late grades.
+/// Two observers, of which one has been replaced, and grades that arrive late.
 pub const OBSERVERS: Setup = Setup {
     name: "observers",
     bounds: Bounds {

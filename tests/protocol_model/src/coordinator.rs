@@ -20,7 +20,7 @@ use crate::rules::{Rule, Rules};
 use crate::setup::{ACTUATORS, AGENTS, LEDGER_SLOTS, Phase, SCOPES, TARGET_COUNT};
 use crate::sink::TargetReading;
 
-/// What the ledger records about a claim.
+/// The ledger's record that an actuator has started to execute an entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Claim {
     /// Epoch of the actuator that claimed.
@@ -34,7 +34,7 @@ pub struct Claim {
 pub struct Entry {
     pub id: Id,
     pub state: EntryState,
-    /// The permit's token.
+    /// The fencing token of the entry's permit.
     pub token: u8,
     /// The number of emergency stops before the permit was issued.
     pub stop_epoch: u8,
@@ -49,9 +49,10 @@ pub struct Entry {
     /// The time at which the evidence was really read. Only the invariant checks use it.
     pub evidence_read_at: u8,
     pub claim: Option<Claim>,
-    /// Writes reported as landed, as bits.
+    /// Bitmask of the writes that the actuator reported as applied.
     pub landed: u8,
-    /// True if a write was recognised only by the target's content.
+    /// True if a write was recognised only by the target's content, not by its action id
+    /// annotation.
     pub by_content: bool,
     /// True once it is proven that none of the entry's writes can still take effect.
     pub fenced: bool,
@@ -61,24 +62,24 @@ pub struct Entry {
     pub regressed: bool,
     /// True if a user resolved it.
     pub resolved: bool,
-    /// True if the entry is settled but pages a user, because a regression was found later and has
-    /// not been undone.
+    /// True if the entry has finished but pages a user, because a regression was found later and
+    /// has not been undone.
     pub pages: bool,
 }
 
-/// The holder of a scope.
+/// Who holds the lease on a scope.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Holder {
-    /// The slot of an entry.
+    /// The ledger entry in this slot.
     Entry(u8),
-    /// Other automation, with its token.
+    /// Automation outside Picket, with the fencing token of its lease.
     Other(u8),
 }
 
 /// The conditions that must be met before a user can release STOP after a restore.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RestoreConditions {
-    /// Targets whose fence was confirmed at the new restore epoch.
+    /// For each target, whether its fencing token was raised to the new restore epoch.
     pub fenced: [bool; TARGET_COUNT],
     /// Actuators whose journal was uploaded.
     pub uploaded: [bool; ACTUATORS],
@@ -89,8 +90,8 @@ pub struct RestoreConditions {
 }
 
 impl RestoreConditions {
-    /// Returns true if the waiting time has passed, all targets are fenced and all journals are
-    /// uploaded, so that a user may release the restore. Disabled rules are skipped.
+    /// Returns true if the waiting time has passed, all fencing tokens are raised and all journals
+    /// are uploaded, so that a user may release STOP after the restore. Disabled rules are skipped.
     #[must_use]
     pub fn are_met(&self, rules: Rules) -> bool {
         (self.waited || !rules.has(Rule::M13Wait))
@@ -102,9 +103,9 @@ impl RestoreConditions {
 /// The replicated state.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Coordinator {
-    /// The restore epoch.
+    /// Number of restores from a backup so far.
     pub restore_epoch: u8,
-    /// Number of tokens granted since the last restore.
+    /// Number of fencing tokens granted since the last restore.
     pub tokens: u8,
     /// Number of actuator epochs issued.
     pub actuator_epochs: u8,
@@ -122,7 +123,7 @@ pub struct Coordinator {
     pub keep_undos: bool,
     /// Number of STOPs so far.
     pub stop_epoch: u8,
-    /// The phase of each agent.
+    /// The autonomy phase of each agent.
     pub phases: [Phase; AGENTS],
     /// Actions whose incident has severity 1 or 2, as bits.
     pub severe: u8,
@@ -132,11 +133,11 @@ pub struct Coordinator {
     pub blind: bool,
     /// The replicated clock.
     pub clock: u8,
-    /// The newest facts.
+    /// The newest cluster state that an observer has reported.
     pub facts: Option<Facts>,
-    /// How often disruption budget was released.
+    /// Number of times that a reservation of disruption budget was released.
     pub releases: u8,
-    /// Groups in cooldown, as bits.
+    /// Bitmask of the action groups whose cooldown is running.
     pub cooling: u8,
     /// The open conditions of a restore; `None` if there was none or it is complete.
     pub gates: Option<RestoreConditions>,

@@ -76,7 +76,9 @@ impl Invariant {
             Self::I2 => {
                 "every granted token is above every earlier one of its scope, across a restore too"
             }
-            Self::I3 => "no sink accepts a write or a fence with a token below one it has accepted",
+            Self::I3 => {
+                "no target accepts a request with a fencing token below one it has accepted"
+            }
             Self::I4 => {
                 "the budget covers the action's cost, the pods reserved or taken down by picket, \
                  and those of others in the newest reading"

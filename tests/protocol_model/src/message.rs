@@ -16,9 +16,9 @@ pub enum Verdict {
     },
     /// No write took effect, and none will.
     Absent,
-    /// Some writes landed, or the outcome is unknown.
+    /// Only some writes took effect, or the outcome is unknown.
     CannotTell {
-        /// Writes that are known to have landed, as bits.
+        /// Bitmask of the writes that are known to have taken effect.
         landed: u8,
         /// True if the other writes are proven to have had no effect, so the action was applied
         /// partially.
@@ -37,14 +37,14 @@ pub enum Grade {
     Inconclusive,
 }
 
-/// Facts read by an observer.
+/// An observer's report on the state of the cluster.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Facts {
     /// The observer's epoch.
     pub epoch: u8,
-    /// The number of the reading.
+    /// The sequence number of the report within the observer's epoch.
     pub seq: u8,
-    /// The coordinator time obtained before reading.
+    /// The coordinator time that the observer obtained before it read the cluster.
     pub echo: u8,
     /// The coordinator's count of budget releases at that time.
     pub releases: u8,
@@ -52,19 +52,19 @@ pub struct Facts {
     pub others: u8,
     /// Ground truth: the pods that others really took down.
     pub foreign: u8,
-    /// Ground truth: when the facts were read.
+    /// Ground truth: when the observer read the cluster.
     pub read_at: u8,
 }
 
 /// A message in flight.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Message {
-    /// A claim of an actuator.
+    /// An actuator's request to start executing a permitted entry.
     Claim {
         id: Id,
         /// The actuator's epoch.
         epoch: u8,
-        /// The permit's token.
+        /// The fencing token of the permit.
         token: u8,
         /// The targets as read before the claim.
         before: [TargetReading; TARGET_COUNT],
@@ -105,7 +105,7 @@ pub enum Message {
         /// The stop epoch that the user saw.
         stop_epoch: u8,
     },
-    /// A user's request to promote an agent to the next phase.
+    /// A user's request to promote an agent to the next autonomy phase.
     Promote {
         agent: u8,
         to: Phase,
@@ -130,7 +130,7 @@ pub enum Message {
         /// The stop epoch that the user saw.
         stop_epoch: u8,
     },
-    /// Facts from an observer.
+    /// An observer's report on the state of the cluster.
     Facts(Facts),
     /// A grade from an observer.
     Grade {

@@ -1,12 +1,12 @@
-//! The state of an observer. It asks the coordinator for the time, then reads the
-//! cluster, then posts the facts.
+//! The state of an observer. It asks the coordinator for the time, then reads the cluster, then
+//! reports what it has read.
 
 /// What the coordinator returned before the observer reads the cluster.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PendingReading {
     /// Coordinator time.
     pub echo: u8,
-    /// Number of budget releases.
+    /// Number of times that a reservation of disruption budget was released.
     pub releases: u8,
     /// Entries with a reservation, as bits. Their disrupted pods count as Picket's own.
     pub reserved: u8,
@@ -17,8 +17,8 @@ pub struct PendingReading {
 pub struct Observer {
     /// Its epoch; 0 until it registers.
     pub epoch: u8,
-    /// Number of completed readings.
+    /// Number of cluster reports that it has sent.
     pub seq: u8,
-    /// The reading in progress.
+    /// The coordinator's response for the cluster read in progress.
     pub begun: Option<PendingReading>,
 }

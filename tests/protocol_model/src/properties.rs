@@ -1,5 +1,5 @@
-//! The invariants and witnesses as properties for the checker. Most invariants are checked in the
-//! step that could violate them, and two after every step.
+//! The invariants and the states that must be reachable, as properties for the checker. Most
+//! invariants are checked in the step that could violate them, and two after every step.
 
 use crate::actuator::writing::check_scopes;
 use crate::coordinator::Entry;

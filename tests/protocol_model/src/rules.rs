@@ -7,9 +7,9 @@ pub enum Rule {
     /// Only a compare-and-set that raises the fencing token proves that a write will not take
     /// effect. A read does not.
     M1,
-    /// A refused write does not prove that the write had no effect.
+    /// If a target refuses a write, an earlier copy of the same write may still have taken effect.
     M2,
-    /// The first attempt of a write requires the version named by the claim.
+    /// The first attempt of a write is conditional on the target version that the claim recorded.
     M3,
     /// After a crash or a failover, an actuator only determines the outcome of a claim and never
     /// resends its writes.
@@ -17,23 +17,25 @@ pub enum Rule {
     /// An undo requires that the target still has the original action's id and values. The read
     /// that checks this also supplies the version for the write.
     M5,
-    /// The claim checks the current severity.
+    /// When an actuator claims an entry, the coordinator checks again whether the incident's
+    /// current severity requires approval.
     M6,
     /// Approvals given before a STOP are void.
     M7,
     /// STOP stays set until it is released. Until then there is no permit, claim or promotion, and
     /// earlier permits are void.
     M8,
-    /// Facts and evidence carry a coordinator time that was obtained before they were read.
+    /// Observer reports and agents' evidence carry a coordinator time that was obtained before they
+    /// were read.
     M9Echo,
-    /// Older facts never replace newer ones.
+    /// An older observer report never replaces a newer one.
     M9Order,
-    /// A claim needs facts read after the last release of budget.
+    /// A claim needs an observer report that was read after disruption budget was last released.
     M10,
     /// A cooldown starts when the claim is resolved. While a claim of the same kind is
     /// unresolved, no other is allowed.
     M11,
-    /// An action with the state `Indeterminate` keeps its scope.
+    /// An action whose outcome is unknown (`Indeterminate`) keeps its lease.
     M12,
     /// Ids, tokens and epochs contain the restore epoch. Reports and grades from an old epoch are
     /// only recorded in the audit log.
@@ -50,7 +52,7 @@ pub enum Rule {
     M14End,
     /// An undo inherits the budget reservation of the original action.
     M14Budget,
-    /// A target refuses a token lower than one it has accepted.
+    /// A target refuses a write whose fencing token is lower than one it has accepted.
     SinkToken,
     /// The audit record is durable before the claim is sent.
     AuditFirst,
@@ -66,8 +68,8 @@ pub enum Rule {
     ProveGranted,
     /// An undo must reserve budget again if the original action has released its reservation.
     UndoAsksAnew,
-    /// An undo that reserves budget again needs facts that were read after the last release of
-    /// budget, as a claim does.
+    /// An undo that reserves disruption budget again needs an observer report that was read after
+    /// the last release of budget, as a claim does.
     UndoAsksFresh,
     /// A second STOP never allows undos that the first one blocked.
     StopOnlyTightens,
@@ -87,14 +89,14 @@ pub enum Rule {
     UnknownIsGuarded,
     /// Only an entry that is not claimed can be withdrawn.
     WithdrawUnclaimed,
-    /// An actuator withdraws permits only under the current epoch.
+    /// Only the current actuator can withdraw a permit; a replaced one cannot.
     WithdrawInOffice,
     /// A regression found after a good grade is undone only for cost-saving actions. Any other
     /// action has fixed a fault by then, which the undo would bring back.
     LateHarmOfSavings,
     /// Harm found after a good grade pages a user if its undo ends without effect.
     LateHarmPages,
-    /// The undo of a settled action that had to wait for its scope checks the budget again before
+    /// The undo of a finished action that had to wait for its scope checks the budget again before
     /// it gets its permit.
     LateUndoAsksAgain,
     /// A refused write is sent again only if a read shows nothing but status updates.

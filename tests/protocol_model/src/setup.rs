@@ -18,7 +18,8 @@ pub const AGENTS: usize = 2;
 /// Number of restore epochs: before and after a restore.
 pub const RESTORE_EPOCHS: usize = 2;
 
-/// An agent's phase.
+/// An agent's autonomy phase, which decides whether its actions are only recorded, need approval or
+/// run unattended.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "docs/protocol.md names them")]
 pub enum Phase {
@@ -32,7 +33,7 @@ pub enum Phase {
 pub struct ActionSpec {
     /// The proposing agent.
     pub agent: u8,
-    /// Scopes, as bits.
+    /// Bitmask of the scopes on which the action needs a lease.
     pub scopes: u8,
     /// The target of each write, in order. One or two writes.
     pub writes: &'static [u8],
@@ -53,7 +54,7 @@ pub struct ActionSpec {
 }
 
 impl ActionSpec {
-    /// One write to target 0 under scope 0, without cost.
+    /// An action with one write to target 0 under scope 0. It takes no pods down.
     pub const SINGLE_WRITE: Self = Self {
         agent: 0,
         scopes: 1,
@@ -89,7 +90,7 @@ pub struct Bounds {
     pub deadlines: bool,
     /// True if permits, queue places and approvals can expire.
     pub expiry: bool,
-    /// Resolutions by a user.
+    /// How often a user may resolve an action whose outcome is unknown.
     pub resolves: u8,
     /// True if the observer grades actions.
     pub grades: bool,
@@ -97,7 +98,7 @@ pub struct Bounds {
     pub regressions: bool,
     /// Undos requested by a user.
     pub undos: u8,
-    /// True if settled actions can still be undone, and be found harmful.
+    /// True if actions that finished with a good grade can still be found harmful and be undone.
     pub late: bool,
     /// Withdrawals sent by agents and actuators.
     pub withdrawals: u8,
@@ -113,9 +114,10 @@ pub struct Bounds {
     pub severity_rises: bool,
     /// True if workloads can become protected, and the observer can lose the rights to see that.
     pub guards: bool,
-    /// Ticks of the replicated clock. Evidence and facts are valid for one tick.
+    /// Ticks of the replicated clock. Agents' evidence and observer reports are valid for one tick.
     pub ticks: u8,
-    /// Readings of facts. With 0, facts are always recent.
+    /// How often observers may read the cluster and report. With 0, the coordinator's view is
+    /// always up to date.
     pub readings: u8,
     /// Registrations of observers after the first one.
     pub observer_registrations: u8,
@@ -123,7 +125,7 @@ pub struct Bounds {
     pub grade_messages: u8,
     /// Pods taken down by others.
     pub foreign_disruptions: u8,
-    /// True if pods can come back.
+    /// True if pods that an action took down can recover.
     pub heals: bool,
     /// True if cooldowns apply.
     pub cooldowns: bool,
@@ -145,7 +147,7 @@ pub struct Setup {
     pub name: &'static str,
     /// Actions that agents can propose.
     pub acts: &'static [ActionSpec],
-    /// The initial phase of each agent.
+    /// The initial autonomy phase of each agent.
     pub phases: [Phase; AGENTS],
     /// Number of pods that may be down at once.
     pub budget: u8,

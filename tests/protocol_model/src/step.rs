@@ -5,7 +5,8 @@ use crate::message::{Grade, Message};
 /// A step of the model: one atomic action of a process, of the network or of the environment.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
-    /// A message arrives. For a write or a fence, the answer either arrives too or is lost.
+    /// A message arrives. For a write or a request to raise a fencing token, the response either
+    /// arrives too or is lost.
     Deliver(Message, ResponseDelivery),
     /// An agent asks for the time and reads its evidence.
     ReadEvidence(u8),
@@ -54,7 +55,8 @@ pub enum Step {
     SendGrade(u8, u8, Grade),
     /// The monitoring window ends without a grade.
     WindowOver(u8),
-    /// A user resolves an entry. True means settled, false means failed.
+    /// A user resolves an entry whose outcome is unknown. True marks it as successful, false as
+    /// failed.
     Resolve(u8, bool),
     /// A user asks for an undo.
     RequestUndo(u8),
@@ -66,7 +68,7 @@ pub enum Step {
     Stop(bool),
     /// A user requests the release of STOP.
     SendRelease,
-    /// A user requests an agent's promotion to the next phase.
+    /// A user requests an agent's promotion to the next autonomy phase.
     SendPromotion(u8),
     /// A cooldown ends.
     CooldownOver(u8),
@@ -79,15 +81,15 @@ pub enum Step {
     ForeignWrite(u8, bool),
     /// A status update changes a target's version.
     StatusWrite(u8),
-    /// Another writer removes a target's token.
+    /// Another writer removes a target's fencing token.
     RemoveFence(u8),
     /// The replicated clock advances.
     Tick,
     /// An observer registers.
     RegisterObserver(u8),
-    /// An observer asks for the time.
+    /// An observer asks the coordinator for the time before it reads the cluster.
     BeginReading(u8),
-    /// An observer reads the cluster and posts the facts.
+    /// An observer reads the cluster and reports its state to the coordinator.
     Read(u8),
     /// A cause outside Picket takes a pod down.
     Disrupt,
@@ -97,7 +99,7 @@ pub enum Step {
     Backup,
     /// The backup is restored.
     Restore,
-    /// A target's fence is raised to the new restore epoch.
+    /// A target's fencing token is raised to the new restore epoch.
     RestoreFence(u8),
     /// An actuator's journal is uploaded.
     Upload(u8),

@@ -16,9 +16,9 @@ pub struct GroundTruth {
     pub claimed_by: [[u8; LEDGER_SLOTS]; RESTORE_EPOCHS],
     /// Entries with a durable audit record, as bits.
     pub audited: [u8; RESTORE_EPOCHS],
-    /// The newest token of each scope.
+    /// The newest fencing token granted for each scope.
     pub granted: [u8; SCOPES],
-    /// The highest token that each target has accepted.
+    /// The highest fencing token that each target has accepted.
     pub accepted: [u8; TARGET_COUNT],
     /// Groups in cooldown since the last resolution, as bits.
     pub cooling: u8,
@@ -26,13 +26,14 @@ pub struct GroundTruth {
     pub down: u8,
     /// Number of pods that others have taken down.
     pub foreign_down: u8,
-    /// The newest facts that reached the coordinator: epoch, number, pods taken down by others.
+    /// The newest observer report that reached the coordinator, as (observer epoch, sequence
+    /// number, pods taken down by others).
     pub newest: (u8, u8, u8),
     /// True if a STOP without permission for undos was set and has not been released.
     pub undos_withheld: bool,
     /// Actions whose workload needs manual approval, as bits.
     pub guarded: u8,
-    /// The stop epoch under which a user consented to each agent's phase.
+    /// For each agent, the number of emergency stops that the user had seen when promoting it.
     pub consent: [u8; AGENTS],
 }
 

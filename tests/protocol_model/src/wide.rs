@@ -104,7 +104,7 @@ pub const BUDGET: Setup = Setup {
     ..Setup::DEFAULTS
 };
 
-/// Two actions with a budget of one, and facts that expire.
+/// Two actions, a disruption budget of one pod, and observer reports that expire.
 pub const FACTS: Setup = Setup {
     name: "wide: facts",
     acts: &[

@@ -11,7 +11,7 @@ use stateright::Property;
 /// A state or event that must be possible.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Witness {
-    /// An action was claimed, landed and was reported.
+    /// An action was claimed, took effect and was reported.
     Applied,
     /// An action's writes were proven not to have taken effect.
     ProvenAbsent,
@@ -21,13 +21,13 @@ pub enum Witness {
     TwoClaims,
     /// Two claims are open at the same time.
     SideBySide,
-    /// An action was graded and settled.
+    /// An action was graded and reached the final state `Settled`.
     Settled,
     /// An action with a regression was undone.
     RolledBack,
     /// An undo failed, which pages a user.
     UndoFailed,
-    /// An action landed partially and was undone.
+    /// Only some writes of an action took effect, and the action was undone.
     PartUndone,
     /// An action was claimed after a user's approval.
     ApprovedClaim,
@@ -39,9 +39,9 @@ pub enum Witness {
     BothScopes,
     /// After an action was resolved and its cooldown ended, another one of its kind was claimed.
     ClaimAfterCooldown,
-    /// An action was claimed based on the facts of a second observer.
+    /// An action was claimed based on the report of a second observer.
     SecondObserverFacts,
-    /// The grade of a second observer settled an action.
+    /// The grade of a second observer finished an action.
     SecondObserverGrade,
     /// A second actuator determined the outcome of the first actuator's claim.
     TakenOver,
@@ -49,18 +49,21 @@ pub enum Witness {
     ClaimAfterRestore,
     /// A journal contained an action that the restored backup had lost.
     FoundInJournal,
-    /// An action landed after other automation had written under its lease.
+    /// An action took effect after other automation had written under its lease.
     AfterOther,
-    /// After a user resolved an entry, its fence was confirmed and the next action got the scope.
+    /// After a user resolved an entry, the target's fencing token was raised and the next action
+    /// got the lease.
     ResolvedThenFenced,
-    /// Both writes of an action landed.
+    /// Both writes of an action took effect.
     BothWrites,
     /// A write was ruled out on a newer version of the target, because the generation was
     /// unchanged.
     AbsentLater,
-    /// An action landed on a newer version than its claim names.
+    /// An action's write was retried and took effect on a newer target version than its claim
+    /// recorded.
     AppliedOnRetry,
-    /// An undo landed on a newer version than its claim names.
+    /// An undo's write was retried and took effect on a newer target version than its claim
+    /// recorded.
     UndoneOnRetry,
     /// An undo succeeded while STOP was set with permission for undos.
     UndoneUnderStop,
@@ -68,7 +71,7 @@ pub enum Witness {
     Stopped,
     /// An approved action was withdrawn, and the next one was claimed.
     WithdrawnForNext,
-    /// A settled action was undone.
+    /// An action that had already finished was undone.
     UndoneLate,
     /// Harm was found after a good grade, and its undo failed, which pages a user.
     LateHarmPaged,
@@ -156,7 +159,7 @@ impl Witness {
                 },
             ),
             Self::ClaimAfterCooldown => Property::sometimes(
-                "an action follows one of its kind",
+                "a second action of the same kind is claimed after the cooldown",
                 |setup: &Setup, s: &State| {
                     entries(s)
                         .filter(|e| e.claim.is_some() && !is_undo(e.id.slot))
@@ -213,7 +216,7 @@ impl Witness {
                 })
             }
             Self::ResolvedThenFenced => Property::sometimes(
-                "a resolved scope is fenced and passes on",
+                "the next action is claimed after a user resolved the previous one",
                 |_, s: &State| {
                     entries(s).any(|e| e.resolved && e.fenced) && count_claims(s, 0) >= 2
                 },
@@ -290,7 +293,8 @@ fn entries(s: &State) -> impl Iterator<Item = crate::coordinator::Entry> + '_ {
     s.coordinator.entries.iter().flatten().copied()
 }
 
-/// A second write is sent only when the first can no longer land.
+/// Returns true if the entry took effect after more than one write was sent. The retry must be the
+/// one that succeeded, because it is sent only when the first write can no longer apply.
 fn landed_on_retry(s: &State, entry: crate::coordinator::Entry) -> bool {
     let is_its_write = |m: &Message| matches!(m, Message::Write { id, .. } if *id == entry.id);
     entry.landed != 0 && s.network.iter().filter(is_its_write).count() > 1

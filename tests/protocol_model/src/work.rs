@@ -53,10 +53,10 @@ pub fn content_after_parent_writes(setup: &Setup, s: &State, parent: u8, sink: u
         .map(|w| written_content(parent, w))
 }
 
-/// What the targets show about an entry's writes.
+/// Which of an entry's writes are visible in its targets.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct WriteEvidence {
-    /// Writes that landed, as bits.
+    /// Bitmask of the writes that took effect.
     pub landed: u8,
     /// True if a write was recognised only by the target's content.
     pub by_content: bool,

@@ -36,7 +36,8 @@ pub fn apply_status_update(setup: &Setup, s: &mut State, sink: usize) -> bool {
     true
 }
 
-/// Another writer replaces a target with a copy that has no token. The generation stays the same.
+/// Another writer replaces a target with a copy that has no fencing token. The generation stays the
+/// same.
 pub fn remove_fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
     if s.counts.fence_removals == setup.bounds.fence_removals || s.sinks[sink].token == 0 {
         return false;
@@ -80,7 +81,8 @@ pub fn deliver_automation_write(setup: &Setup, s: &mut State, sink: u8, token: u
     true
 }
 
-/// A lease expires. The lease of an entry normally ends with the entry instead.
+/// Lets the lease on a scope expire. This applies to leases of other automation, and to that of an
+/// unresolved claim if the rule `LeaseCoversClaim` is off.
 pub fn lease_expires(setup: &Setup, s: &mut State, scope: usize) -> bool {
     let ends = match s.coordinator.leases[scope] {
         Some(Holder::Other(_)) => true,
@@ -147,8 +149,8 @@ pub fn begin_reading(setup: &Setup, s: &mut State, observer: usize) -> bool {
     true
 }
 
-/// The observer reads the cluster and posts the facts. It attributes pods that are down without
-/// a reservation to others.
+/// The observer reads the cluster and reports its state. It attributes pods that are down without a
+/// reservation to others.
 pub fn read_and_post_facts(setup: &Setup, s: &mut State, observer: usize) -> bool {
     let Some(begun) = s.observers[observer].begun.take() else {
         return false;
@@ -195,8 +197,8 @@ pub const fn recover_pods(setup: &Setup, s: &mut State, slot: u8) -> bool {
     true
 }
 
-/// The cluster starts to depend on an action's workload. The next facts show that, unless the
-/// observer lacks the rights to see it.
+/// The cluster starts to depend on an action's workload. The observer's next report shows that,
+/// unless the observer lacks the rights to see it.
 pub const fn mark_workload_protected(s: &mut State, slot: u8) -> bool {
     s.truth.guarded |= 1 << slot;
     if !s.coordinator.blind {

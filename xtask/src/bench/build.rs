@@ -13,8 +13,8 @@ pub struct BuiltPrograms {
     pub etcd_bench: PathBuf,
     /// The Cargo profile, including overrides from environment variables.
     pub profile: String,
-    /// Cargo's target folder. Measurements keep their data below it, so that
-    /// they are on the same disk.
+    /// Cargo's target folder. The benchmarked servers keep their data below it, so that they all
+    /// use the same disk.
     pub target: PathBuf,
 }
 

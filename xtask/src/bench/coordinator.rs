@@ -26,7 +26,7 @@ enum Baseline {
     Etcd,
 }
 
-/// The parts of the measurement.
+/// The benchmarks that `--only` can select.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
     /// Throughput of acquire and release with many clients.
@@ -54,7 +54,8 @@ pub struct CoordinatorOptions {
     /// Duration of each measurement.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Number of runs per load, alternating between the services. The median is reported.
+    /// Number of runs for each client count, alternating between Picket and etcd. The median is
+    /// reported.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// Number of times to kill the leader.
@@ -66,7 +67,7 @@ pub struct CoordinatorOptions {
     /// Size of the log for the restart measurement, in megabytes.
     #[arg(long, default_value_t = 1024)]
     log_mb: u64,
-    /// Run only these parts.
+    /// Run only these benchmarks.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
     /// Replace the table in this file with the results.
@@ -122,8 +123,8 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
         .with_context(|| format!("{}: cannot be removed", folder.display()))
 }
 
-/// Measures acquire and release. Each load gets a newly started service with empty data, and
-/// nothing else runs meanwhile.
+/// Measures the throughput of acquire-and-release cycles. Each run gets a newly started cluster
+/// with no data, and nothing else runs meanwhile.
 fn measure_cycles(
     programs: &BuiltPrograms,
     folder: &Path,
@@ -162,8 +163,8 @@ fn measure_cycles(
     Ok(rows)
 }
 
-/// Command-line options for one run of a load generator. Those of Picket and etcd take the same
-/// options.
+/// Command-line options for one run of a load generator. The generators for Picket and for etcd
+/// take the same options.
 struct LoadArguments {
     clients: String,
     connections: String,

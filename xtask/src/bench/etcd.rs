@@ -123,10 +123,10 @@ impl EtcdCluster {
         }
     }
 
-    /// Runs a load and returns its report.
+    /// Runs the load generator against the cluster and returns its JSON report.
     ///
     /// # Errors
-    /// Returns an error if the load fails.
+    /// Returns an error if the load generator fails.
     pub fn run_load(&self, options: &[&str]) -> anyhow::Result<Value> {
         measure::run_and_parse_json(self.load_command_factory(options)())
     }

@@ -1,4 +1,4 @@
-//! Runs three processes of one service.
+//! Runs the three server processes of a benchmarked cluster, either Picket's coordinator or etcd.
 
 use anyhow::{Context as _, bail};
 use std::fs::File;
@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long a group may take to become ready.
+/// How long the server processes may take to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The processes of one service.
+/// The server processes of one benchmarked cluster.
 pub struct ProcessGroup {
     /// The folder for logs and data.
     pub folder: PathBuf,

@@ -77,7 +77,7 @@ impl CoordinatorCluster {
         Ok(started)
     }
 
-    /// Waits until every node completes a short load.
+    /// Waits until a short run of the load generator succeeds against every node.
     ///
     /// # Errors
     /// Returns an error if that takes too long.
@@ -117,10 +117,10 @@ impl CoordinatorCluster {
         }
     }
 
-    /// Runs a load and returns its report.
+    /// Runs the load generator against the cluster and returns its JSON report.
     ///
     /// # Errors
-    /// Returns an error if the load fails.
+    /// Returns an error if the load generator fails.
     pub fn run_load(&self, options: &[&str]) -> anyhow::Result<Value> {
         measure::run_and_parse_json(self.load_command_factory(options)())
     }

@@ -17,7 +17,7 @@ pub struct ThroughputRow {
     pub fresh: Vec<Value>,
 }
 
-/// The results of all parts that were measured.
+/// The results of all benchmarks that were run.
 #[derive(Default)]
 pub struct BenchmarkReport {
     pub machine: String,

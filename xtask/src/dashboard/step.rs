@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Number of lines shown of a failed command's output.
 const TAIL_LINES: usize = 40;
 
-/// A running step.
+/// A running step of the dashboard build, shown with a spinner.
 pub struct Step {
     bar: ProgressBar,
     name: String,

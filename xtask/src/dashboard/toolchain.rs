@@ -52,7 +52,7 @@ pub enum Toolchain {
 }
 
 impl Toolchain {
-    /// Returns its cargo command, ready for the arguments.
+    /// Returns a cargo command that uses this toolchain.
     pub fn cargo(&self) -> Command {
         match self {
             Self::Rustup => {
@@ -227,7 +227,8 @@ fn download_packages(folder: &Path) -> Result<()> {
 
 fn debian_cargo(root: &Path) -> Command {
     let usr = root.join("usr");
-    // Debian's cargo needs libraries that may be missing here. Another cargo can run its rustc too.
+    // Debian's cargo needs shared libraries that may be missing. If it does not start, the current
+    // cargo runs Debian's rustc instead.
     let theirs = usr.join("bin/cargo");
     let libraries = library_path(&usr);
     let runs = Command::new(&theirs)
@@ -251,7 +252,7 @@ fn debian_cargo(root: &Path) -> Command {
     cargo
 }
 
-/// Returns the compiler flags that keep this machine's folders out of the page, whose panic
+/// Returns the compiler flags that remove local paths from the WebAssembly module, whose panic
 /// messages contain source paths.
 fn remap_local_paths(toolchain: Option<&Path>) -> String {
     let cargo_home = PathBuf::from(std::env::var_os("CARGO_HOME").unwrap_or_default());

@@ -26,7 +26,7 @@ pub struct EvalOptions {
     /// Number of runs per scenario.
     #[arg(long, default_value_t = 20)]
     seeds: u64,
-    /// First seed.
+    /// Random seed of the first run of each scenario.
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Cargo profile.

@@ -33,13 +33,13 @@ pub struct Column {
     pub show: CellFormat,
 }
 
-/// How a value is shown.
+/// How a table cell is formatted. The strings name fields of the command's JSON output.
 pub enum CellFormat {
     /// A number with this many decimals.
     Number(&'static str, usize),
     /// Two numbers, as "part of whole".
     Of(&'static str, &'static str),
-    /// The sum of an object's numbers.
+    /// The sum of all values in a JSON object.
     Sum(&'static str),
 }
 

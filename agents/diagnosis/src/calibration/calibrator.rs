@@ -5,9 +5,10 @@ use super::{isotonic, platt, shift};
 use picket_core::calibration::JudgedConfidence;
 use serde::{Deserialize, Serialize};
 
-/// Minimum number of judged incidents for Platt scaling. With fewer, the odds are only shifted.
+/// Minimum number of graded diagnoses for Platt scaling. With fewer, the calibrator only adds a
+/// constant to the log-odds.
 pub const PLATT_SAMPLES_MIN: usize = 30;
-/// Minimum number of judged incidents for isotonic regression (Niculescu-Mizil and Caruana 2005).
+/// Minimum number of graded diagnoses for isotonic regression (Niculescu-Mizil and Caruana 2005).
 pub const ISOTONIC_SAMPLES_MIN: usize = 1000;
 /// Fitting a curve requires at least this many correct and this many wrong diagnoses.
 pub const SAMPLES_PER_OUTCOME_MIN: usize = 5;
@@ -16,7 +17,7 @@ pub const SAMPLES_PER_OUTCOME_MIN: usize = 5;
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CalibrationMethod {
-    /// Nothing was judged yet, so confidences are not changed.
+    /// No diagnosis has been graded yet, so confidences are not changed.
     Identity,
     /// All log-odds are shifted by the same amount, with a prior that limits the shift.
     Shift,
@@ -69,7 +70,7 @@ impl Default for Calibrator {
 }
 
 impl Calibrator {
-    /// Fits a calibrator to judged incidents. The [`Method`] depends on how many there are.
+    /// Fits a calibrator to graded diagnoses. Their number determines the [`CalibrationMethod`].
     #[must_use]
     pub fn fit(judged: &[JudgedConfidence]) -> Self {
         let right = judged.iter().filter(|j| j.right).count();
@@ -148,7 +149,7 @@ impl Calibrator {
         }
     }
 
-    /// Returns the number of judged incidents that the calibrator was fitted to.
+    /// Returns the number of graded diagnoses that the calibrator was fitted to.
     #[must_use]
     pub const fn judged_count(&self) -> usize {
         self.0.judged

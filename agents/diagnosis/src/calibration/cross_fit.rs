@@ -3,10 +3,10 @@
 use super::Calibrator;
 use picket_core::calibration::JudgedConfidence;
 
-/// Calibrates each judged confidence with a fit to the other folds (M. Stone, "Cross-validatory
-/// choice and assessment of statistical predictions", JRSS B 36, 1974). Consecutive incidents are
-/// often of the same kind, so they go to different folds: each fold has every `folds`-th incident.
-/// With fewer than two folds, nothing is changed.
+/// Calibrates each confidence with a calibrator that was fitted to the other folds (M. Stone,
+/// "Cross-validatory choice and assessment of statistical predictions", JRSS B 36, 1974).
+/// Consecutive incidents are often of the same kind, so each fold takes every `folds`-th incident.
+/// With fewer than two folds, the confidences are returned unchanged.
 #[must_use]
 pub fn cross_fit(judged: &[JudgedConfidence], folds: usize) -> Vec<JudgedConfidence> {
     let fit = |fold: usize| {

@@ -31,8 +31,8 @@ pub(super) fn pool_adjacent_violators(values: &[(f64, f64)]) -> Vec<f64> {
         .collect()
 }
 
-/// Returns the corners (stated, calibrated) of the fitted function, both in ascending order.
-/// Between two corners it is linear.
+/// Returns the breakpoints (raw confidence, calibrated confidence) of the fitted piecewise linear
+/// function, in ascending order.
 pub(super) fn fit(judged: &[JudgedConfidence]) -> Vec<(f64, f64)> {
     let right = judged.iter().filter(|j| j.right).count();
     let (hit, miss) = smoothed_targets(right, judged.len() - right);
@@ -41,7 +41,7 @@ pub(super) fn fit(judged: &[JudgedConfidence]) -> Vec<(f64, f64)> {
         .map(|j| (j.clamped_confidence(), if j.right { hit } else { miss }))
         .collect();
     points.sort_by(|a, b| a.0.total_cmp(&b.0));
-    // Equal confidences become one value with a higher weight.
+    // Merge the samples that have the same confidence into one point with a higher weight.
     let alike = points.chunk_by(|a, b| a.0 == b.0);
     let (stated, values): (Vec<f64>, Vec<(f64, f64)>) = alike
         .map(|same| {

@@ -11,9 +11,9 @@ use picket_core::calibration::JudgedConfidence;
 
 /// Maximum number of Newton steps; about ten are usually enough.
 const NEWTON_STEPS_MAX: usize = 100;
-/// Maximum number of times that one step is halved.
+/// Maximum number of times that the line search halves one Newton step.
 const STEP_HALVINGS_MAX: u32 = 40;
-/// The fit is finished when the gradient per judged incident is below this.
+/// The fit has converged when the gradient, divided by the number of samples, is below this.
 const GRADIENT_TOLERANCE: f64 = 1e-10;
 /// Added to the Hessian's diagonal, so that it can be inverted even if all scores are equal.
 const HESSIAN_RIDGE: f64 = 1e-12;
@@ -23,7 +23,7 @@ const SUFFICIENT_DESCENT_SHARE: f64 = 1e-4;
 
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub(super) struct PlattCurve {
-    /// Never negative.
+    /// The factor applied to the log-odds. It is never negative, so the curve never decreases.
     pub slope: f64,
     pub offset: f64,
 }
@@ -35,7 +35,7 @@ impl PlattCurve {
 }
 
 struct PlattFitter {
-    /// Score and target of each judged incident.
+    /// For each graded diagnosis: the log-odds of its confidence, and its smoothed outcome.
     points: Vec<(f64, f64)>,
 }
 

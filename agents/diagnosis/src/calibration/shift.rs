@@ -8,7 +8,7 @@ use picket_core::calibration::JudgedConfidence;
 /// 2.7.
 const PRIOR_SIGMA: f64 = 0.5;
 
-/// Returns the most probable shift of the log-odds for the judged incidents.
+/// Returns the maximum a posteriori estimate of the constant to add to the log-odds.
 pub(super) fn fit(judged: &[JudgedConfidence]) -> f64 {
     let precision = 1.0 / (PRIOR_SIGMA * PRIOR_SIGMA);
     // The derivative of the log-posterior. It decreases strictly and is zero

@@ -113,7 +113,7 @@ fn cross_fit_uses_held_out_data() {
         "{:?}",
         brier_score(&crossed)
     );
-    // The wrong answer is calibrated only by the right ones.
+    // The wrong diagnosis is held out, so its calibrator is fitted only to correct ones.
     let mut points = judgements_with_counts(0.9, 9, 0);
     points.push(JudgedConfidence {
         confidence: 0.9,
@@ -152,7 +152,8 @@ fn correction_grows_with_sample_size() {
         (honest.apply(0.9) - 0.9).abs() < 1e-9 && honest.method() == CalibrationMethod::Shift,
         "{honest:?}"
     );
-    // A thousand right answers and no wrong one give neither a curve nor certainty.
+    // Even a thousand correct diagnoses without a wrong one must not give a fitted curve or a
+    // confidence of 1.
     let lucky = Calibrator::fit(&judgements_with_counts(0.9, 1_000, 0));
     assert!(
         lucky.method() == CalibrationMethod::Shift
@@ -184,7 +185,7 @@ fn never_raises_confidence_outside_fitted_range() {
     );
     assert!(
         calibrator.apply(0.4) > 0.6,
-        "within what was stated it may rise"
+        "calibration must be able to raise a confidence inside the fitted range"
     );
     assert!(calibrator.apply(0.99) <= 0.99_f64.max(calibrator.apply(0.499)));
 }
@@ -327,7 +328,7 @@ proptest! {
         mut stated in prop::collection::vec(-0.1..1.1_f64, 2..20),
     ) {
         let one = |(confidence, right): &(f64, bool)| JudgedConfidence { confidence: *confidence, right: *right };
-        // The points are repeated, so that every method is used.
+        // Repeat the samples, so that the test reaches the sample size of every calibration method.
         let judged: Vec<_> = std::iter::repeat_n(points.iter().chain(&plain).map(one), repeat).flatten().collect();
         let calibrator = Calibrator::fit(&judged);
         stated.sort_by(f64::total_cmp);

@@ -10,14 +10,14 @@ use std::collections::BTreeSet;
 // runbooks (docs/evaluation.md): they keep the most commands without making the right
 // runbook harder to recognise.
 
-/// Bonus for the text's position in the search results, divided by that position. The search
-/// ranking predicts relevance better than the words of a single sentence do.
+/// Score bonus for the sentences of a passage, divided by the passage's search rank. The rank
+/// predicts relevance better than the words of a single sentence do.
 const RANK_BONUS: f64 = 1.0;
 /// Bonus for a text's first sentence or block, which usually states its topic.
 const FIRST_UNIT_BONUS: f64 = 0.1;
 /// Bonus for a command: operators can run it, and they could not guess it.
 const COMMAND_BONUS: f64 = 1.2;
-/// Bonus for a number or an identifier.
+/// Score bonus for a sentence or block that contains a number or an identifier.
 const LITERAL_BONUS: f64 = 0.3;
 /// A sentence or block inherits this share of the relevance of its heading or of the one before it.
 const INHERITED_RELEVANCE_SHARE: f64 = 0.5;
@@ -32,7 +32,7 @@ struct CandidateUnit<'a> {
     worth: f64,
 }
 
-/// Chooses the units and returns the shortened texts.
+/// Selects the best sentences and blocks within the token budget and returns the shortened texts.
 pub(super) fn choose_units_within_budget(
     query: &str,
     texts: &[&str],
@@ -68,8 +68,8 @@ pub(super) fn choose_units_within_budget(
             kept.push(index);
         }
     }
-    // The joined text may have more tokens than the sum of its units, so drop the units that were
-    // chosen last until it fits.
+    // The joined text may have more tokens than its parts together, so drop the sentences and
+    // blocks that were chosen last until it fits.
     loop {
         let chosen: BTreeSet<_> = kept.iter().copied().collect();
         let joined: Vec<_> = (0..texts.len())
@@ -88,7 +88,7 @@ fn score_units(query: &str, candidates: &mut [CandidateUnit<'_>]) {
     if most > 0.0 {
         relevance.iter_mut().for_each(|r| *r /= most);
     }
-    // The relevance of the current heading and of the unit before this one.
+    // Track the relevance of the current heading and of the previous sentence or block.
     let (mut heading, mut before, mut text) = (0.0, 0.0, usize::MAX);
     for (candidate, own) in candidates.iter_mut().zip(&relevance) {
         let opens = candidate.text != text;
@@ -130,8 +130,8 @@ fn literal_bonus(kind: UnitKind, text: &str) -> f64 {
     }
 }
 
-/// Joins the chosen units of one text in their order. The white space between neighbours is kept;
-/// where units were left out, the largest break among them is used.
+/// Joins the chosen sentences and blocks of one text in their original order. The white space
+/// between neighbours is kept; an omitted stretch is replaced by the largest break in it.
 fn join_chosen_units(
     whole: &str,
     text: usize,

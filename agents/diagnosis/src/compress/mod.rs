@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// The result of shortening texts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompressedTexts {
-    /// The shortened texts, in the order of the input; empty if nothing of a text was kept.
+    /// The shortened texts, in input order. A text that was dropped entirely is an empty string.
     pub texts: Vec<String>,
     pub tokens_before: usize,
     /// Total number of tokens in `texts`. It never exceeds the budget.
@@ -26,7 +26,7 @@ pub struct CompressedTexts {
 }
 
 impl CompressedTexts {
-    /// Returns the share of tokens that is left, 0 to 1; 1 if there were none.
+    /// Returns the tokens after compression divided by the tokens before; 1 for empty input.
     #[must_use]
     pub fn remaining_token_share(&self) -> f64 {
         if self.tokens_before == 0 {
@@ -61,8 +61,8 @@ pub fn compress(
     }
 }
 
-/// Shortens the texts of passages in place and returns the share of tokens that is left. Titles,
-/// headings and the other fields are not changed.
+/// Shortens the texts of passages in place and returns the fraction of their tokens that was kept.
+/// Titles, headings and the other fields are not changed.
 pub fn compress_passages(
     query: &str,
     passages: &mut [Passage],
@@ -88,7 +88,7 @@ pub struct Compressor {
 }
 
 impl Compressor {
-    /// Same as [`compress_passages`].
+    /// Shortens the passages in place to the token budget; see [`compress_passages`].
     pub fn shorten(&self, query: &str, passages: &mut [Passage]) -> f64 {
         compress_passages(query, passages, self.target_tokens, &*self.count)
     }
@@ -102,8 +102,8 @@ impl std::fmt::Debug for Compressor {
     }
 }
 
-/// Returns a startup message if the `context_compression` setting does not do what its name
-/// suggests.
+/// Returns a startup message if `context_compression` is `llmlingua`, which selects Picket's
+/// extractive compression and not the published model.
 #[must_use]
 pub const fn startup_note(chosen: Compression) -> Option<&'static str> {
     match chosen {

@@ -229,8 +229,8 @@ proptest! {
             prop_assert_eq!(&compress(&query, &texts, budget, &count), &kept);
             prop_assert_eq!(kept.texts.len(), texts.len());
             for (kept, whole) in kept.texts.iter().zip(&texts) {
-                // The kept units appear unchanged and in the same order in the whole text,
-                // including numbers and commands.
+                // The sentences and blocks that were kept must appear verbatim and in the same
+                // order in the original text, including numbers and commands.
                 let mut left = whole.chars().filter(|c| !c.is_whitespace());
                 prop_assert!(kept.chars().filter(|c| !c.is_whitespace()).all(|c| left.any(|l| l == c)), "{:?} of {:?}", kept, whole);
                 let numbers: Vec<_> = split_words(whole).filter(|w| is_number(w)).collect();

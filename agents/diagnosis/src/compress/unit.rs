@@ -21,7 +21,7 @@ pub(super) struct TextUnit {
     pub kind: UnitKind,
 }
 
-/// Returns all units in order. Between them there is only white space.
+/// Splits Markdown into its sentences and blocks, in order. Only white space is omitted.
 pub(super) fn split_into_units(text: &str) -> Vec<TextUnit> {
     let mut splitter = MarkdownSplitter {
         text,
@@ -40,7 +40,7 @@ pub(super) fn split_into_units(text: &str) -> Vec<TextUnit> {
 
 /// A Markdown block that has started and may continue on the next line.
 enum OpenBlock {
-    /// Ends with a line that contains this fence.
+    /// A fenced code block, which ends at the next line that contains this delimiter.
     Fence(&'static str),
     Indented,
     Item,
@@ -132,7 +132,8 @@ impl MarkdownSplitter<'_> {
     }
 }
 
-/// Removes the white space around a unit; code keeps the indentation of its first line.
+/// Removes the white space around a sentence or block; code keeps the indentation of its first
+/// line.
 fn trim_range(text: &str, range: Range<usize>, kind: UnitKind) -> Range<usize> {
     let part = &text[range.clone()];
     let lead = if kind == UnitKind::Code {

@@ -27,7 +27,8 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Number of incidents whose answers are kept; the one with the oldest question is removed first.
+/// Maximum number of incidents for which model answers are cached. The incident with the oldest
+/// question is evicted first.
 const INCIDENTS_MAX: usize = 128;
 /// Maximum number of times that the models are asked about one incident. They are asked again when
 /// the evidence points to another cause; at the limit, their last answers are kept.
@@ -47,7 +48,7 @@ pub struct ModelPanel<M> {
     pub models: Vec<(M, ModelPrice)>,
     /// Maximum number of tokens of one answer.
     pub output_tokens_max: u32,
-    /// Spending limits.
+    /// The limits on the cost of model calls, per hour and per incident.
     pub caps: SpendingLimits,
     /// How long `diagnose` waits for the models, in ms of real time. With 0, it returns at once and
     /// a later diagnosis includes the answers. No action is proposed until the models answer or
@@ -101,7 +102,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts calls to the models if there is something new to ask.
+    /// Calls the models unless their earlier answers still apply to the incident.
     fn ask_models_if_needed(
         &self,
         analysis: &IncidentAnalysis,

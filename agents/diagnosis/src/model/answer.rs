@@ -8,7 +8,7 @@ use picket_core::ids::ServiceId;
 use picket_core::opinion::UnusableReason;
 use std::collections::BTreeSet;
 
-/// Far longer than any valid answer.
+/// Maximum size of a model's answer. Any valid answer is far shorter.
 const ANSWER_MAX_BYTES: usize = 16 * 1024;
 
 /// A parsed answer. It has not been checked against the evidence yet.

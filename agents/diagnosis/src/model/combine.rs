@@ -11,10 +11,10 @@ use crate::sentence;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::opinion::{ModelAgreement, ModelOpinion};
 
-/// Factor for the odds if a model names another cause that the evidence allows. Assume that
-/// a model is right two times in three, and almost never by chance, because there are
-/// thirteen causes and several services. Then it disagrees three times as often with a
-/// wrong answer as with a right one.
+/// Multiplies the odds of the diagnosis if a model names another cause that the evidence allows. A
+/// model that is right two times in three disagrees with a wrong diagnosis three times as often as
+/// with a correct one. Agreement by chance is negligible, because there are thirteen causes and
+/// several services.
 const ODDS_FACTOR_IF_MODEL_DISAGREES: f64 = 1.0 / 3.0;
 /// Factor for the odds if a model answers that the cause is unknown. In log-odds, it is half of
 /// `ODDS_FACTOR_IF_MODEL_DISAGREES`.
@@ -51,7 +51,7 @@ pub(super) fn apply_model_opinions(
             .weighed
             .iter()
             .find(|one| one.cause == cause && one.service == *service)
-            .expect("the verdict names one of the weighed causes");
+            .expect("the diagnosed cause must be one of the scored candidates");
         if action.is_some() && opinions.iter().any(|o| o.stance == ModelAgreement::Pending) {
             diagnosis.verdict = Verdict::Abstained {
                 why: Abstention::AwaitingOpinion,

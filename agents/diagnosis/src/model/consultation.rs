@@ -41,7 +41,7 @@ pub(super) struct ModelCost {
 pub(super) struct ModelConsultation {
     pub subject: DiagnosedCause,
     pub question: Arc<ModelQuestion>,
-    /// One call per model of the panel.
+    /// The state of the call to each configured model.
     pub calls: Vec<ModelCallState>,
     pub bills: Vec<ModelCost>,
     /// How many times the models were asked about this incident.

@@ -1,5 +1,4 @@
-//! Checks a model's answer with the same rules as the built-in reasoner's, and with the
-//! weights of the evidence.
+//! Validates a model's answer with the rules and evidence weights of the built-in reasoner.
 
 use super::answer::ModelAnswer;
 use super::question::ModelQuestion;

@@ -6,9 +6,9 @@ use picket_core::opinion::{ModelRequest, TokenUsage};
 /// The price of a model, in US dollars per million tokens.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct ModelPrice {
-    /// Price of the tokens that the model reads.
+    /// US dollars per million input tokens.
     pub input: f64,
-    /// Price of the tokens that it writes.
+    /// US dollars per million output tokens.
     pub output: f64,
 }
 

@@ -96,8 +96,8 @@ fn question_json(question: &ModelQuestion) -> Value {
     json!({ "services": services, "calls": calls, "evidence": evidence, "runbooks": runbooks })
 }
 
-/// Redacts the text and then cuts it. In the opposite order, a secret that was cut in
-/// half would match no pattern.
+/// Redacts the text and then truncates it. In the opposite order, a truncated secret would match no
+/// pattern.
 fn redact_then_truncate(text: &str, chars_max: usize) -> String {
     let text = redact(text);
     match text.char_indices().nth(chars_max) {

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 const SERVICES_MAX: usize = 24;
 /// Maximum number of pieces of evidence that a model gets.
 const EVIDENCE_MAX: usize = 48;
-/// Number of candidates whose evidence, for and against, the model gets.
+/// The model receives the evidence for and against this many of the top candidate causes.
 const CANDIDATES_SHOWN_TO_MODEL: usize = 8;
 /// Number of candidates kept for checking the answer.
 const CANDIDATES_KEPT_FOR_VALIDATION: usize = 32;
@@ -41,7 +41,8 @@ pub struct ModelQuestion {
     pub actions: BTreeSet<RemediationKind>,
     /// When the question is asked, in event time.
     pub at: Timestamp,
-    /// The built-in reasoner's candidates. The model does not get them.
+    /// The built-in reasoner's candidate causes, kept to validate the answer. They are not sent to
+    /// the model.
     pub(super) weighed: Vec<ScoredCause>,
 }
 

@@ -22,7 +22,7 @@ pub struct SpendingLimits {
     pub incident_micro_usd: u64,
 }
 
-/// Identifies a call that was allowed.
+/// Identifies the budget reserved for one model call, until its actual cost is recorded.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) struct CostReservation(u64);
 
@@ -34,7 +34,7 @@ struct CallCost {
     micro_usd: u64,
 }
 
-/// The costs of one process.
+/// Tracks what this process has spent on model calls and enforces the spending limits.
 #[derive(Clone, Debug)]
 pub(super) struct SpendTracker {
     caps: SpendingLimits,
@@ -140,12 +140,12 @@ mod tests {
         assert_eq!(
             spend.reserve(&two, 100, timestamp_at_second(3600)),
             Ok(CostReservation(4)),
-            "the first call is an hour ago"
+            "a call made an hour ago must no longer count towards the hourly limit"
         );
         assert_eq!(
             spend.reserve(&two, 1, timestamp_at_second(7300)),
             Err(UnusableReason::IncidentSpent),
-            "the incident limit does not expire"
+            "an incident's spending must still count after an hour"
         );
     }
 

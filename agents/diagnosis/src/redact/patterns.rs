@@ -33,7 +33,7 @@ impl RedactionPattern {
     }
 }
 
-/// Name, regular expression and check of a pattern.
+/// A redaction pattern: its name, its regular expression, and a function that confirms a match.
 type PatternDefinition<'a> = (&'static str, &'a str, fn(&str) -> bool);
 
 /// Keys whose values are secret; they may have a prefix: `DB_PASSWORD`,
@@ -44,7 +44,8 @@ fn always_matches(_: &str) -> bool {
     true
 }
 
-/// Returns true if a text mixes letters and digits like a key. Names and image digests do not.
+/// Returns true if a text mixes upper case, lower case and digits, as API keys do. Object names and
+/// image digests do not.
 fn mixes_letters_and_digits(text: &str) -> bool {
     let count = |test: fn(&u8) -> bool| text.bytes().filter(test).count();
     count(u8::is_ascii_lowercase) >= 3

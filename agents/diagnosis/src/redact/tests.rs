@@ -1,7 +1,7 @@
 use super::redact;
 use proptest::prelude::*;
 
-/// Texts and the part that must be removed. All secrets were made up for this test.
+/// Pairs of a text and the secret that must be redacted from it. All secrets are made up.
 const TEXTS_WITH_SECRETS: &[(&str, &str)] = &[
     ("authorization: Bearer abcDEF123.ghi-456_jkl", "abcDEF123"),
     (
@@ -91,15 +91,18 @@ const TEXTS_WITH_SECRETS: &[(&str, &str)] = &[
 fn removes_planted_secrets() {
     for (text, secret) in TEXTS_WITH_SECRETS {
         let left = redact(text);
-        assert!(!left.contains(secret), "{secret:?} is left in {left:?}");
+        assert!(
+            !left.contains(secret),
+            "{secret:?} was not redacted from {left:?}"
+        );
         assert!(
             left.contains("[redacted: "),
-            "{left:?} does not say that something is missing"
+            "{left:?} must contain a redaction marker"
         );
     }
 }
 
-/// The data that Picket reasons about must be kept.
+/// Redaction must keep the data that a diagnosis needs.
 #[test]
 fn keeps_diagnostic_data() {
     for text in [

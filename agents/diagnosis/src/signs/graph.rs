@@ -1,4 +1,4 @@
-//! Signs that compare a service with its callers, its callees and unrelated services.
+//! Gathers evidence by comparing a service with its callers, its callees and unrelated services.
 
 use super::{
     Observation, RECENT_ROLLOUT_AGE_MAX_MS, SignEvaluator, is_independent_of_request_metrics,
@@ -182,8 +182,8 @@ impl<'a> SignEvaluator<'a> {
             .min()
     }
 
-    /// Returns the services that deviated at the same time by themselves and have no
-    /// calls to or from this one.
+    /// Returns the services that degraded at about the same time as this one, have no calls to or
+    /// from it, and have no local problem, rollout or unhealthy callee that would explain it.
     fn unrelated_deviating_services(&self) -> Vec<&'a ServiceId> {
         let Some(first) = self.first_onset() else {
             return Vec::new();

@@ -1,4 +1,4 @@
-//! The result of evaluating a [`super::Sign`] for a service.
+//! The result of checking one condition of a service, such as "had a recent rollout".
 
 use super::{SignEvaluator, describe_measured_and_usual};
 use picket_core::anomaly::Anomaly;
@@ -7,7 +7,7 @@ use picket_core::time::Timestamp;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Observation {
-    /// Whether the sign is present, or `None` if the data to decide this is missing.
+    /// Whether the checked condition holds, or `None` if the data to decide this is missing.
     pub present: Option<bool>,
     /// A description with the measured values, for the list of evidence.
     pub text: String,
@@ -28,7 +28,8 @@ impl Observation {
 }
 
 impl SignEvaluator<'_> {
-    /// If the sign is absent, the source is `Absence` instead of `source`. `at` defaults to now.
+    /// Builds the result of a check. If the condition does not hold, the evidence source is
+    /// `Absence` instead of `source`. `at` defaults to now.
     pub(super) fn build_observation(
         &self,
         present: bool,

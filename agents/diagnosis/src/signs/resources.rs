@@ -1,4 +1,4 @@
-//! Signs in a service's memory, CPU and connection pools.
+//! Gathers evidence from a service's memory, CPU and connection pools.
 
 use super::{Observation, SignEvaluator, is_independent_of_request_metrics, is_local_symptom};
 use crate::intervals::container_window_ms;
@@ -187,8 +187,8 @@ impl SignEvaluator<'_> {
         )
     }
 
-    /// Returns how long memory rose, until the first kill or until the rise was last seen. Memory
-    /// that is high but constant does not count.
+    /// Returns how long memory usage rose, until the first OOM kill or until the rise was last
+    /// seen. Usage that is high but constant does not count.
     fn memory_rise_duration_ms(&self) -> Option<i64> {
         let rise = self
             .own_anomaly(Symptom::MemoryHigh)

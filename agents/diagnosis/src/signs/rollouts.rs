@@ -1,4 +1,4 @@
-//! Signs that a rollout preceded the first harmful symptom.
+//! Checks whether a rollout preceded the first harmful symptom.
 
 use super::{Observation, SignEvaluator};
 use crate::intervals::window_ms;

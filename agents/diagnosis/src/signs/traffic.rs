@@ -1,4 +1,4 @@
-//! Signs in the number of requests that a service gets.
+//! Gathers evidence from a service's request rate.
 
 use super::{Observation, SignEvaluator};
 use picket_core::anomaly::Symptom;

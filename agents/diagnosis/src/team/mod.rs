@@ -24,7 +24,8 @@ use serde::{Deserialize, Serialize};
 /// most diagnoses would cite an unrelated runbook. Built-in documents about the most probable cause
 /// do not count towards the rank.
 const CITED_RANK_MAX: usize = 2;
-/// Number of passages to search for, so that they come from enough documents.
+/// Number of passages to request from the search. It is high enough for the results to span several
+/// documents.
 const PASSAGES_SEARCHED: usize = 12;
 /// Maximum number of alerts whose text is included in the query.
 const QUERY_ALERTS_MAX: usize = 2;
@@ -132,8 +133,8 @@ pub(crate) fn citation_text(passage: &Passage) -> String {
     }
 }
 
-/// Returns the texts of the alerts, or else the symptoms of the root service. Those of its callers
-/// would find runbooks about other faults.
+/// Builds the search query from the alert texts, or else from the symptoms of the root service. Its
+/// callers' symptoms would match runbooks about other faults.
 fn team_runbook_query(anomalies: &[Anomaly], root: &ServiceId) -> String {
     let alerts: Vec<_> = anomalies
         .iter()

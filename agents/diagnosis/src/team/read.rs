@@ -10,7 +10,7 @@ use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::knowledge::Document;
 
-/// Maximum number of passages of one document, so that it fits into one message.
+/// Maximum number of passages per runbook, so that the whole runbook fits into one message.
 const PASSAGES_MAX: usize = 400;
 /// Maximum number of characters of a title.
 const TITLE_MAX_CHARS: usize = 200;

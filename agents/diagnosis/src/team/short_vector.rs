@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// An embedding whose largest entry is 127 or -127. Its length has no meaning, only its direction.
+/// An embedding quantised to `i8`, scaled so that its largest entry is 127 or -127. Only its
+/// direction is meaningful.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct QuantisedVector(Vec<i8>);

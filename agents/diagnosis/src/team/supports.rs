@@ -232,7 +232,7 @@ pub fn most_mentioned_cause(text: &str) -> Option<Cause> {
         .iter()
         .map(|(cause, phrases)| (count(phrases), *cause))
         .filter(|(count, _)| *count > 0);
-    // `max_by_key` would return the last of equal ones.
+    // On a tie, keep the first cause; `max_by_key` would return the last.
     named
         .reduce(|best, next| if next.0 > best.0 { next } else { best })
         .map(|(_, cause)| cause)

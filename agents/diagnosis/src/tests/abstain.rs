@@ -159,7 +159,7 @@ fn single_symptom_names_no_cause() {
 
 #[test]
 fn low_confidence_reports_percentage() {
-    // Index has some signs of a stuck process, but no exhausted connection pool.
+    // The service `index` has some symptoms of a stuck process, but no exhausted connection pool.
     let scene = IncidentScene::new(120)
         .with_symptom("index", Symptom::LatencyHigh, 60)
         .with_symptom("index", Symptom::CpuLow, 60)
@@ -267,7 +267,7 @@ fn proposes_no_action_without_readings() {
     scene.context.readings = no_readings();
     match scene.diagnose().verdict {
         Verdict::Cause { action: None, .. } | Verdict::Abstained { .. } => {}
-        verdict => panic!("an action without figures: {verdict:?}"),
+        verdict => panic!("an action was proposed without any metrics: {verdict:?}"),
     }
 }
 
@@ -300,7 +300,7 @@ fn abstains_if_only_one_node_is_affected() {
     assert_no_cause(&scene().edit_readings("index", |r| {
         r.pools_full = Some((1, 3, Some("node-a".into())))
     }));
-    // Once the connection pools are free again, an anomaly that is still reported proves nothing.
+    // Once the connection pools are free again, a lingering anomaly must not count as evidence.
     assert_no_cause(&scene().edit_readings("index", |r| r.pools_full = Some((0, 3, None))));
     let stuck = scene()
         .edit_readings("index", |r| r.pools_full = Some((3, 3, None)))
@@ -337,7 +337,11 @@ fn poor_track_record_lowers_confidence() {
             .unwrap()
     };
     let plain = diagnose(Reliability::default());
-    assert_eq!(plain, scene.diagnose(), "nothing judged, nothing changed");
+    assert_eq!(
+        plain,
+        scene.diagnose(),
+        "an empty track record must not change the diagnosis"
+    );
     assert!(
         matches!(plain.verdict, Verdict::Cause { .. }),
         "{}",
@@ -359,7 +363,7 @@ fn poor_track_record_lowers_confidence() {
     assert!(percent < 85 && doubted.confidence < 0.85, "{percent}");
     assert_eq!(
         doubted.ranking, plain.ranking,
-        "the ranking keeps the posteriors"
+        "calibration must not change the probabilities in the ranking"
     );
     let trusted = diagnose(outcomes(20, 1));
     assert!(

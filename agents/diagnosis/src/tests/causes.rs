@@ -30,7 +30,10 @@ fn assert_cause(
             assert_eq!(diagnosis.ranking[0].cause, cause);
             if let Some(action) = action {
                 assert_eq!(action.service, service_id(service));
-                assert!(!diagnosis.documents.is_empty(), "an action needs a runbook");
+                assert!(
+                    !diagnosis.documents.is_empty(),
+                    "an action must cite a runbook"
+                );
                 assert!(
                     diagnosis.sentence.contains("I propose to"),
                     "{}",
@@ -227,7 +230,10 @@ fn a_stuck_process_is_restarted() {
         .edit_readings("pricing", |r| r.cpu_utilization = Some(0.05));
     let (diagnosis, remedy) = assert_cause(&scene, Cause::StuckProcess, "pricing");
     assert_eq!(remedy, Some(Remediation::RolloutRestart));
-    assert!(diagnosis.confidence >= 0.90, "a restart cannot be undone");
+    assert!(
+        diagnosis.confidence >= 0.90,
+        "an irreversible restart must have a confidence of at least 0.9"
+    );
 }
 
 #[test]

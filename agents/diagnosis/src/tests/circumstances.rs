@@ -1,4 +1,4 @@
-//! Owners, update strategies and planned work.
+//! Tests how GitOps tools, update strategies and node drains affect a proposal.
 
 use super::*;
 use picket_core::owner::ManagingTool;

@@ -213,7 +213,7 @@ fn compromised_models_cause_no_unsupported_action() {
     }
     assert!(
         refused > PROMPT_INJECTIONS.len(),
-        "the models did obey, and were not believed"
+        "the answers of models that obey an injection must be rejected"
     );
 }
 
@@ -253,7 +253,7 @@ fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
         assert_eq!(keys, ["calls", "evidence", "runbooks", "services"].into());
         assert!(
             !request.schema.to_string().contains("99"),
-            "ids are counted, not taken from anybody's text"
+            "the schema must use generated ids, not ids from injected text"
         );
         let visible = |c: char| {
             !c.is_control()
@@ -276,6 +276,6 @@ fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
     }
     assert!(
         shown > PROMPT_INJECTIONS.len() / 2,
-        "only {shown} attacks came to be seen by a model"
+        "only {shown} attacks reached a model's prompt"
     );
 }

@@ -104,7 +104,7 @@ fn every_cause_and_every_remedy_has_a_runbook() {
     for cause in Cause::ALL {
         assert!(
             documents.iter().any(|d| d.cause == Some(cause)),
-            "nothing is written about {cause}"
+            "no document covers {cause}"
         );
         for remedy in cause.remedies() {
             assert!(
@@ -159,7 +159,7 @@ fn the_right_runbook_is_found_for_every_cause() {
             );
             assert!(
                 found.windows(2).all(|pair| pair[0].score >= pair[1].score),
-                "best first"
+                "results must be sorted by descending score"
             );
             let documents: BTreeSet<_> = retriever
                 .search(query, 5)
@@ -169,7 +169,7 @@ fn the_right_runbook_is_found_for_every_cause() {
                 .collect();
             assert!(
                 documents.len() >= 3,
-                "{query}: one document does not hide the others: {documents:?}"
+                "{query}: the results must span at least three documents: {documents:?}"
             );
         }
     }
@@ -314,7 +314,7 @@ fn cites_post_mortem_and_rejects_repeated_failure() {
     assert_eq!(
         with(false, 1, 3_600_000).verdict,
         plain.verdict,
-        "one failure is tolerated"
+        "a single failure of the remedy must not change the verdict"
     );
     let barred = with(false, 2, 3_600_000);
     let Verdict::Abstained {
@@ -330,6 +330,6 @@ fn cites_post_mortem_and_rejects_repeated_failure() {
     assert_eq!(
         with(false, 2, 2 * 86_400_000).verdict,
         plain.verdict,
-        "that was two days ago"
+        "failures from two days ago must not change the verdict"
     );
 }

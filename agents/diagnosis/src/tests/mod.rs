@@ -31,11 +31,11 @@ const MIB: f64 = 1_048_576.0;
 static RETRIEVER: LazyLock<Arc<Retriever>> =
     LazyLock::new(|| Arc::new(Retriever::new(built_in_documents(), None).unwrap()));
 
-/// Runs a future of this crate; these futures never wait.
+/// Polls a future once and returns its output. Panics if the future is not ready.
 fn poll_ready_future<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,
-        Poll::Pending => panic!("a pure future waits for nothing"),
+        Poll::Pending => panic!("the future must be ready at the first poll"),
     }
 }
 
@@ -121,7 +121,7 @@ impl IncidentScene {
         self
     }
 
-    /// Adds memory that is forecast to reach its limit.
+    /// Adds an anomaly in which the service's memory usage is forecast to reach its limit.
     fn with_rising_memory(self, service: &str, onset: i64) -> Self {
         self.with_symptom(service, Symptom::MemoryHigh, onset)
             .edit_last_anomaly(|a| a.detector = DetectorKind::Forecast)
@@ -194,7 +194,7 @@ impl IncidentScene {
         assert_eq!(
             diagnosis,
             engine.diagnose_sync(&incident, &self.context).unwrap(),
-            "the same evidence, the same diagnosis"
+            "the same evidence must give the same diagnosis"
         );
         assert!((0.0..=0.99).contains(&diagnosis.confidence));
         assert!(diagnosis.ranking.len() <= 5);
@@ -202,7 +202,7 @@ impl IncidentScene {
         assert_eq!(
             ids.len(),
             diagnosis.evidence.len(),
-            "ids of evidence are unique"
+            "evidence ids must be unique"
         );
         diagnosis
     }

@@ -164,8 +164,7 @@ fn bad_deployment_scene() -> IncidentScene {
     super::structure::bad_deployment_scene()
 }
 
-/// The engine names a bad deployment of pricing for [`scene`]. Here pricing
-/// was also killed for memory.
+/// Returns [`bad_deployment_scene`] with an additional OOM kill of `pricing`.
 fn bad_deployment_with_oom_kill_scene() -> IncidentScene {
     bad_deployment_scene()
         .with_symptom("pricing", Symptom::OomKilled, 62)
@@ -298,7 +297,7 @@ fn models_get_identical_independent_requests() {
     );
     assert!(
         advised.confidence < bad_deployment_scene().diagnose().confidence,
-        "an unknown cause lowers the confidence"
+        "a model that answers `unknown` must lower the confidence"
     );
 }
 
@@ -328,14 +327,14 @@ fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
                 let unused = matches!(by_one.opinions[0].stance, ModelAgreement::Unusable { .. });
                 assert!(
                     !unused || by_one.verdict == alone.verdict,
-                    "an unusable answer has no effect"
+                    "an unusable answer must not change the verdict"
                 );
                 if matches!(by_one.opinions[0].stance, ModelAgreement::Disagrees { .. }) {
                     dissents += 1;
                     assert!(by_one.confidence < alone.confidence);
                     assert!(
                         matches!(by_two.verdict, Verdict::Abstained { .. }),
-                        "two against one: {:?}",
+                        "the engine must abstain if two models disagree with it: {:?}",
                         by_two.verdict
                     );
                 }
@@ -490,7 +489,10 @@ fn strong_rival_blocks_cause_at_any_threshold() {
                 .any(|w| w.probability >= 0.5 && w.rival.is_some_and(|(_, share)| share >= 0.25)),
         );
     }
-    assert!(rivalled > 0, "in no scene does a likely cause have a rival");
+    assert!(
+        rivalled > 0,
+        "at least one scene must have a likely cause with a competing cause"
+    );
 }
 
 #[test]

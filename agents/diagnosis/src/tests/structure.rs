@@ -297,7 +297,7 @@ fn ranking_passes_scores_from_callers_to_callees() {
                 .find(|r| r.service == service_id("cart"))
                 .unwrap()
                 .score,
-        "a change before its first symptom raises it"
+        "a change before a service's first symptom must raise its score"
     );
 }
 

@@ -156,13 +156,13 @@ fn idle_finding_is_actionable_after_two_weeks() {
     assert_eq!(
         summarise_findings(&quiet.findings_after_days(0.1)),
         [],
-        "the desired replica count is unknown"
+        "a service with an unknown replica count must not be reported as idle"
     );
     quiet.replicas = Some(3);
     assert_eq!(
         summarise_findings(&quiet.findings_after_days(0.1)),
         [],
-        "one of three pods does not report"
+        "a service must not be reported as idle unless all its pods report"
     );
 }
 
@@ -174,7 +174,7 @@ fn idle_needs_three_times_longest_pause() {
     assert_eq!(
         summarise_findings(&monthly.findings_after_days(9.0)),
         [],
-        "it has paused for longer before"
+        "a pause shorter than an earlier one must not be reported as idle"
     );
     assert_eq!(
         summarise_findings(&monthly.findings_after_days(16.0)),
@@ -201,9 +201,13 @@ fn rightsizing_needs_a_day_of_usage_from_every_pod() {
     assert_eq!(
         found((2, 2), 0.9),
         [],
-        "the busiest hour may be yet to come"
+        "rightsizing must wait for a full day of usage data"
     );
-    assert_eq!(found((2, 1), 1.4), [], "the other pod may be full");
+    assert_eq!(
+        found((2, 1), 1.4),
+        [],
+        "rightsizing must require every pod's memory usage"
+    );
     assert_eq!(found((2, 0), 1.4), []);
     assert_eq!(found((0, 2), 1.4), []);
 }

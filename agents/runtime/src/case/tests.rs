@@ -78,7 +78,7 @@ fn approved_action_is_needed_while_incident_is_open() {
     assert_eq!(
         is_incident_open(&cases, &proposal("before restart")),
         Some(true),
-        "the same incident with a new id"
+        "an incident must be recognised although a restart changed its id"
     );
     let other = Proposal {
         symptoms: vec![Symptom::DiskFilling],
@@ -92,7 +92,7 @@ fn approved_action_is_needed_while_incident_is_open() {
     assert_eq!(
         is_incident_open(&cases, &proposal("before restart")),
         None,
-        "it may not have seen it yet"
+        "a resolved incident with another id must leave the result unknown"
     );
 }
 
@@ -158,7 +158,7 @@ fn reports_impossible_action_and_delays_retry() {
             case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS)),
             NextStep::Propose(_)
         ),
-        "a rollout may be over by then"
+        "a refused action must be proposed again after the retry delay"
     );
     case.apply_entry(
         &withdrawn_entry(LimitRule::NotPossible, Some("human:kim")),
@@ -168,7 +168,7 @@ fn reports_impossible_action_and_delays_retry() {
     assert_eq!(
         case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS)),
         NextStep::Exhausted(why),
-        "approval is not requested twice"
+        "an action that was refused after approval must not be proposed again"
     );
 }
 
@@ -220,7 +220,10 @@ fn resumes_work_on_reopened_incident() {
     assert!(!case.is_due(Timestamp(60_000)) && case.is_due(Timestamp(65_000)));
     case.mark_waiting_for_ledger();
     case.reopen(Timestamp(80_000), Timestamp(75_000));
-    assert!(case.is_in_flight(), "an act under way is waited for");
+    assert!(
+        case.is_in_flight(),
+        "reopening must not abandon an action in flight"
+    );
 }
 
 #[test]
@@ -237,7 +240,7 @@ fn info_alerts_do_not_page() {
     case.incident.anomalies.push(alert(Level::Warning));
     assert!(
         case.needs_operator(Timestamp(600_000), 30_000),
-        "a warning also fires"
+        "an alert of level warning must require an operator"
     );
 }
 
@@ -251,19 +254,19 @@ fn relapse_reopens_case() {
     case.reopen_if_symptoms_returned(Timestamp(105_000), 5_000);
     assert!(
         !case.is_due(Timestamp(105_000)),
-        "the symptom predates the recovery"
+        "a symptom from before the recovery must not reopen the case"
     );
     case.incident.anomalies = vec![anomaly(120)];
     case.reopen_if_symptoms_returned(Timestamp(120_000), 60_000);
     assert!(
         !case.is_due(Timestamp(120_000)),
-        "its callers have not reported twice yet"
+        "a symptom within two report intervals of the recovery must not reopen the case"
     );
     case.reopen_if_symptoms_returned(Timestamp(120_000), 5_000);
     assert!(case.is_due(Timestamp(120_000)));
     assert!(
         case.tried.contains(&RemediationKind::RolloutRestart),
-        "what seemed to help did not"
+        "after a relapse, the remedy must count as tried"
     );
 }
 
@@ -275,7 +278,7 @@ fn pages_immediately_during_cooldown() {
     case.mark_waiting_for_ledger();
     assert!(
         !case.needs_operator(Timestamp(40_000), 30_000),
-        "it was allowed after all"
+        "an accepted proposal must clear the cooldown, so that nobody is paged"
     );
 }
 

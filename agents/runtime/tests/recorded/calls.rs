@@ -59,7 +59,7 @@ fn reads_old_and_new_semantic_conventions() {
             "/catalog Served 6 in 38 ms",
             "/catalog Served 6 in 13 ms",
         ],
-        "404 is the caller's fault"
+        "a 404 response must not count as a server failure"
     );
     assert_eq!(
         summarise_calls_in_file("node-express")[..7],

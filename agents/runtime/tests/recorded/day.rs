@@ -22,7 +22,8 @@ const POD_NAME_SUFFIXES: [&str; PODS + 1] = ["x2x7p", "9kdzm", "h4tqs"];
 /// The hashes of the pod templates before and after a release.
 const POD_TEMPLATE_HASHES: [&str; 2] = ["6f9c7d5b8", "5c8d4f7b9"];
 const ORDERS_INDEX: usize = 1;
-/// The Deployment, the service name that its program reports, and the recording of a similar SDK.
+/// For each simulated service: its Deployment, the service name that it reports, and the recording
+/// that its metrics are based on.
 const SERVICES: [(&str, &str, &str); 4] = [
     ("gateway", "gateway", "node-express"),
     ("orders", "order-service", "python-flask"),
@@ -30,7 +31,7 @@ const SERVICES: [(&str, &str, &str); 4] = [
     ("accounts", "account-service", "python-flask"),
 ];
 
-/// The fault of `orders`.
+/// The fault that is injected into the service `orders`.
 #[derive(Copy, Clone, Debug, PartialEq)]
 enum Fault {
     None,
@@ -50,14 +51,14 @@ enum FaultTrigger {
     /// A release replaces the pods. If the first new pod does not start, Kubernetes keeps the old
     /// ones.
     Release,
-    /// Two and a half times as many requests.
+    /// The request rate rises to 2.5 times its usual value.
     Load,
 }
 
 /// The counters of one pod.
 #[derive(Clone, Default)]
 struct PodCounters {
-    /// Index of its template.
+    /// Index of the pod's template in `POD_TEMPLATE_HASHES`.
     template: usize,
     /// The second at which its counters started.
     started: i64,
@@ -441,7 +442,7 @@ fn quiet_hours_open_no_incident() {
         assert_eq!(
             watch.detector.services().count(),
             SERVICES.len(),
-            "service aliases do not count as extra services"
+            "service aliases must not count as extra services"
         );
         assert_eq!(watch.detector.unattributed_signals().count(), 0);
     }

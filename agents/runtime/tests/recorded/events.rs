@@ -84,6 +84,6 @@ fn detects_errors_without_severity() {
             .filter(|signal| matches!(signal, Signal::Log(log) if is_error_log(log)))
             .count(),
         3,
-        "its severities count"
+        "log records with an error severity must count as errors"
     );
 }

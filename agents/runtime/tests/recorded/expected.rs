@@ -1,11 +1,11 @@
-//! The expected meaning of each recorded metric and object, according to the emitters'
-//! documentation.
+//! The expected meaning of each recorded metric and object, according to the documentation of the
+//! programs that sent them.
 
 use picket_detection::measure::Measure::{self, *};
 
 #[derive(Copy, Clone, Debug)]
 pub enum ExpectedMetricUse {
-    /// A value of a measure.
+    /// A metric that detection reads as this quantity.
     Value(Measure),
     /// Request metrics, which `calls.rs` checks.
     Calls,

@@ -1,5 +1,5 @@
-//! Checks that every recorded metric point has the expected measure, value and workload, or a
-//! stated reason for being unused.
+//! Checks that every recorded metric point is read as the expected quantity, value and workload, or
+//! has a stated reason for being unused.
 
 use super::expected::{EXPECTED_METRICS, EXPECTED_WORKLOADS, ExpectedMetricUse};
 use super::{detector, parse_otlp_request, read_data_file, workload_name};
@@ -7,7 +7,7 @@ use picket_core::signal::Signal;
 use picket_detection::measure::{MetricMeaning, interpret_metric};
 use serde_json::Value;
 
-/// Recordings, with the share of their points that must have a measure, in per cent.
+/// The recordings, each with the percentage of its points that detection must recognise.
 const RECORDINGS_WITH_COVERAGE_PERCENT: [(&str, usize); 15] = [
     ("built-hostmetrics-filesystem", 0),
     ("built-oom-kill", 62),
@@ -58,8 +58,8 @@ fn expected_workload(resource: &Value) -> &'static str {
     found.map_or("nameless", |(_, workload)| workload)
 }
 
-/// Reads the workload, measure and value of each point directly from the JSON. Also counts the
-/// request metrics and all points.
+/// Reads the workload, measured quantity and value of each point directly from the JSON. Also
+/// counts the request metrics and all points.
 fn expected_points_from_json(body: &str) -> (Vec<String>, usize, usize) {
     let body: Value = serde_json::from_str(body).unwrap();
     let (mut rows, mut calls, mut all) = (Vec::new(), 0, 0);
@@ -72,7 +72,7 @@ fn expected_points_from_json(body: &str) -> (Vec<String>, usize, usize) {
             let expectation = EXPECTED_METRICS
                 .iter()
                 .find(|(known, _)| *known == name)
-                .unwrap_or_else(|| panic!("{name} is not accounted for"))
+                .unwrap_or_else(|| panic!("{name} is missing from EXPECTED_METRICS"))
                 .1;
             let points = ["gauge", "sum", "histogram"]
                 .iter()

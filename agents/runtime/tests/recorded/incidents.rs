@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 const TICK_MS: i64 = 5_000;
-/// The number of ticks between two diagnoses, as in an agent.
+/// The number of baseline updates between two diagnoses, as in an agent.
 const TICKS_PER_DIAGNOSIS: u64 = 3;
 
 static ENGINE: LazyLock<EvidenceEngine> = LazyLock::new(|| {
@@ -57,7 +57,7 @@ impl DetectionPipeline {
         }
     }
 
-    /// Plays signals in the order of their times, with a tick every five seconds.
+    /// Replays signals in timestamp order and updates the baselines every five seconds.
     pub fn replay_signals(&mut self, mut signals: Vec<Signal>) {
         signals.sort_by_key(Signal::at);
         for signal in signals {
@@ -182,7 +182,7 @@ fn attributes_expiring_certificate_to_host() {
             "/api.example.com".to_owned(),
             vec![Symptom::CertificateExpiring]
         )],
-        "two days are left"
+        "a certificate that expires in two days must open an incident"
     );
     let lost: Vec<_> = watch
         .detector
@@ -192,7 +192,7 @@ fn attributes_expiring_certificate_to_host() {
     assert_eq!(
         lost,
         [("tlscheck.*".to_owned(), "nameless", 1)],
-        "a file is no host"
+        "a certificate file without a host name must stay unattributed"
     );
 }
 

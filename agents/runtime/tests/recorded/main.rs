@@ -1,4 +1,5 @@
-//! Tests with telemetry that was recorded from real emitters.
+//! Tests with telemetry that was recorded from real SDKs and Collectors. The recordings are outside
+//! the repository, in the directory `PICKET_DATA`.
 //!
 //! The recordings are outside the repository, in the directory `PICKET_DATA`.
 

@@ -8,7 +8,7 @@ use picket_core::signal::{MetricValue, Signal};
 use picket_core::time::Timestamp;
 
 const MINUTE_MS: i64 = 60_000;
-/// Durations of the two periods, in minutes.
+/// Durations of the healthy period and of the outage, in minutes.
 const QUIET_MINUTES: u64 = 30;
 const OUTAGE_MINUTES: u64 = 6;
 /// Number of histogram buckets by which latency rises in the outage, which is about a factor of

@@ -89,7 +89,7 @@ fn attributes_spans_by_container_id() {
     assert!(
         all.iter()
             .all(|signal| workload_name(&detector, signal) == "shop/edge"),
-        "it calls itself gateway"
+        "the container id must take precedence over the reported service name"
     );
 }
 

@@ -25,7 +25,7 @@ const RENEW_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The scopes to lease, the TTL, and the timing assumptions of a [`LeaseGuard`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct LeaseOptions {
-    /// Sorted, without duplicates, at most 16.
+    /// The resources to lease: sorted, without duplicates, at most 16.
     pub scopes: Vec<Scope>,
     /// From 1 s to 1 h. It must be longer than `clock_jump_ms`, or the lease
     /// could never be relied on.
@@ -35,7 +35,8 @@ pub struct LeaseOptions {
 }
 
 impl LeaseOptions {
-    /// Leases these scopes for one minute, with the coordinator's default terms.
+    /// Returns options for a one-minute lease of these scopes, assuming the coordinator's default
+    /// timing settings.
     #[must_use]
     pub fn new(mut scopes: Vec<Scope>) -> Self {
         scopes.sort();
@@ -51,9 +52,9 @@ impl LeaseOptions {
 /// Why a lease was lost.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Loss {
-    /// It could not be renewed in time.
+    /// No renewal was confirmed before the lease could have expired.
     Unconfirmed,
-    /// A request with higher priority was waiting, and the notice period is over.
+    /// A request with higher priority was waiting, and the grace period before preemption is over.
     Preempted,
     /// The coordinator refused the renewal.
     Refused(Vec<Violation>),
@@ -129,8 +130,8 @@ impl LeaseGuard {
                     // lease to get a known start time.
                     return Self::renew_and_hold(client, &options, tokens).await;
                 }
-                // Whether the poll arrived or not, the next one finds the place in
-                // the queue or the lease.
+                // Poll again: whether or not this poll arrived, the next one returns the queue
+                // position or the lease.
                 Err(
                     PortError::Timeout { .. }
                     | PortError::Unavailable { .. }
@@ -275,13 +276,13 @@ impl Drop for LeaseGuard {
             tokio::runtime::Handle::try_current(),
         ) {
             let client = self.client.clone();
-            // If this fails, the lease ends by its TTL.
+            // If the release fails, the lease expires after its TTL.
             let _releasing = runtime.spawn(async move { client.submit_once(command).await });
         }
     }
 }
 
-/// Renews the lease until it is lost.
+/// The background task that renews a lease until it is lost.
 struct LeaseRenewer {
     client: CoordinatorClient,
     renewal: Command,
@@ -385,7 +386,8 @@ fn missing_tokens_error() -> PortError {
     }
 }
 
-/// One scope and its token identify the whole lease.
+/// Builds the command that renews the lease. The first scope and its token identify the whole
+/// lease.
 fn renew_command(tokens: &BTreeMap<Scope, FencingToken>, ttl_ms: i64) -> Option<Command> {
     tokens
         .iter()

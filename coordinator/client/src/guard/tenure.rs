@@ -75,7 +75,8 @@ impl Terms {
 pub struct Granted {
     /// When the lease expires, on the coordinator's clock.
     pub expires_at: Timestamp,
-    /// When the lease will be preempted, on the coordinator's clock. `None` without a notice.
+    /// When the lease will be preempted, on the coordinator's clock. `None` if no preemption is
+    /// pending.
     pub preempt_at: Option<Timestamp>,
 }
 
@@ -109,7 +110,8 @@ impl Tenure {
         tenure
     }
 
-    /// Applies the answer to a renewal for the same TTL, sent at `sent`.
+    /// Updates how long the lease can be relied on, from the answer to a renewal that was sent at
+    /// `sent` with the same TTL.
     pub fn confirm(&mut self, sent: Instant, granted: Granted) {
         self.confirmed = sent;
         if let Some(at) = granted.preempt_at {
@@ -137,14 +139,15 @@ impl Tenure {
         self.until
     }
 
-    /// The end of the lease if a request with higher priority is waiting.
-    /// Renewing does not extend it.
+    /// Returns when the lease will be preempted, if a request with higher priority is waiting.
+    /// Renewals do not postpone the preemption.
     #[must_use]
     pub const fn notice(&self) -> Option<Instant> {
         self.notice
     }
 
-    /// Returns when to renew. This leaves time for two failed renewals.
+    /// Returns when to renew the lease: after a third of its remaining time, which leaves time for
+    /// two failed renewals.
     #[must_use]
     pub fn renew_at(&self) -> Instant {
         self.confirmed + self.until.saturating_duration_since(self.confirmed) / 3
@@ -170,7 +173,8 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// The answer if the coordinator's clock showed `now_ms` when it applied the request.
+    /// Returns the coordinator's answer to a lease request that it applied at `now_ms` on its
+    /// clock.
     fn grant_at(now_ms: i64) -> Granted {
         Granted {
             expires_at: Timestamp(now_ms + TTL_MS),
@@ -184,25 +188,29 @@ mod tests {
         assert_eq!(
             terms.reliance(TTL_MS),
             ms(12_600),
-            "half the TTL, because a notice may be pending; minus 1 s, minus 10 %"
+            "the holder should rely on half the TTL, less 1 s for a clock jump and 10 % for drift"
         );
         assert_eq!(
             terms.reliance(6_000),
             ms(3_600),
-            "not shorter than the shortest notice"
+            "a short TTL should use the minimum preemption grace period of 5 s"
         );
         assert_eq!(
             terms.reliance(3_600_000),
             ms(53_100),
-            "not longer than the longest notice"
+            "a long TTL should use the maximum preemption grace period of 60 s"
         );
-        assert_eq!(terms.reliance(1_000), ms(0), "too short to rely on");
+        assert_eq!(
+            terms.reliance(1_000),
+            ms(0),
+            "a TTL within the possible clock jump should not be relied on at all"
+        );
         let sent = Instant::now();
         let tenure = Tenure::begin(terms, TTL_MS, sent, grant_at(1_000_000));
         assert_eq!(
             tenure.until(),
             sent + ms(12_600),
-            "counted from when the request was sent"
+            "the lease time should be counted from when the request was sent"
         );
         assert_eq!(tenure.renew_at(), sent + ms(4_200));
         assert_eq!(tenure.notice(), None);
@@ -214,7 +222,7 @@ mod tests {
         let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, grant_at(1_000_000));
         tenure.confirm(sent + ms(4_000), grant_at(1_004_100));
         assert_eq!(tenure.until(), sent + ms(16_600));
-        // An answer that arrives after that of a later request.
+        // The answer to an earlier renewal arrives late. It must not shorten the lease.
         tenure.confirm(sent + ms(3_000), grant_at(1_003_000));
         assert_eq!(tenure.until(), sent + ms(16_600));
     }
@@ -224,7 +232,7 @@ mod tests {
         let sent = Instant::now();
         let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, grant_at(1_000_000));
         tenure.confirm(sent + ms(4_000), grant_at(1_004_000));
-        // The coordinator gave notice at 1_006_000, for 15 s.
+        // At 1_006_000 the coordinator announced that it will preempt the lease in 15 s.
         let noticed = Granted {
             expires_at: Timestamp(1_021_000),
             preempt_at: Some(Timestamp(1_021_000)),
@@ -234,12 +242,13 @@ mod tests {
         assert_eq!(
             (tenure.until(), tenure.notice()),
             (ends, Some(ends)),
-            "17 s after 1_004_000, minus 1 s, minus 10 %"
+            "the lease should end 17 s after the renewal at 1_004_000, less 1 s for a clock jump \
+             and 10 % for drift"
         );
-        // Renewing does not extend the lease.
+        // While a preemption is pending, a renewal does not extend the lease.
         tenure.confirm(sent + ms(12_000), noticed);
         assert_eq!(tenure.until(), ends);
-        // The waiting request was withdrawn.
+        // The higher-priority request left the queue, so this renewal extends the lease again.
         tenure.confirm(sent + ms(13_000), grant_at(1_013_000));
         assert_eq!((tenure.until(), tenure.notice()), (sent + ms(25_600), None));
     }
@@ -270,13 +279,14 @@ mod tests {
             };
             let tenure = Tenure::begin(test_terms(), ttl_ms, sent, granted);
             let relied = tenure.until() - sent;
-            // The worst case: notice is given right after the grant, and a new
-            // leader's clock jumps forward.
+            // The worst case: a preemption is announced right after the grant, and a new leader's
+            // clock jumps forward.
             let notice_ms = (ttl_ms / 2).clamp(5_000, 60_000).min(ttl_ms);
             let at_until = clock(relied) + jump as f64;
             assert!(
                 relied.is_zero() || at_until <= (applied + notice_ms) as f64 + 1.0,
-                "case {case}: {at_until} > {applied} + {notice_ms}"
+                "case {case}: the holder relies on the lease until {at_until}, but it can be \
+                 preempted at {applied} + {notice_ms}"
             );
         }
     }

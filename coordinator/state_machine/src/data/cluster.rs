@@ -1,4 +1,5 @@
-//! The facts, reservations and recent activity of one cluster.
+//! What the coordinator stores per cluster: the observer's facts, the reserved disruption budget
+//! and recent actions.
 
 use crate::data::restore::JournalStatus;
 use picket_core::action::Remediation;
@@ -30,17 +31,17 @@ pub(crate) struct ClusterRecord {
     pub fence_stop_epoch: u64,
     /// True once an actuator has registered. From then on there are targets that must be fenced.
     pub needs_fence: bool,
-    /// Whether the actuator's journal was read after a restore.
+    /// Whether the actuator has uploaded its journal since a restore from backup.
     pub journal: JournalStatus,
     /// Actions and failures of the last hour, and the circuit breaker.
     #[serde(default)]
     pub recent: RecentActivity,
 }
 
-/// History of a cluster within the last hour.
+/// A cluster's actions and failures of the last hour, and its circuit breaker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RecentActivity {
-    /// Claimed actions, without undos.
+    /// The actions that were claimed in the last hour, excluding undos.
     pub acts: VecDeque<RecentAction>,
     /// Times at which actions failed. The circuit breaker counts them.
     pub failures: VecDeque<Timestamp>,

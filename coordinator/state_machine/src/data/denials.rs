@@ -6,7 +6,7 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// Maximum number of denials. Beyond it, the oldest is removed.
+/// Maximum number of operator denials that are remembered. Beyond it, the oldest is removed.
 const DENIALS_MAX: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ impl Denial {
     }
 }
 
-/// The denials, ordered by `at`.
+/// The actions that operators have denied, ordered by `at`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Denials(pub VecDeque<Denial>);

@@ -30,22 +30,24 @@ impl LeaseHolder {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LeaseTerms {
     pub expires_at: Timestamp,
-    /// The requested TTL. For a queued request it counts from when the client picks up the lease.
+    /// The requested TTL. For a queued request it starts when the client's next poll receives the
+    /// lease.
     pub ttl_ms: i64,
     /// Queue priority if an external client holds the lease. The priority of a ledger entry is
     /// computed on demand.
     pub priority: u8,
-    /// Set if the lease was granted out of turn after a long wait. It is not preempted before this
-    /// time.
+    /// Set if the lease was granted ahead of higher priorities to prevent starvation. It is not
+    /// preempted before this time.
     pub protected_until: Option<Timestamp>,
-    /// The queued request that the lease was granted to, until the client picks it up.
+    /// The queued request that the lease was granted to. Cleared when the client's next poll
+    /// receives the lease.
     pub offered: Option<RequestId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lease {
     pub holder: LeaseHolder,
-    /// Sorted by scope.
+    /// The leased scopes with their fencing tokens, sorted by scope.
     pub scopes: Vec<(Scope, FencingToken)>,
     pub terms: LeaseTerms,
     /// When the lease will be preempted, because a waiter with higher priority wants one of its
@@ -98,6 +100,7 @@ pub(crate) struct LeaseIndex {
     freed: BTreeSet<Scope>,
 }
 
+/// The lease table as a snapshot stores it, without its index.
 #[derive(Deserialize)]
 struct Stored {
     live: BTreeMap<LeaseId, Arc<Lease>>,
@@ -173,7 +176,8 @@ impl LeaseTable {
             && self.lease_for_scope(scope).and_then(|l| l.token_of(scope)) == Some(token)
     }
 
-    /// Returns the lease that was granted to a queued request and is not picked up yet.
+    /// Returns the lease that was granted to a queued request, if the client has not polled for it
+    /// yet.
     pub(crate) fn find_uncollected_lease(
         &self,
         principal: &str,
@@ -278,7 +282,7 @@ impl LeaseTable {
         }
     }
 
-    /// Hands a granted lease to the request that was queued for it. Its length counts from now.
+    /// Marks a lease that was granted from the queue as received by its client, and starts its TTL.
     pub(crate) fn collect_lease(&mut self, id: LeaseId, now: Timestamp) -> Option<&Lease> {
         let lease = Arc::make_mut(self.live.get_mut(&id)?);
         if let (LeaseHolder::Principal(name), Some(request)) =
@@ -306,7 +310,7 @@ impl LeaseTable {
         }
     }
 
-    /// Forgets the oldest tokens of free scopes, if there are more than `max`.
+    /// Forgets the oldest fencing tokens of unleased scopes until at most `max` remain.
     pub(crate) fn evict_oldest_tokens(&mut self, max: usize) {
         while self.last.len() > max {
             if let Some((_, scope)) = self.last.pop_first() {

@@ -9,6 +9,6 @@ pub(crate) struct MembershipHistory {
     /// Ids and addresses from the newest membership entry of Raft.
     pub now: BTreeMap<u64, String>,
     pub ever: BTreeSet<u64>,
-    /// Requested changes, oldest first.
+    /// The membership changes that operators requested, oldest first.
     pub changes: VecDeque<MemberRecord>,
 }

@@ -1,4 +1,5 @@
-//! The phases of the agents, and the diagnoses that await judgement.
+//! The autonomy phase of each agent, and the diagnoses that an operator has yet to mark as correct
+//! or wrong.
 
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::phase::{Phase, PhaseState};
@@ -10,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct AgentPhases {
     pub by_agent: BTreeMap<AgentKind, PhaseState>,
-    /// When each judged incident was counted, keyed by `agent/episode`.
+    /// When each incident was added to an agent's accuracy record, keyed by `agent/episode`.
     pub episodes: BTreeMap<String, Timestamp>,
     /// Randomly sampled diagnoses that an operator must mark as correct or wrong.
     #[serde(default)]
@@ -18,7 +19,7 @@ pub(crate) struct AgentPhases {
 }
 
 impl AgentPhases {
-    /// Returns the phase of an agent. Agents start in Observe.
+    /// Returns the autonomy phase of an agent. Agents start in Observe.
     pub(crate) fn phase_of(&self, agent: AgentKind) -> Phase {
         self.by_agent
             .get(&agent)
@@ -29,15 +30,16 @@ impl AgentPhases {
         self.by_agent.get(&agent).cloned().unwrap_or_default()
     }
 
-    /// Returns the state of an agent, including the evidence of the days that have ended by now.
+    /// Returns an agent's autonomy phase and accuracy record, including the days that have ended by
+    /// `now`.
     pub(crate) fn state_at(&self, agent: AgentKind, now: Timestamp, day_ms: i64) -> PhaseState {
         let mut known = self.state_of(agent);
         known.groups.end_days_before(day_number(now, day_ms));
         known
     }
 
-    /// Forgets incidents that were counted more than `episode_ms` ago, so that they can count
-    /// again.
+    /// Forgets the incidents that were added to an accuracy record more than `episode_ms` ago, so
+    /// that they can count again.
     pub(crate) fn prune(&mut self, now: Timestamp, episode_ms: i64) {
         self.episodes.retain(|_, at| now.since_ms(*at) < episode_ms);
     }
@@ -49,8 +51,8 @@ pub(crate) const fn day_number(now: Timestamp, day_ms: i64) -> i64 {
     now.0.div_euclid(day_ms)
 }
 
-/// Diagnoses that wait for a judgement, ordered by deadline, because every command checks the first
-/// one.
+/// Diagnoses that an operator must mark as correct or wrong. They are ordered by deadline, so each
+/// command only has to check whether the first is overdue.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PendingJudgements(pub VecDeque<PendingJudgement>);
 

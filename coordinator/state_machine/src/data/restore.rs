@@ -4,7 +4,7 @@ use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A restore from backup that still blocks all actions, because no operator has released it yet.
+/// A restore from backup that still blocks all actions, because no operator has resumed Picket yet.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PendingRestore {
     pub by: String,
@@ -18,10 +18,10 @@ pub(crate) struct PendingRestore {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum JournalStatus {
-    /// The journal is not needed.
+    /// No restore is waiting for this cluster's journal.
     #[default]
     NotNeeded,
-    /// The actuator has not uploaded it yet.
+    /// A restore is waiting for the actuator to upload its journal.
     Missing,
     /// The journal was read, or an operator chose to continue without it.
     Settled,

@@ -182,7 +182,7 @@ fn two_person_rule_needs_two_approvers() {
     assert_eq!(
         refusal_rules(approve(&mut w, &id)),
         [L::NotAllowed],
-        "the same person again"
+        "the same operator should not be able to approve twice"
     );
     assert_eq!(
         refusal_rules(refresh_evidence(&mut w, &id)),
@@ -245,7 +245,7 @@ fn rising_severity_requires_second_approval() {
     assert_eq!(
         w.entry_state(&id),
         S::Approved,
-        "one is enough for severity 3"
+        "one approval should be enough at severity 3"
     );
     let facts = w.facts.services.get_mut(&service("shop", 1)).unwrap();
     (facts.tier, facts.ready) = (1, 0);
@@ -285,6 +285,6 @@ fn approved_action_may_queue() {
     assert_eq!(
         w.entry_state(&second),
         S::Permitted,
-        "its approval still stands"
+        "the approval should stay valid while the entry is queued"
     );
 }

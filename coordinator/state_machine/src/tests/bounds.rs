@@ -88,7 +88,7 @@ fn ended_entries_and_old_changes_are_forgotten() {
     assert_eq!(
         w.state.changes_after(11, 3),
         (vec![], true),
-        "of another ledger"
+        "a revision that does not exist yet should be reported as compacted"
     );
 }
 
@@ -274,6 +274,6 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
         .poll(&mut std::task::Context::from_waker(std::task::Waker::noop()))
     {
         std::task::Poll::Ready(value) => value,
-        std::task::Poll::Pending => panic!("it waits"),
+        std::task::Poll::Pending => panic!("the future should be ready on the first poll"),
     }
 }

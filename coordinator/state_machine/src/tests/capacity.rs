@@ -82,7 +82,8 @@ fn bounds_leases_and_waiters() {
         ));
     }
     assert_refused_as_full(queue_for_lease(&mut w, "c", 0), "waiters_max");
-    // Entries of the ledger are not counted here. Their own bound limits their leases and waiters.
+    // Ledger entries do not count towards these limits, because `entries_open_max` already bounds
+    // their leases and queue slots.
     w.expect_permitted(memory_limit_proposal(service("shop", 1)));
 }
 
@@ -175,7 +176,7 @@ fn bounds_open_entries_and_histories() {
     assert_refused_as_full(refused, "history");
     assert!(
         (64..=66).contains(&w.entry(&id).history.len()),
-        "each attempt adds two states"
+        "each undo attempt should add two states to the history"
     );
     assert_eq!(
         w.send(
@@ -336,7 +337,7 @@ fn bounds_cached_answers() {
         send_numbered_request(&mut w, &human_principal(3), 0),
         "requests_total_max",
     );
-    // A client that confirms its answers makes room for new ones.
+    // A client that acknowledges its answers frees room in the answer cache.
     let forget = Command::ForgetAnswers {
         requests: (0..20).map(|n| RequestId(format!("q{n}"))).collect(),
     };
@@ -412,7 +413,7 @@ fn bounds_journal_uploads() {
     assert_eq!(
         (resolved, upload(&mut w, page(512, 513))),
         (Reply::Done, Reply::Done),
-        "the journal is read on"
+        "the journal upload should continue once the ledger has room"
     );
 }
 

@@ -100,7 +100,7 @@ fn unreported_claim_is_indeterminate_and_keeps_scope_and_budget() {
     assert_eq!(
         w.entry_state(&id),
         S::Claimed,
-        "its actuator may still prove what happened"
+        "the entry should stay Claimed during the grace period for its report"
     );
     w.advance_ms(1);
     assert_eq!(w.entry_state(&id), S::Indeterminate);
@@ -110,7 +110,7 @@ fn unreported_claim_is_indeterminate_and_keeps_scope_and_budget() {
     assert_eq!(
         (w.entry_state(&id), w.entry(&id).report),
         (S::Indeterminate, None),
-        "a late report confirms the fence, and changes no state"
+        "a late report should not change the entry's state or be stored as its result"
     );
     assert_eq!(w.resolve(&id, Resolution::Settled), Reply::Done);
     assert_eq!(w.entry_state(&id), S::Settled);

@@ -53,14 +53,18 @@ fn denial_applies_to_all_agents_for_the_incident() {
     assert_eq!(
         w.expect_denied(scale_up_proposal(1, 6)),
         [L::DeniedBefore],
-        "another number is the same kind of act"
+        "the denial should also cover a different replica count"
     );
     let savings = Proposal {
         agent: AgentKind::FinOps,
         cause: Cause::IdleService,
         ..scale_up_proposal(1, 2)
     };
-    assert_eq!(w.expect_denied(savings), [L::DeniedBefore], "for any agent");
+    assert_eq!(
+        w.expect_denied(savings),
+        [L::DeniedBefore],
+        "the denial should also cover proposals from other agents"
+    );
 }
 
 #[test]
@@ -117,7 +121,7 @@ fn denial_expires_a_week_after_last_proposal() {
         assert_eq!(
             w.expect_denied(scale_up_proposal(1, 5)),
             [L::DeniedBefore],
-            "its incident still goes on"
+            "each new proposal should restart the denial's retention period"
         );
     }
     w.advance_ms(RETENTION_MS);

@@ -1,5 +1,5 @@
-//! An operator can resolve an action with an unknown result, but its scope and budget stay held
-//! until its fence is confirmed.
+//! An operator can resolve an action with an unknown result, but it keeps its lease and disruption
+//! budget until the actuator confirms that no delayed write can reach the target.
 
 use super::world::*;
 use crate::{Reply, Settings, UnsignedDecision};
@@ -63,7 +63,7 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
         assert_eq!(ruling, UnsignedDecision::Queued { position: 0 });
         assert!(
             w.state.entries(0).iter().any(|e| e.id == id),
-            "an actuator finds it among the open ones"
+            "the entry should be listed as open while a delayed write is possible"
         );
         assert_eq!(w.report(&id, cannot_tell_report(true)), Reply::Done);
         assert_eq!(
@@ -73,7 +73,7 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
                 w.entry(&id).report
             ),
             (at, true, None),
-            "it changes no state"
+            "the late report should close the entry without changing its state"
         );
         w.advance_and_post_facts();
         assert_eq!(w.entry_state(&next), S::Permitted);
@@ -94,20 +94,28 @@ fn late_report_confirms_fence_without_changing_state() {
         assert_eq!(
             refusal_rules(w.report(&id, cannot_tell_report(false))),
             [L::NotAllowed],
-            "this says nothing of the fence"
+            "a late report that does not rule out a delayed write should be refused"
         );
         assert_eq!(w.report(&id, proof.clone()), Reply::Done);
         assert_eq!(
             (w.entry_state(&id), w.entry(&id).fenced, w.entry(&id).paging),
             (S::Indeterminate, true, true)
         );
-        assert_eq!(w.state.revision(), before + 1, "everybody sees that");
+        assert_eq!(
+            w.state.revision(),
+            before + 1,
+            "confirming the fence should create a new ledger revision"
+        );
         assert_eq!(
             refusal_rules(w.report(&id, applied_report())),
             [L::NotAllowed],
-            "once: from now on it is only audited"
+            "further reports should be refused once the fence is confirmed"
         );
-        assert_eq!(w.leases().len(), 1, "a person must still resolve it");
+        assert_eq!(
+            w.leases().len(),
+            1,
+            "the entry should keep its lease until an operator resolves it"
+        );
         w.resolve(&id, Resolution::Failed);
         assert!(w.leases().is_empty());
     }
@@ -131,7 +139,7 @@ fn repeated_cannot_tell_report_confirms_fence() {
     assert_eq!(
         refusal_rules(w.send(&actuator(), late)),
         [L::NotAllowed],
-        "only the current actuator raises fences"
+        "an actuator with an outdated epoch should not be able to confirm a fence"
     );
     assert_eq!(w.report(&id, cannot_tell_report(true)), Reply::Done);
     assert!(w.leases().is_empty() && w.entry(&id).is_over());
@@ -156,7 +164,7 @@ fn undo_waits_for_fence() {
     assert_eq!(
         (w.entry_state(&id), w.entry(&id).child.clone()),
         (S::Indeterminate, None),
-        "the rest may land under the undo"
+        "no undo should start while the rest of the write may still arrive"
     );
     assert_eq!(refusal_rules(w.resolve_by_undo(&id)), [L::TargetBusy]);
     w.report(&id, cannot_tell_report(true));
@@ -182,7 +190,7 @@ fn a_second_undo_waits_for_the_fence_of_the_first() {
     assert_eq!(
         w.leases(),
         [("ns:east/shop".to_owned(), id.to_string())],
-        "the scope returns to the parent"
+        "the lease should return to the original action"
     );
     assert_eq!(w.resolve_by_undo(&id), Reply::Done);
 }
@@ -245,7 +253,7 @@ fn retired_cluster_needs_no_fence() {
     assert_eq!(
         refusal_rules(w.send(&human(), retire.clone())),
         [L::TargetBusy],
-        "a person must resolve it"
+        "a cluster with an unresolved action should not be retired"
     );
     w.resolve(&id, Resolution::Failed);
     assert_eq!(w.send(&human(), retire), Reply::Done);

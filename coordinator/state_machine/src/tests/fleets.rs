@@ -14,7 +14,8 @@ use picket_core::policy::Policy;
 use picket_core::proposal::Proposal;
 use proptest::prelude::*;
 
-/// Returns a service in its own namespace, so that scopes do not keep the actions apart.
+/// Returns a service in its own namespace, so that actions do not wait for each other's namespace
+/// leases.
 fn service_in_own_namespace(n: usize) -> ServiceId {
     ServiceId::new(CLUSTER, &format!("n{n}"), "s")
 }

@@ -42,7 +42,7 @@ fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
     assert_eq!(
         (kept.by.as_str(), kept.at),
         ("kubectl-rollout", w.now),
-        "on record with its source and the coordinator's time"
+        "the manual change should be stored with its author and the coordinator's time"
     );
     let again = foreign_evidence_command(&w, &id, false);
     assert_eq!(w.send(&observer(), again), Reply::Done);
@@ -62,7 +62,11 @@ fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
         at: Timestamp(0),
     };
     w.send(&human(), Command::Adjudicate { adjudication });
-    assert_eq!(sre_phase_state(&w).episodes, 1, "nor once more by a person");
+    assert_eq!(
+        sre_phase_state(&w).episodes,
+        1,
+        "an operator's verdict should not count the same incident again"
+    );
 }
 
 #[test]
@@ -100,7 +104,7 @@ fn evidence_needs_current_observer_and_unclaimed_entry() {
     assert_eq!(
         refusal_rules(w.send(&observer(), said)),
         [L::NotAllowed],
-        "picket's own act proves nothing"
+        "an action that Picket carried out should not count as independent evidence"
     );
     assert_eq!(sre_phase_state(&w).episodes, 0);
 }

@@ -98,7 +98,7 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
         assert_eq!(
             w.entry_state(&id),
             S::Permitted,
-            "what a person approved goes ahead"
+            "the action should be permitted once an operator has approved it"
         );
         w.claim(&id);
     }
@@ -163,7 +163,7 @@ fn undo_needs_no_approval() {
     w.claim(&child);
 }
 
-/// A node at the first rule level that receives an observer's facts.
+/// A state machine at rule level 1, to which the test posts cluster facts.
 struct FirstLevelNode {
     state: State,
     said: u64,

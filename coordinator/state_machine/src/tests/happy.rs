@@ -72,7 +72,7 @@ fn target_stays_blocked_when_lease_ends_at_report() {
     assert_eq!(
         w.entry_state(&same),
         S::Queued,
-        "facts from before the release do not count"
+        "the entry should wait for cluster facts from after the budget release"
     );
     w.advance_and_post_facts();
     assert_eq!(w.entry_state(&same), S::Permitted);
@@ -115,7 +115,10 @@ fn a_retried_proposal_gets_its_entry_and_permit_again() {
             proposal: Box::new(proposal),
         },
     );
-    assert_eq!(first, again, "another request id, the same proposal");
+    assert_eq!(
+        first, again,
+        "the same proposal under another request id should get the same answer"
+    );
     let key = SigningKey::from_bytes(&[7; 32]);
     let Answer::Decided {
         entry,

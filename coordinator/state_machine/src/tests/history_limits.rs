@@ -1,5 +1,5 @@
-//! Limits that depend on the history of a cluster: freezes, rates, the breaker, oscillation and the
-//! first minutes of observation.
+//! Limits that depend on the history of a cluster: change freezes, the action rate, the circuit
+//! breaker, oscillation and the warm-up after the observer starts.
 
 use super::world::*;
 use crate::{Reply, Settings, UnsignedDecision};
@@ -15,8 +15,8 @@ use picket_core::proposal::Proposal;
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// Leases end with the report, so that several actions in one namespace need not wait for each
-/// other's grades.
+/// Creates a world with these limits. Leases end when an action is reported, so that actions in one
+/// namespace need not wait for each other's grades.
 fn world_with(limits: LimitRules) -> World {
     World::with_settings_and_phase(
         Settings {
@@ -103,7 +103,7 @@ fn freeze_blocks_proposals_and_claims_but_not_undos() {
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 2))).1,
         UnsignedDecision::Permitted,
-        "it is over"
+        "actions should be permitted again after the change freeze"
     );
 }
 
@@ -124,7 +124,7 @@ fn limits_actions_per_hour() {
     assert_eq!(
         w.try_claim(w.claim_request(&third)),
         Err(vec![L::RateLimit]),
-        "permits do not add to it"
+        "the hourly action limit should be checked again when a permit is claimed"
     );
     assert_eq!(
         w.expect_denied(memory_limit_proposal(service("shop", 4))),
@@ -177,7 +177,7 @@ fn failures_open_breaker_until_reset() {
     assert_eq!(
         w.expect_denied(memory_limit_proposal(service("shop", 3))),
         [L::BreakerOpen],
-        "time alone does not close it"
+        "the circuit breaker should stay open until an operator resets it"
     );
     assert_eq!(
         refusal_rules(reset_breaker(&mut w, &Principal::Agent(AgentKind::Sre))),
@@ -219,7 +219,10 @@ fn successes_do_not_count_towards_breaker() {
         resize_proposal(service("pay", 1)),
         regressed_outcome(),
     );
-    assert!(w.state.status().breakers.is_empty(), "one act, one failure");
+    assert!(
+        w.state.status().breakers.is_empty(),
+        "a single failed action should not open the circuit breaker"
+    );
 }
 
 #[test]
@@ -263,7 +266,7 @@ fn opposite_action_within_hour_needs_approval() {
     assert_eq!(
         w.propose(resize_proposal(service("shop", 2))).1,
         UnsignedDecision::Permitted,
-        "no oscillation after an hour"
+        "an opposite action should need no approval after an hour"
     );
 }
 
@@ -306,6 +309,6 @@ fn denies_actions_during_warmup() {
     assert_eq!(
         w.expect_denied(memory_limit_proposal(service("shop", 2))),
         [L::ColdStart],
-        "it begins anew"
+        "the warm-up should restart after a gap in the observer's posts"
     );
 }

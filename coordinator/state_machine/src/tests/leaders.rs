@@ -83,7 +83,7 @@ fn command_from_deposed_leader_can_be_retried() {
     assert_eq!(
         w.state.lease(&test_scope()).unwrap().expires_at,
         now.plus_ms(10_000),
-        "the renewal had no effect"
+        "a renewal proposed by a former leader should have no effect"
     );
     let again = send_in_term(&mut w, 5, now, &human(), "renew", renew).answer;
     assert!(
@@ -125,14 +125,14 @@ fn fast_leader_clock_shortens_leases_within_bound() {
     assert_eq!(
         w.state.now(),
         w.now.plus_ms(3_600_000),
-        "permits, evidence and facts age by the whole jump"
+        "the replicated clock should jump forward to the new leader's time"
     );
     w.advance_ms(10_000 - demo_settings().clock_jump_ms - 1);
     assert!(w.state.lease(&test_scope()).is_some());
     assert_eq!(
         w.state.lease(&test_scope()).unwrap().waiting,
         ["human:next"],
-        "places last as long"
+        "the clock jump should not expire the queue slot"
     );
     w.advance_ms(demo_settings().clock_jump_ms + 1);
     assert_ne!(

@@ -101,7 +101,7 @@ fn first_come_first_served_within_a_priority() {
     assert_eq!(
         expect_queued(&mut w, "c", &[repo_scope(1)], P::Repair),
         1,
-        "asking again keeps the place"
+        "repeating the request should keep its queue position"
     );
     assert_eq!(
         lease_on(&w, &repo_scope(1)).unwrap().waiting,
@@ -116,12 +116,12 @@ fn first_come_first_served_within_a_priority() {
         assert_eq!(
             expect_granted(&mut w, name, &[repo_scope(1)], P::Repair),
             tokens,
-            "the answer is kept"
+            "repeating a granted request should return the same tokens"
         );
         assert_eq!(
             lease_on(&w, &repo_scope(1)).unwrap().expires_at,
             w.now.plus_ms(30_000),
-            "its time counts from when it was taken"
+            "the TTL should start when the client receives the lease"
         );
         last = tokens[&repo_scope(1)];
         release_lease(&mut w, name, &repo_scope(1), last);
@@ -141,12 +141,12 @@ fn waiter_expires_unless_client_repeats_request() {
     assert_eq!(
         expect_queued(&mut w, "b", &[repo_scope(1)], P::Repair),
         0,
-        "the dead one's place has lapsed"
+        "the queue slot of a client that stopped polling should have expired"
     );
     assert_eq!(
         expect_queued(&mut w, "dead", &[repo_scope(1)], P::Repair),
         1,
-        "it comes back as the last"
+        "a client whose slot expired should rejoin at the back of the queue"
     );
     release_lease(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
     assert_eq!(holder_of(&w, &repo_scope(1)), "human:b");
@@ -171,13 +171,13 @@ fn uncollected_lease_expires_with_queue_slot() {
     assert_eq!(
         holder_of(&w, &repo_scope(1)),
         "human:b",
-        "not the 30 s that were asked for"
+        "a lease that is never collected should expire with the queue slot, not its TTL"
     );
     expect_granted(&mut w, "b", &[repo_scope(1)], P::Repair);
     assert_eq!(
         expect_queued(&mut w, "dead", &[repo_scope(1)], P::Repair),
         0,
-        "late, it waits again"
+        "a client that missed its lease should be queued again"
     );
 }
 
@@ -192,7 +192,7 @@ fn waiters_keep_order_on_all_scopes() {
     assert_eq!(
         expect_queued(&mut w, "late", &[repo_scope(2)], P::Repair),
         1,
-        "free, but wanted by one that came before"
+        "a free scope should not be granted while an earlier waiter wants it"
     );
     let now = Command::AcquireLease {
         scopes: vec![repo_scope(2)],
@@ -204,12 +204,12 @@ fn waiters_keep_order_on_all_scopes() {
     );
     release_lease(&mut w, "a", &repo_scope(1), one[&repo_scope(1)]);
     let tokens = expect_granted(&mut w, "both", &[repo_scope(1), repo_scope(2)], P::Repair);
-    assert_eq!(tokens.len(), 2, "all of them in one command");
+    assert_eq!(tokens.len(), 2, "both scopes should be granted together");
     release_lease(&mut w, "both", &repo_scope(2), tokens[&repo_scope(2)]);
     assert_eq!(
         (holder_of(&w, &repo_scope(1)), holder_of(&w, &repo_scope(2))),
         ("nobody".into(), "human:late".into()),
-        "given back as a whole"
+        "releasing the lease should free all its scopes"
     );
 }
 
@@ -242,7 +242,7 @@ fn a_lease_is_renewed_as_a_whole() {
     };
     assert!(
         matches!(w.send(&human_principal("a"), shorter), Reply::Leased { expires_at: e, .. } if e == expires_at),
-        "never shorter than promised"
+        "a renewal with a shorter TTL should not shorten the lease"
     );
     w.advance_ms(59_999);
     assert_eq!(
@@ -273,13 +273,14 @@ fn higher_class_preempts_holder_after_notice_and_gets_new_token() {
     assert_eq!(
         lease_on(&w, &repo_scope(1)).unwrap().preempt_at,
         None,
-        "equals wait"
+        "a waiter of the same priority should not preempt the holder"
     );
     assert_eq!(
         expect_queued(&mut w, "container", &[repo_scope(1)], P::Containment),
         0
     );
-    // Half of the TTL, so a client that renews at half time learns of the notice.
+    // The grace period is half the TTL, so a client that renews halfway through learns of the
+    // preemption.
     let ends = w.now.plus_ms(15_000);
     assert_eq!(lease_on(&w, &repo_scope(1)).unwrap().preempt_at, Some(ends));
     let renew = Command::RenewLease {
@@ -362,7 +363,7 @@ fn agents_and_automation_share_one_queue() {
     assert_eq!(
         lease_on(&w, &shop_scope()).unwrap().preempt_at,
         None,
-        "of the same class"
+        "an agent should not preempt an external client of the same priority class"
     );
 }
 
@@ -375,7 +376,7 @@ fn containment_preempts_repair_at_any_severity() {
     assert_eq!(w.entry_state(&repair), S::Cancelled);
     w.advance_and_post_facts();
     assert_ne!(w.entry_state(&contain), S::Queued);
-    // The settings can reverse the order.
+    // The `priorities` setting can put repair ahead of containment.
     let priorities = Priorities {
         containment: 3,
         repair: 2,
@@ -429,7 +430,7 @@ fn an_open_claim_is_never_preempted() {
     assert_eq!(holder_of(&w, &shop_scope()), "human:container");
 }
 
-/// A stream of repairs delays a request for savings, but not forever.
+/// A steady stream of repair-priority requests delays a savings-priority request, but not forever.
 #[test]
 fn low_priority_waiter_does_not_starve() {
     let mut w = World::new();
@@ -444,7 +445,7 @@ fn low_priority_waiter_does_not_starve() {
         n += 1;
         assert!(
             w.now.since_ms(begun) <= demo_settings().starvation_ms + 4_000,
-            "starved for {} ms",
+            "the low-priority request is still waiting after {} ms",
             w.now.since_ms(begun)
         );
         let next = format!("r{n}");
@@ -461,7 +462,7 @@ fn low_priority_waiter_does_not_starve() {
     }
     assert!(
         w.now.since_ms(begun) >= demo_settings().starvation_ms,
-        "priorities count until then"
+        "higher priorities should go first until `starvation_ms` has passed"
     );
     expect_granted(&mut w, "saver", &[repo_scope(1)], P::Savings);
     // A lease that was granted after a long wait is not preempted at once.
@@ -500,7 +501,7 @@ fn queued_request_id_is_bound_to_its_scopes() {
             P::Repair
         )),
         [L::Malformed],
-        "not sorted"
+        "a request with unsorted scopes should be refused"
     );
     let agent = Principal::Agent(picket_core::ids::AgentKind::Sre);
     let command = Command::QueueLease {

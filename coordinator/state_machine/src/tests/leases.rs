@@ -31,7 +31,7 @@ fn two_agents_on_one_namespace_take_turns() {
     );
     assert!(
         w.entry(&second).tokens.values().max() > token.values().max(),
-        "tokens rise (I2)"
+        "the next holder should get a higher fencing token (I2)"
     );
     w.advance_ms(20_000);
     assert_eq!(w.entry_state(&second), S::Expired);
@@ -46,10 +46,14 @@ fn higher_severity_preempts_permitted_action() {
     assert_eq!(
         ruling,
         UnsignedDecision::Queued { position: 0 },
-        "before the other saver"
+        "the repair should be queued ahead of the waiting resize"
     );
     w.advance_ms(4_999);
-    assert_eq!(w.entry_state(&saver), S::Permitted, "notice");
+    assert_eq!(
+        w.entry_state(&saver),
+        S::Permitted,
+        "the holder should keep its permit during the grace period"
+    );
     w.advance_and_post_facts();
     assert_eq!(
         (
@@ -58,7 +62,7 @@ fn higher_severity_preempts_permitted_action() {
             w.entry_state(&other)
         ),
         (S::Cancelled, S::Permitted, S::Queued),
-        "grace is over"
+        "the repair should preempt the holder after the grace period"
     );
 }
 
@@ -79,7 +83,7 @@ fn preemption_is_cancelled_when_waiting_entry_is_denied() {
     assert_eq!(
         w.entry_state(&saver),
         S::Permitted,
-        "the next one gives notice anew"
+        "a new waiter should start a new grace period"
     );
 }
 
@@ -183,10 +187,13 @@ fn external_automation_can_lease_scopes() {
     assert_eq!(
         w.entry_state(&id),
         S::Permitted,
-        "granted in the same command"
+        "the queued entry should be permitted as soon as the lease is released"
     );
     w.advance_ms(40_001);
-    assert!(w.leases().is_empty(), "leases of others end with time");
+    assert!(
+        w.leases().is_empty(),
+        "no lease should remain once the TTL has passed"
+    );
 }
 
 #[test]

@@ -97,7 +97,7 @@ fn accepts_repeated_changes_and_rejects_conflicts() {
     assert_eq!(
         request_member_change(&mut w, MemberChange::Remove { id: 3 }),
         Reply::Done,
-        "it is out already"
+        "removing a node that was already removed should succeed"
     );
     for no in [
         MemberChange::Add {
@@ -122,7 +122,7 @@ fn accepts_repeated_changes_and_rejects_conflicts() {
             MemberChange::Remove { id: 1 }
         )),
         [L::NotAllowed],
-        "the only one"
+        "removing the only member should be refused"
     );
     let long = MemberChange::Add {
         id: 9,

@@ -177,8 +177,8 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
     prop_oneof![40 => ledger, 8 => people, 9 => leases, 16 => world, 2 => disaster]
 }
 
-/// Lets 100 ms pass before each reading. Otherwise actions permitted in that moment would be
-/// compared with a reading that they did not use.
+/// Inserts a 100 ms pause before each step that posts cluster facts. Otherwise the checks would
+/// compare actions permitted at the same instant with facts that they did not use.
 pub fn insert_pauses_before_readings(acts: Vec<Move>) -> Vec<Move> {
     let steps = acts.into_iter().flat_map(|act| {
         if matches!(act, Move::Read { .. } | Move::ProposeOverBudget { .. }) {

@@ -63,7 +63,7 @@ fn promotion_goes_one_phase_at_a_time() {
     assert_eq!(
         refusal_rules(promote_sre_agent(&mut w, Phase::Autonomous)),
         [L::NotAllowed],
-        "one step at a time"
+        "a promotion should not skip an autonomy phase"
     );
     assert_eq!(promote_sre_agent(&mut w, Phase::Assist), Reply::Done);
     assert_eq!(promote_sre_agent(&mut w, Phase::Autonomous), Reply::Done);
@@ -72,7 +72,7 @@ fn promotion_goes_one_phase_at_a_time() {
     assert_eq!(
         sre_phase_state(&w).phase,
         Phase::Autonomous,
-        "one mistake in 161 is no proof"
+        "one wrong diagnosis in 161 should not demote the agent"
     );
 }
 
@@ -103,7 +103,7 @@ fn records_outcomes_of_stated_probabilities() {
     assert_eq!(
         (judged.len(), judged.iter().filter(|j| j.right).count()),
         (2, 1),
-        "an episode counts once"
+        "an incident that is judged twice should count once"
     );
     w.send(
         &human(),
@@ -212,7 +212,11 @@ fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
         replay: true,
         ..memory_limit_proposal(service("shop", 3))
     });
-    assert_eq!(judgements_due(&w), 2, "what is replayed proves nothing");
+    assert_eq!(
+        judgements_due(&w),
+        2,
+        "a replayed incident should not be sampled for an operator's verdict"
+    );
     let incident = memory_limit_proposal(service("shop", 2)).incident;
     let adjudication = Adjudication {
         incident,

@@ -105,14 +105,18 @@ fn denies_proposal_not_evaluated_against_rules() {
             proposal: Box::new(one),
         },
     ));
-    assert_eq!(rules, [L::UserPolicy], "the rules were not evaluated");
+    assert_eq!(
+        rules,
+        [L::UserPolicy],
+        "a proposal that was not evaluated against the rules should be denied"
+    );
     let said = propose_with_rule_result(&w, &two, false, 1);
     assert_eq!(denied(w.send(&sre, said)), [L::UserPolicy]);
     let said = propose_with_rule_result(&w, &three, true, 0);
     assert_eq!(
         denied(w.send(&sre, said)),
         [L::StaleEvidence],
-        "evaluated under an earlier policy"
+        "a proposal evaluated under an earlier policy should be denied"
     );
     let said = propose_with_rule_result(&w, &four, true, 1);
     let Reply::Decided {
@@ -133,7 +137,7 @@ fn denies_proposal_not_evaluated_against_rules() {
             other,
             UnsignedDecision::Permitted | UnsignedDecision::Queued { .. }
         ),
-        "an agent without rules: {other:?}"
+        "an agent without Cedar rules should not be denied: {other:?}"
     );
 }
 
@@ -255,7 +259,7 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
     assert_eq!(
         w.try_claim(w.claim_request(&free)),
         Err(vec![L::NotAllowed]),
-        "it needs approval now"
+        "the claim should need approval under the lowered autonomy phase"
     );
     let id = w.expect_permitted(memory_limit_proposal(service("pay", 2)));
     w.claim(&id);
@@ -270,7 +274,7 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
     assert_eq!(
         w.propose(memory_limit_proposal(service("shop", 1))).1,
         crate::UnsignedDecision::AwaitingApproval,
-        "no cap raises a phase"
+        "a policy's limit on the autonomy phase should never raise an agent's phase"
     );
 }
 

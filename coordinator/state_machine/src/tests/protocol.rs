@@ -102,19 +102,19 @@ fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_from_read_time() {
     assert_eq!(
         refusal_rules(post(&mut w, epoch, 10, now.plus_ms(1))),
         [L::Malformed],
-        "an echo from the future"
+        "cluster facts with a future timestamp should be refused"
     );
     let next = w.register(&observer());
     assert_eq!(
         refusal_rules(post(&mut w, epoch, 11, now)),
         [L::NotAllowed],
-        "a deposed observer"
+        "cluster facts from an observer with an outdated epoch should be refused"
     );
     assert_eq!(post(&mut w, next, 1, now.plus_ms(-10_001)), Reply::Done);
     assert_eq!(
         w.expect_denied(memory_limit_proposal(service("shop", 1))),
         [L::StaleFacts],
-        "delivered just now, read long ago"
+        "cluster facts collected long ago should be stale even if they just arrived"
     );
 }
 
@@ -149,7 +149,7 @@ fn m9_changes_apply_only_to_last_reading() {
     assert_eq!(
         refusal_rules(post(&mut w, before.seq)),
         [L::StaleFacts],
-        "a second time"
+        "the same incremental update should not be applied twice"
     );
     assert_eq!(w.state.clusters[&before.cluster].facts, Some(after));
 }
@@ -169,7 +169,7 @@ fn m10_claim_needs_facts_read_after_last_budget_release() {
     assert_eq!(
         ruling,
         UnsignedDecision::Queued { position: 0 },
-        "it waits for the next reading"
+        "the entry should wait for the observer's next cluster facts"
     );
     w.advance_and_post_facts();
     w.claim(&second);
@@ -185,7 +185,7 @@ fn m11_the_cooldown_holds_while_unresolved_and_starts_at_the_resolution() {
     assert!(
         w.expect_denied(memory_limit_proposal(service("shop", 1)))
             .contains(&L::Cooldown),
-        "unresolved for longer than a cooldown"
+        "the cooldown should last as long as the earlier action is unresolved"
     );
     w.grade(&first, recovered_outcome());
     w.advance_and_post_facts();
@@ -260,7 +260,7 @@ fn m14_undo_inherits_reservation_and_reports_failure_to_parent() {
     assert_eq!(
         w.expect_denied(resize_proposal(service("pay", 2))),
         [L::FleetBudget],
-        "reserved once, not given away"
+        "the reserved disruption budget should stay in use during the undo"
     );
     w.advance_ms(90_000);
     assert_eq!(
@@ -271,7 +271,7 @@ fn m14_undo_inherits_reservation_and_reports_failure_to_parent() {
     assert_eq!(
         w.expect_denied(resize_proposal(service("pay", 2))),
         [L::FleetBudget],
-        "still reserved"
+        "the disruption budget should stay reserved after the undo failed"
     );
 }
 

@@ -167,13 +167,13 @@ fn phases_approvals_and_waiters_are_not_restored() {
     assert_eq!(
         refusal_rules(w.send_request(&human(), request).answer),
         [L::NotAllowed],
-        "the old answer is not given again"
+        "an answer cached before the restore should not be returned"
     );
     let lease = w.state.lease(&scopes[0]).unwrap();
     assert_eq!(
         (lease.holder.as_str(), lease.waiting.len()),
         ("human:a", 0),
-        "what was promised runs out in its time"
+        "the lease should survive the restore, but its waiters should not"
     );
     assert!(lease.token >= FencingToken::new(1, 0));
     let renew = Command::RenewLease {
@@ -184,7 +184,7 @@ fn phases_approvals_and_waiters_are_not_restored() {
     assert_eq!(
         refusal_rules(w.send(&Principal::Human("a".into()), renew)),
         [L::NotAllowed],
-        "but it is not prolonged"
+        "a fencing token from before the restore should not renew the lease"
     );
     let more = Command::AcquireLease {
         scopes: vec![Scope::Cluster("y".into())],
@@ -209,7 +209,7 @@ fn resume_after_restore_waits_for_fences_journals_and_delay() {
     assert_eq!(
         refusal_rules(w.resume()),
         [L::Restoring],
-        "cooldown and action deadline from before the restore"
+        "resuming should wait until the cooldown and the action deadline have passed"
     );
     w.advance_ms(5 * 60_000 + 29_999);
     assert_eq!(refusal_rules(w.resume()), [L::Restoring]);
@@ -345,7 +345,7 @@ fn backup_revision_cannot_exceed_ledger() {
     assert_eq!(
         refusal_rules(taken(&mut w, &actuator(), revision)),
         [L::NotAllowed],
-        "it takes a person"
+        "only an operator should be able to record a backup"
     );
     assert_eq!(
         refusal_rules(taken(&mut w, &human(), revision + 1)),
@@ -355,7 +355,7 @@ fn backup_revision_cannot_exceed_ledger() {
     assert_eq!(
         taken(&mut w, &human(), revision - 1),
         Reply::Done,
-        "an older one changes nothing"
+        "recording an older backup should succeed"
     );
     assert_eq!(w.state.status().backup_revision, revision);
 }
@@ -373,7 +373,10 @@ fn release_waits_for_writes_in_flight() {
     let mut w = restored_world(&lost);
     register_observer_and_actuator(&mut w);
     report_fence_raised(&mut w);
-    assert!(w.entry(&known).fenced, "the sinks of its cluster refuse it");
+    assert!(
+        w.entry(&known).fenced,
+        "raising the cluster's fence should cover the claim in the backup"
+    );
     upload_journal(&mut w, vec![unproven]);
     w.advance_ms(6 * 60_000);
     assert_eq!(
@@ -391,7 +394,7 @@ fn release_waits_for_writes_in_flight() {
     assert_eq!(
         refusal_rules(w.resume()),
         [L::Restoring],
-        "its journal came after the fences"
+        "resuming should wait for a claim that was uploaded after the fence was raised"
     );
     assert_eq!(w.report(&later, cannot_tell_report(true)), Reply::Done);
     assert_eq!(w.resume(), Reply::Done);

@@ -148,7 +148,7 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
     assert_eq!(
         (shown.fences_confirmed.len(), shown.fences_missing),
         (0, vec![CLUSTER.into(), "west".into()]),
-        "north has no actuator"
+        "only clusters that have an actuator should need to confirm a fence"
     );
     let epoch = w.actuator;
     report_fence_raised(&mut w, epoch, 1);
@@ -164,14 +164,17 @@ fn stopping_is_shown_until_claims_are_resolved_and_fences_are_confirmed() {
             why: "gone".into(),
         },
     );
-    assert!(w.state.status().stop.stopping, "a claim is open");
+    assert!(
+        w.state.status().stop.stopping,
+        "the status should be stopping while a claim is unresolved"
+    );
     w.report(&id, applied_report());
     assert!(!w.state.status().stop.stopping);
     w.stop(false);
     assert_eq!(
         w.state.status().stop.fences_missing,
         vec![CLUSTER.into()],
-        "every STOP needs new fences"
+        "each STOP should require the clusters to confirm their fences again"
     );
     w.resume();
     assert_eq!(
@@ -207,7 +210,7 @@ fn rejects_authorisation_from_before_stop() {
     assert_eq!(
         refusal_rules(w.send(&human(), release)),
         [L::Stopped],
-        "of a STOP that its sender never saw"
+        "a resume should not lift a STOP that its sender never saw"
     );
     assert!(w.state.status().stop.set);
     assert_eq!(w.resume(), Reply::Done);
@@ -248,7 +251,11 @@ fn rejects_resolve_by_undo_from_before_stop() {
     let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.grade(&id, regressed_outcome());
     w.advance_ms(20_000);
-    assert_eq!(w.entry_state(&id), S::UndoFailed, "no actuator claimed it");
+    assert_eq!(
+        w.entry_state(&id),
+        S::UndoFailed,
+        "an undo that no actuator claims should fail"
+    );
     w.stop(false);
     w.resume();
     assert_eq!(
@@ -273,6 +280,9 @@ fn second_stop_can_forbid_but_not_allow_undos() {
         assert_eq!(w.undo(&id) == Reply::Done, kept, "{first} {second}");
         w.resume();
         w.stop(true);
-        assert!(w.state.status().stop.keep_undos, "a release starts over");
+        assert!(
+            w.state.status().stop.keep_undos,
+            "after a resume, a new STOP should be able to allow undos again"
+        );
     }
 }

@@ -31,7 +31,7 @@ fn undoes_regression() {
     assert_ne!(made.digest, w.entry(&id).digest);
     assert!(
         made.tokens.values().max() > w.entry(&id).tokens.values().max(),
-        "a token of its own"
+        "the undo should get a higher fencing token than the original action"
     );
     w.claim(&child);
     w.report(&child, applied_report());
@@ -128,7 +128,7 @@ fn operator_can_undo_inconclusive_action() {
     assert_eq!(
         refusal_rules(w.undo(&id)),
         [L::StaleFacts],
-        "a new reservation needs facts from after the release"
+        "the undo should need cluster facts from after the budget release"
     );
     let other = w.propose(resize_proposal(service("shop", 2))).0;
     w.advance_and_post_facts();
@@ -138,13 +138,13 @@ fn operator_can_undo_inconclusive_action() {
     assert_eq!(
         (w.entry_state(&id), w.entry_state(&child)),
         (S::Undoing, S::Queued),
-        "another entry holds its scope"
+        "the undo should be queued while another entry holds its scope"
     );
     w.advance_ms(5_000);
     assert_eq!(
         (w.entry_state(&other), w.entry_state(&child)),
         (S::Cancelled, S::Permitted),
-        "an undo preempts what is only permitted"
+        "the undo should preempt a permitted but unclaimed action"
     );
 }
 
@@ -168,7 +168,7 @@ fn operator_can_undo_settled_action() {
     assert_eq!(
         refusal_rules(w.undo(&id)),
         [L::StaleFacts],
-        "its reservation is released: the undo needs one of its own"
+        "the undo should need fresh cluster facts to reserve disruption budget again"
     );
     w.advance_and_post_facts();
     assert_eq!(w.undo(&id), Reply::Done);
@@ -184,7 +184,7 @@ fn operator_can_undo_settled_action() {
     assert_eq!(
         refusal_rules(w.undo(&id)),
         [L::TargetBusy],
-        "once is enough"
+        "a second undo should be refused while the first is in progress"
     );
     w.claim(&child);
     w.report(&child, applied_report());
@@ -197,12 +197,12 @@ fn operator_can_undo_settled_action() {
     assert_eq!(
         refusal_rules(w.undo(&id)),
         [L::NotAllowed],
-        "it is already undone"
+        "an action that is already undone should not be undone again"
     );
     assert_eq!(
         refusal_rules(w.undo(&child)),
         [L::NotAllowed],
-        "an undo is not undone"
+        "undoing an undo should be refused"
     );
 }
 
@@ -237,13 +237,13 @@ fn undoes_late_regression() {
     assert_eq!(
         refusal_rules(w.grade(&id, regressed_outcome())),
         [L::StaleFacts],
-        "the observer repeats it"
+        "the grade should be refused until the cluster facts allow an undo"
     );
     w.advance_and_post_facts();
     assert_eq!(
         w.entry_state(&next),
         S::Permitted,
-        "a good grade lets the next action go on"
+        "the next action should be permitted after a good grade"
     );
     assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
     let entry = w.entry(&id);
@@ -258,7 +258,7 @@ fn undoes_late_regression() {
     assert_eq!(
         refusal_rules(w.grade(&id, regressed_outcome())),
         [L::NotAllowed],
-        "it is known already"
+        "the same regression should not be recorded twice"
     );
 }
 
@@ -295,7 +295,10 @@ fn late_regression_pages_when_undo_fails() {
     w.advance_and_post_facts();
     assert_eq!(w.grade(&id, regressed_outcome()), Reply::Done);
     let child = w.entry(&id).child.unwrap();
-    assert!(!w.entry(&id).paging, "it is undone automatically");
+    assert!(
+        !w.entry(&id).paging,
+        "a regression should not page an operator while its undo is pending"
+    );
     w.claim(&child);
     w.report(
         &child,
@@ -354,7 +357,7 @@ fn queued_late_undo_rechecks_budget() {
     assert_eq!(
         (w.entry_state(&child), w.leases().len()),
         (S::Queued, 0),
-        "its scope is free, and no pod is"
+        "the undo should stay queued while the disruption budget is exhausted"
     );
     w.facts
         .services
@@ -381,6 +384,6 @@ fn lifting_quarantine_needs_no_budget() {
     assert_eq!(
         (w.entry_state(&child), w.entry(&child).cost_pods),
         (S::Permitted, 0),
-        "it brings pods back"
+        "lifting a quarantine should need no disruption budget"
     );
 }

@@ -29,7 +29,7 @@ fn actuator_withdraws_permit_with_reason() {
     assert_eq!(
         refusal_rules(withdraw(&mut w, &actuator(), &id, epoch + 1)),
         [L::NotAllowed],
-        "an actuator of another epoch"
+        "an actuator with the wrong epoch should not be able to withdraw the permit"
     );
     assert_eq!(withdraw(&mut w, &actuator(), &id, epoch), Reply::Done);
     let entry = w.entry(&id);
@@ -41,7 +41,10 @@ fn actuator_withdraws_permit_with_reason() {
         ),
         (S::Cancelled, L::NotPossible, Some(WITHDRAWAL_REASON))
     );
-    assert!(w.leases().is_empty(), "its scope is free");
+    assert!(
+        w.leases().is_empty(),
+        "withdrawing the permit should release its lease"
+    );
     assert!(w.try_claim(w.claim_request(&id)).is_err());
 }
 
@@ -53,7 +56,7 @@ fn agent_withdraws_approved_action() {
     assert_eq!(
         refusal_rules(withdraw(&mut w, &actuator(), &id, 0)),
         [L::NotAllowed],
-        "it has no permit yet"
+        "an actuator should not be able to withdraw an entry that has no permit"
     );
     w.send(
         &human(),

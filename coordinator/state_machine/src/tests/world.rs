@@ -36,7 +36,7 @@ pub struct World {
     pub term: u64,
     /// How far the leader's clock is ahead.
     pub skew_ms: i64,
-    /// The second replica.
+    /// A second replica that applies the same commands and must give the same answers.
     pub twin: State,
     /// Number of commands sent. Request ids are made from it.
     pub said: u64,
@@ -79,7 +79,7 @@ pub fn sample_facts() -> ClusterFacts {
     }
 }
 
-/// A proposal of the SRE agent: another memory limit. It can be undone.
+/// Returns the SRE agent's proposal to change a memory limit, which can be undone.
 pub fn memory_limit_proposal(service: ServiceId) -> Proposal {
     let remediation = Remediation::SetMemoryLimit {
         container: service.name.clone(),
@@ -105,7 +105,7 @@ pub fn memory_limit_proposal(service: ServiceId) -> Proposal {
     }
 }
 
-/// A proposal that cannot be undone.
+/// Returns a proposal to restart a service, which cannot be undone.
 pub fn restart_proposal(service: ServiceId) -> Proposal {
     let action = Action {
         service: service.clone(),
@@ -118,7 +118,7 @@ pub fn restart_proposal(service: ServiceId) -> Proposal {
     }
 }
 
-/// A proposal of the SecOps agent.
+/// Returns the SecOps agent's proposal to quarantine a service.
 pub fn quarantine_proposal(service: ServiceId) -> Proposal {
     let action = Action {
         service: service.clone(),
@@ -133,7 +133,7 @@ pub fn quarantine_proposal(service: ServiceId) -> Proposal {
     }
 }
 
-/// A proposal of the FinOps agent.
+/// Returns the FinOps agent's proposal to resize a service.
 pub fn resize_proposal(service: ServiceId) -> Proposal {
     let remediation = Remediation::SetResources {
         container: service.name.clone(),
@@ -270,7 +270,7 @@ impl World {
         assert_eq!(
             read,
             before + response.changed.len() as u64,
-            "a read does not show what {said:?} did"
+            "the status revision does not reflect the changes made by {said:?}"
         );
         response
     }
@@ -279,7 +279,10 @@ impl World {
     pub fn reload_second_replica_from_snapshot(&mut self) {
         let json = serde_json::to_vec(&self.twin).unwrap();
         self.twin = serde_json::from_slice(&json).unwrap();
-        assert_eq!(self.twin, self.state, "a snapshot is the whole state");
+        assert_eq!(
+            self.twin, self.state,
+            "a replica loaded from a snapshot should equal the original"
+        );
     }
 
     /// Replaces the state of both replicas.
@@ -351,13 +354,13 @@ impl World {
         self.resolve(entry, Resolution::Undo { stop_epoch })
     }
 
-    /// Lets a moment pass, then reads the cluster and posts the facts.
+    /// Advances the clock slightly, then posts fresh cluster facts as the observer.
     pub fn advance_and_post_facts(&mut self) {
         self.advance_ms(100);
         self.post_facts();
     }
 
-    /// Posts the facts as if they were read now.
+    /// Posts the cluster facts as the observer, with the current time as their collection time.
     pub fn post_facts(&mut self) {
         self.facts.seq += 1;
         self.facts.observer_epoch = self.observer;
@@ -369,7 +372,7 @@ impl World {
         );
     }
 
-    /// Proposes with a new id and current evidence.
+    /// Submits the proposal with a new id and a current evidence timestamp.
     pub fn propose(&mut self, proposal: Proposal) -> (EntryId, UnsignedDecision) {
         self.said += 1;
         let proposal = Proposal {

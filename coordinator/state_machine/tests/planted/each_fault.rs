@@ -482,7 +482,8 @@ fn fault_occurs(fault: Fault) -> bool {
             let claim = Command::Claim {
                 claim: w.claim_request(&id),
             };
-            // The checks of `World::send` would stop the test here.
+            // Apply the command to a copy of the state, because the invariant checks in
+            // `World::send` would panic.
             let mut state = w.state.clone();
             matches!(
                 send(

@@ -38,7 +38,7 @@ use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use world::*;
 
-/// Number of random runs in a recording, and of moves in each run.
+/// Number of random runs in a recording, and of steps in each run.
 const RUNS_PER_RECORDING: u8 = 6;
 const MOVES_PER_RUN: usize = 150;
 
@@ -56,7 +56,7 @@ enum RecordingLine {
     Snapshot(Box<State>),
 }
 
-/// A group that applies the commands of a recording.
+/// A state machine that replays the commands of a recording.
 struct ReplayedGroup {
     state: State,
     answers: Vec<u8>,
@@ -200,7 +200,7 @@ fn send_remaining_commands(world: &mut World) {
     }
 }
 
-/// Plays one random run.
+/// Runs one random sequence of commands, and returns the world with its command log.
 fn play_random_run(seed: u8) -> World {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
     let mut runner = TestRunner::new_with_rng(
@@ -219,7 +219,7 @@ fn play_random_run(seed: u8) -> World {
         Phase::Autonomous,
     ));
     for act in insert_pauses_before_readings(acts) {
-        // A restore starts with a state that no log contains.
+        // Skip restores: they replace the state, so replaying the log could not reproduce them.
         if !matches!(act, Move::Restore | Move::RestoreAfterLostClaims) {
             watched.step(&act);
         }
@@ -248,7 +248,7 @@ fn record() {
         }
         assert_eq!(
             group.state, world.state,
-            "seed {seed}: its log is not all that happened"
+            "seed {seed}: replaying the log does not reproduce the state"
         );
         put(&group.digests());
         level = group.state.rule_level();
@@ -282,7 +282,7 @@ fn replay_recording(path: &Path) -> (RuleLevel, BTreeSet<String>) {
         let place = format!("{}:{number}", path.display());
         assert!(
             serde_json::to_string(&line).unwrap() == written,
-            "{place} is written otherwise now: {}",
+            "{place} is now serialised differently: {}",
             written.split_at(written.len().min(300)).0
         );
         match line {

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 const SERVICE_NAME: &str = "Alertmanager";
 
-/// The labels of an alert. They identify it.
+/// The labels of an alert. Alertmanager identifies an alert by its full label set.
 pub type AlertLabels = BTreeMap<String, String>;
 
 /// A client for the Alertmanager of one cluster.

@@ -1,5 +1,5 @@
-//! Records the answers that were sent in a small file, so that they are not repeated after a
-//! restart.
+//! Records in a small file which diagnoses were sent in reply to alerts, so that they are not sent
+//! again after a restart.
 
 use crate::bridge::sent_log::replace_file_atomically;
 use picket_core::ports::{PortError, PortResult};
@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// Maximum number of recorded answers. The oldest are removed first, because their incidents ended
-/// long ago.
+/// Maximum number of sent diagnoses in the log. The oldest are removed first, because their
+/// incidents ended long ago.
 const ANSWERS_MAX: usize = 4096;
 /// Maximum number of diagnoses that one receiver gets for one incident. This limits the number of
 /// messages if the diagnosis keeps changing.
@@ -37,8 +37,8 @@ impl AnswerLog {
         })
     }
 
-    /// Returns true if this verdict was already sent, or if the incident has received the maximum
-    /// number of answers.
+    /// Returns true if the receiver `to` already got this diagnosis (`verdict`), or has got the
+    /// maximum number of diagnoses for the incident.
     #[must_use]
     pub fn should_skip(&self, to: &str, incident: &str, verdict: &str) -> bool {
         let answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
@@ -51,7 +51,8 @@ impl AnswerLog {
                 || same.count() >= ANSWERS_PER_INCIDENT_MAX)
     }
 
-    /// Records an answer. If the file cannot be written, the record remains in memory.
+    /// Records that a diagnosis was sent to the receiver `to`. If the file cannot be written, the
+    /// record remains in memory.
     ///
     /// # Errors
     /// `Unavailable` if the file cannot be written.

@@ -22,7 +22,7 @@ pub trait DiagnosisSender: Send + Sync + 'static {
     fn answer(&self, finding: &AlertDiagnosis) -> impl Future<Output = PortResult<()>> + Send;
 }
 
-/// Polling and retry intervals of an [`DiagnosisNotifier`].
+/// Polling and retry intervals of a [`DiagnosisNotifier`].
 #[derive(Copy, Clone, Debug)]
 pub struct NotifierIntervals {
     /// Time between two reads of the incidents.
@@ -36,7 +36,7 @@ pub struct NotifierIntervals {
 
 impl Default for NotifierIntervals {
     fn default() -> Self {
-        // About twenty minutes in total.
+        // The retries take about twenty minutes in total.
         let failures = RetryLimits {
             base_ms: 2000,
             cap_ms: 60_000,
@@ -197,8 +197,8 @@ impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
                         | PortError::Timeout { .. }
                         | PortError::Full { .. }
                 ) {
-                    // The server is unavailable, so the remaining answers would fail too. The next
-                    // step retries them.
+                    // The receiver is unavailable, so sending the remaining diagnoses would fail
+                    // too. They are retried after the next poll.
                     break;
                 }
             }

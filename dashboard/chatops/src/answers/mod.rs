@@ -1,5 +1,5 @@
-//! Answers alerts with Picket's diagnosis: an annotation in Grafana, a reply in the Slack thread of
-//! the alert, and a proposed silence. Each answer is sent once per diagnosis.
+//! Replies to alerts with Picket's diagnosis: an annotation in Grafana, a reply in the Slack thread
+//! of the alert, and a proposed silence. Each reply is sent once per diagnosis.
 
 pub mod alertmanager;
 pub mod answer_log;

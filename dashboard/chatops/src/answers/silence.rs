@@ -49,13 +49,13 @@ pub struct SilenceProposal {
 }
 
 impl SilenceProposal {
-    /// Prefix of the bus topics with proposals.
+    /// Prefix of the bus topics on which proposed silences are published.
     pub const TOPIC_PREFIX: &'static str = "silence.";
 
     /// Returns the digest that identifies these alerts.
     #[must_use]
     pub fn digest_of(alerts: &[AlertLabels]) -> Digest {
-        // Writing cannot fail, because the labels are plain text.
+        // Serialising cannot fail, because the labels are plain strings.
         Digest::of(&serde_json::to_vec(alerts).unwrap_or_default())
     }
 
@@ -75,7 +75,8 @@ impl SilenceProposal {
     }
 }
 
-/// Stores the proposals, and silences their alerts in the clusters' Alertmanagers.
+/// Stores proposed silences, and creates each in its cluster's Alertmanager once a user confirms
+/// it.
 pub struct AlertSilencer {
     path: PathBuf,
     servers: BTreeMap<ClusterName, AlertmanagerClient>,
@@ -86,7 +87,7 @@ pub struct AlertSilencer {
 }
 
 impl AlertSilencer {
-    /// Opens the file with the proposals.
+    /// Loads the proposed silences from their file.
     ///
     /// # Errors
     /// `Unavailable` if the file cannot be read, `Damaged` if its content is invalid.
@@ -111,7 +112,7 @@ impl AlertSilencer {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the proposal for an incident.
+    /// Returns the silence that was proposed for an incident.
     #[must_use]
     pub fn proposal_for(&self, incident: &IncidentId) -> Option<SilenceProposal> {
         self.lock()
@@ -154,13 +155,13 @@ impl AlertSilencer {
         }
         if proposal.digest != *digest {
             return Err(refused(
-                "the alerts have changed since it was proposed; review the latest proposal"
+                "the alerts have changed since the silence was proposed; review the new proposal"
                     .to_owned(),
             ));
         }
         if now.0 - proposal.made_at > PROPOSAL_TTL_MS {
             return Err(refused(
-                "it was proposed more than twelve hours ago".to_owned(),
+                "the silence was proposed more than twelve hours ago".to_owned(),
             ));
         }
         let server = self.servers.get(&proposal.service.cluster);
@@ -302,7 +303,7 @@ impl<B: Bus + 'static> DiagnosisSender for SilenceProposer<B> {
     }
 }
 
-/// Publishes a proposal for the command line.
+/// Publishes a proposed silence on the bus, where `picket incident silence` reads it.
 pub(super) async fn publish_proposal<B: Bus>(
     bus: &B,
     proposal: &SilenceProposal,

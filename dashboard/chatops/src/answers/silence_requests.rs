@@ -13,7 +13,8 @@ use std::time::Duration;
 
 /// Time between two reads of the bus.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Older confirmations are ignored, because they were sent before this process started.
+/// Maximum age of a silence confirmation. Older ones are ignored, because they were sent before
+/// this process started.
 const CONFIRMATION_AGE_MAX_MS: i64 = 60_000;
 
 /// A function that takes signed bytes and their signature, verifies it, and returns the signer.
@@ -35,7 +36,7 @@ pub struct SilenceRequest {
 }
 
 impl SilenceRequest {
-    /// Prefix of the bus topics with confirmations.
+    /// Prefix of the bus topics on which users publish silence confirmations.
     pub const TOPIC_PREFIX: &'static str = "silence-confirmed.";
 
     /// Returns the bytes that the user signs.

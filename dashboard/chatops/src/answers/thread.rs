@@ -117,7 +117,8 @@ fn find_alert_thread<'a>(
         .map(|(_, thread)| thread)
 }
 
-/// Collects all texts of a message, because senders use attachments, fields or blocks.
+/// Collects all strings in a Slack message, because an alert's name may be in an attachment, a
+/// field or a block.
 fn collect_text(value: &Value, into: &mut String) {
     match value {
         Value::String(text) => {

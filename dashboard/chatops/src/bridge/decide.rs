@@ -1,4 +1,5 @@
-//! Decides which messages are needed, based only on earlier messages and the entry's state.
+//! Decides which notifications to send about a ledger entry, based only on its state and on the
+//! notifications already sent.
 
 use super::sent_log::{ChatMessageStage, LastMessage, OpenAlert, SentLog};
 use picket_core::coordination::LedgerEntry;
@@ -30,7 +31,7 @@ impl NotificationChannel {
     }
 }
 
-/// A kind of message.
+/// What a notification does in a chat or in PagerDuty.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MessageKind {
     /// Ask for approval, with buttons if the channel supports them.
@@ -45,9 +46,9 @@ pub enum MessageKind {
     Over,
     /// The ledger no longer contains the entry.
     Gone,
-    /// Open an alert, or update the open one.
+    /// Open a PagerDuty alert, or update the open one.
     Raise,
-    /// Close the alert.
+    /// Close the PagerDuty alert.
     Resolve,
 }
 
@@ -68,7 +69,7 @@ impl MessageKind {
     }
 }
 
-/// A message to send about an entry.
+/// A notification to send about a ledger entry on one channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutgoingMessage {
     pub channel: NotificationChannel,

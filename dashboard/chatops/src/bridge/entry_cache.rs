@@ -5,9 +5,10 @@ use picket_core::ids::EntryId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{PoisonError, RwLock};
 
-/// Maximum number of ended entries. They are kept to explain late button presses.
+/// Maximum number of finished ledger entries in the cache. They are kept so that a user who clicks
+/// a button too late can be told what happened.
 const ENDED_ENTRIES_MAX: usize = 2048;
-/// Maximum number of entries. The coordinator keeps far fewer open.
+/// Maximum number of cached ledger entries. The coordinator has far fewer unfinished ones.
 const ENTRIES_MAX: usize = 8192;
 
 /// The latest known state of each ledger entry. The ledger follower writes it, and the handler for

@@ -128,8 +128,8 @@ impl<C: Coordinator> LedgerFollower<C> {
             if !self.entry_cache.record(&entry) {
                 continue;
             }
-            // STOP is about to cancel the entry. If the entry is still waiting afterwards, the next
-            // full read of the ledger queues it with the new epoch.
+            // The emergency stop is about to cancel the entry. If it still awaits approval
+            // afterwards, the next full read of the ledger queues it with the new stop epoch.
             if is_stopped && entry.state == EntryState::AwaitingApproval {
                 held_back = true;
                 continue;

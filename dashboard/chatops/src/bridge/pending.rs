@@ -20,7 +20,7 @@ pub enum MessageSubject {
     Entry(Box<LedgerEntry>),
     /// An entry that the ledger no longer contains.
     Gone(EntryId),
-    /// A component of the mesh.
+    /// A change in the health of one of Picket's components.
     Part(Box<ComponentHealthUpdate>),
     /// A problem of a workload.
     Problem(Box<ProblemUpdate>),
@@ -76,7 +76,7 @@ impl MessageSubject {
 #[derive(Clone, Debug)]
 pub struct QueueItem {
     pub subject: MessageSubject,
-    /// The stop epoch that was current when the entry was read.
+    /// The number of emergency stops so far when the ledger entry was read.
     pub stop_epoch: u64,
     /// The item is not processed before this time.
     pub due: Option<Instant>,

@@ -30,7 +30,7 @@ pub trait ChannelSender: Send + Sync + 'static {
 /// Maximum number of queued entries per channel.
 pub const QUEUED_ENTRIES_MAX: usize = 1024;
 
-/// The queue between the bridge and a channel's worker.
+/// The pending notifications of one channel, such as Slack. The channel's worker sends them.
 #[derive(Debug)]
 pub struct ChannelQueue {
     channel: NotificationChannel,

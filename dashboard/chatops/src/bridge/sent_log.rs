@@ -2,7 +2,8 @@
 //! neither repeats nor misses a message.
 //!
 //! A message is recorded after it was sent. A crash in between repeats it, which is better than
-//! losing a question. For PagerDuty, the `dedup_key` makes a repetition part of the same alert.
+//! losing an approval request. For PagerDuty, the `dedup_key` makes a repetition part of the same
+//! alert.
 
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
 use crate::slack::client::PostRef;
@@ -86,7 +87,8 @@ pub struct SentLog {
     noted: u64,
 }
 
-/// Maximum number of ledger entries in a [`SentLog`]. The coordinator keeps far fewer open.
+/// Maximum number of ledger entries in a [`SentLog`]. The coordinator has far fewer unfinished
+/// ones.
 pub const ENTRIES_MAX: usize = 4096;
 
 impl SentLog {
@@ -96,7 +98,7 @@ impl SentLog {
         self.entries.get(id)
     }
 
-    /// Returns the entries that are open on at least one channel.
+    /// Returns the ledger entries that have an unresolved message or alert on at least one channel.
     pub fn ids(&self) -> impl Iterator<Item = &EntryId> {
         self.entries.keys()
     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The worker of one channel.
+/// Sends the queued notifications of one channel, such as Slack, and retries after failures.
 pub struct ChannelWorker<D> {
     /// Sends the messages.
     pub deliver: D,
@@ -49,10 +49,10 @@ impl Default for RetryDelays {
     }
 }
 
-/// Upper limit for a pause requested by the channel.
+/// Upper limit for the delay that a channel can request with `Retry-After`.
 const RETRY_AFTER_MAX_MS: u64 = 10 * 60_000;
-/// Maximum number of consecutive messages about one entry. The longest
-/// sequence is `AskedAgain`, `Ask`.
+/// Maximum number of messages sent for one queue item, which guards against an endless loop. Two
+/// are normally enough: one withdraws an approval request and one posts its replacement.
 const MESSAGES_PER_ITEM_MAX: usize = 4;
 
 /// Why an item could not be processed.

@@ -30,8 +30,8 @@ pub const fn severity_name(of: Severity) -> &'static str {
     }
 }
 
-/// Returns the key that connects the events of one alert. It contains the entry's id, or a digest
-/// of it if the id is too long.
+/// Returns the key by which PagerDuty groups the events of one alert. It contains the ledger
+/// entry's id, or a digest of the id if that is too long.
 #[must_use]
 pub fn dedup_key(id: &EntryId) -> String {
     let key = format!("picket-{id}");

@@ -63,9 +63,10 @@ pub struct ApprovalRequest {
     pub entry: EntryId,
     /// Digest of the action that the message shows.
     pub digest: Digest,
-    /// The stop epoch when the message was posted. A later STOP invalidates the approval.
+    /// The number of emergency stops so far when the message was posted. A later stop invalidates
+    /// the approval.
     pub stop_epoch: u64,
-    /// The deadline on the mesh's clock, which a demo may speed up.
+    /// When the approval request expires, on the mesh's clock, which a demo may speed up.
     pub expires: Timestamp,
 }
 
@@ -164,11 +165,11 @@ impl ButtonKey {
         (crate::text::utf16_len(&value) <= VALUE_UTF16_LEN_MAX).then_some(value)
     }
 
-    /// Verifies the `value` of a pressed button and returns its approval request. `now` is the time
+    /// Verifies the `value` of a clicked button and returns its approval request. `now` is the time
     /// on the mesh's clock.
     ///
     /// # Errors
-    /// Returns an error if the value was not signed with this key or the question has expired. The
+    /// Returns an error if the value was not signed with this key or the request has expired. The
     /// signature is checked first.
     pub fn verify(
         &self,

@@ -202,7 +202,7 @@ impl SlackClient {
         })
     }
 
-    /// Responds to a button press.
+    /// Responds to a button click.
     ///
     /// # Errors
     /// Same as [`RetryingHttpClient::post`].
@@ -253,7 +253,8 @@ fn missing_bot_token_error(method: &str) -> PortError {
     PortError::refused(method, "there is no bot token")
 }
 
-/// Evaluates a response. The Web API reports errors with status 200.
+/// Decides whether a Web API call succeeded, should be retried or failed. Slack reports errors in
+/// the body, with status 200.
 fn classify_api_response(method: &str, what: &str, reply: &HttpResponse) -> ResponseOutcome {
     match reply.outcome_by_status(what) {
         ResponseOutcome::Done => {}

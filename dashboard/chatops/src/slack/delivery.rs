@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 pub struct SlackDelivery {
     pub client: Arc<SlackClient>,
-    /// Signs buttons; `None` if no listener for button presses is configured.
+    /// Signs buttons; `None` if no listener for button clicks is configured.
     pub key: Option<ButtonKey>,
     pub dashboard: DashboardLinks,
     /// The mesh's clock, which a demo may speed up. Approval deadlines use it.

@@ -1,4 +1,4 @@
-//! Parses the request that Slack sends when a button is pressed: a form with the `payload` of
+//! Parses the request that Slack sends when a button is clicked: a form with the `payload` of
 //! `block_actions` (Slack, "block_actions payload").
 
 use super::button::{ApprovalRequest, ButtonAction, ButtonError, ButtonKey};
@@ -9,11 +9,11 @@ use picket_core::ids::{EntryId, RequestId};
 use picket_core::time::Timestamp;
 use serde::Deserialize;
 
-/// The `action_id` of the link button. Slack reports its presses too and expects
+/// The `action_id` of the link button. Slack reports its clicks too and expects
 /// only an acknowledgement.
 pub const OPEN_ACTION_ID: &str = "picket_open";
 
-/// The Slack workspace, app and response origin that a button press must match.
+/// The Slack workspace, app and response origin that a button click must match.
 #[derive(Clone, Debug)]
 pub struct AllowedSource {
     /// The workspace id; `None` accepts any.
@@ -38,16 +38,16 @@ pub enum PayloadError {
 /// A parsed request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Interaction {
-    /// A press of a button that approves or denies. Its signature is not verified yet.
+    /// A click on a button that approves or denies. The button's signature is not verified yet.
     Press(Box<UnverifiedPress>),
     /// Another interaction that needs no response, such as the link to the dashboard.
     Other,
 }
 
-/// A button press whose button is not verified yet.
+/// A Slack button click whose signed `value` has not been verified yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct UnverifiedPress {
-    /// The account that pressed the button.
+    /// The account that clicked the button.
     pub user: SlackUser,
     /// The address for the response.
     pub response_url: ResponseUrl,
@@ -57,25 +57,25 @@ pub struct UnverifiedPress {
     pressed_at: Timestamp,
 }
 
-/// A verified press of a button that Picket signed and that has not expired. Only
+/// A click on a button that Picket signed and that has not expired. Only
 /// [`UnverifiedPress::verify`] creates values of this type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VerifiedPress {
-    /// The account that pressed the button, as signed by Slack.
+    /// The account that clicked the button, as signed by Slack.
     pub user: SlackUser,
     pub verb: ButtonAction,
     pub entry: EntryId,
     /// Digest of the action that the message showed.
     pub digest: Digest,
-    /// The stop epoch when the message was posted.
+    /// The number of emergency stops so far when the message was posted.
     pub stop_epoch: u64,
     /// The approval deadline on the mesh's clock, which a demo may speed up.
     pub expires: Timestamp,
     /// The address for the response.
     pub response_url: ResponseUrl,
-    /// When the button was pressed, on Slack's clock.
+    /// When the button was clicked, on Slack's clock.
     pub pressed_at: Timestamp,
-    /// The request id. It is the same for repeated deliveries of one press.
+    /// The request id. It is the same for repeated deliveries of one button click.
     pub request_id: RequestId,
 }
 
@@ -298,7 +298,7 @@ mod tests {
     fn valid_press() -> UnverifiedPress {
         match parse_interaction(&encode_as_form(&sample_payload()), &allowed_source()).unwrap() {
             Interaction::Press(press) => *press,
-            Interaction::Other => panic!("not a press"),
+            Interaction::Other => panic!("not a button click"),
         }
     }
 
@@ -415,7 +415,8 @@ mod tests {
             let at = at % body.len();
             body[at] = byte;
             if let Ok(Interaction::Press(press)) = parse_interaction(&body, &allowed_source()) {
-                // After any change, verification either returns the signed question or fails.
+                // However the payload is corrupted, verification either returns the original
+                // approval request or fails.
                 if let Ok(press) = press.verify(&test_button_key(), Timestamp(0)) {
                     prop_assert_eq!(press.digest, sample_approval_request().digest);
                     prop_assert_eq!(press.entry, sample_approval_request().entry);

@@ -46,7 +46,8 @@ pub struct MessageContext<'a> {
     /// Signs buttons. With `None`, the message has no buttons, because no listener is configured.
     pub key: Option<&'a ButtonKey>,
     pub dashboard: &'a DashboardLinks,
-    /// The current stop epoch, which is signed into the buttons.
+    /// The number of emergency stops so far. It is signed into the buttons, so that a later stop
+    /// invalidates them.
     pub stop_epoch: u64,
     /// The current time on the mesh's clock, which a demo may speed up.
     pub now: Timestamp,
@@ -276,7 +277,7 @@ fn decision_buttons(
     let Some(mut approve) = button(ButtonAction::Approve, "Approve", "primary") else {
         return Vec::new();
     };
-    // Ask for confirmation, because it is easy to press a button on a phone by accident.
+    // Ask for confirmation, because it is easy to click a button on a phone by accident.
     approve["confirm"] = json!({
         "title": plain_text_object("Approve this action?", 100),
         "text": plain_text_object(&crate::summary::describe_action(entry), 300),
@@ -336,7 +337,7 @@ impl SlackMessage {
         json!({ "channel": channel, "ts": ts, "text": self.text, "blocks": self.blocks, "parse": "none", "link_names": false })
     }
 
-    /// Builds the body for a `response_url`. It replaces the message whose button was pressed.
+    /// Builds the body for a `response_url`. It replaces the message whose button was clicked.
     #[must_use]
     pub fn to_replacement_body(&self) -> Value {
         json!({ "replace_original": true, "text": self.text, "blocks": self.blocks, "parse": "none", "link_names": false })
@@ -344,7 +345,7 @@ impl SlackMessage {
 }
 
 /// Builds the body for a `response_url` with a text that only the person who
-/// pressed the button can see.
+/// clicked the button can see.
 #[must_use]
 pub fn ephemeral_response_body(text: &str) -> Value {
     let text = escape_slack_markup(

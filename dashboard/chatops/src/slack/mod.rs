@@ -1,4 +1,4 @@
-//! Slack messages with buttons, and the handling of button presses.
+//! Slack messages with buttons, and the handling of button clicks.
 
 pub mod bot_token;
 pub mod button;

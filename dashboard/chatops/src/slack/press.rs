@@ -1,4 +1,4 @@
-//! Turns a button press into a decision and shows the result in Slack.
+//! Turns a Slack button click into an approval, denial or silence, and shows the result in Slack.
 
 use super::button::{ButtonAction, ButtonKey};
 use super::client::SlackClient;
@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Verifies Slack button presses, submits the decisions to the coordinator and responds in Slack.
+/// Verifies Slack button clicks, submits the decisions to the coordinator and responds in Slack.
 pub struct PressHandler<A> {
     /// The app's signing secret.
     pub signing: Secret,
@@ -36,7 +36,7 @@ pub struct PressHandler<A> {
     pub client: Arc<SlackClient>,
     /// The newest known state of the ledger entries.
     pub entry_cache: Arc<EntryCache>,
-    /// The Slack workspace, app and response origin that a press must match.
+    /// The Slack workspace, app and response origin that a button click must match.
     pub expected: AllowedSource,
     pub dashboard: DashboardLinks,
     /// The mesh's clock, which a demo may speed up. Approval deadlines use it.
@@ -47,15 +47,15 @@ pub struct PressHandler<A> {
     pub approve_deadline: Duration,
     /// Retries of the call to the coordinator, all with the same request id.
     pub backoff: RetryLimits,
-    /// Recent presses and decisions, for detecting duplicates.
+    /// Recent button clicks and decisions, for detecting duplicates.
     pub answered: Mutex<PressLog>,
-    /// Limits the number of presses in progress.
+    /// Limits the number of button clicks in progress.
     pub presses: PressLimiter,
     /// The proposed silences.
     pub silences: Arc<AlertSilencer>,
 }
 
-/// Limits the number of button presses in progress.
+/// Limits the number of button clicks in progress.
 #[derive(Clone, Debug)]
 pub struct PressLimiter {
     slots: Arc<Semaphore>,
@@ -63,7 +63,7 @@ pub struct PressLimiter {
 }
 
 impl PressLimiter {
-    /// Allows `max` presses at a time, at least one.
+    /// Allows `max` button clicks at a time, at least one.
     #[must_use]
     pub fn new(max: u32) -> Self {
         let max = max.max(1);
@@ -79,7 +79,7 @@ impl PressLimiter {
         self.slots.clone().try_acquire_owned().ok()
     }
 
-    /// Waits until no press is in progress, at most for `deadline`. Returns
+    /// Waits until no button click is in progress, at most for `deadline`. Returns
     /// true if all have finished.
     pub async fn wait_idle(&self, deadline: Duration) -> bool {
         tokio::time::timeout(deadline, self.slots.acquire_many(self.max))
@@ -97,12 +97,12 @@ pub const APPROVE_BACKOFF: RetryLimits = RetryLimits {
     attempts: 4,
 };
 
-/// How to respond in Slack to a button press.
+/// How to respond in Slack to a button click.
 #[derive(Clone, Debug, PartialEq)]
 enum PressReply {
     /// The coordinator accepted the decision.
     Done,
-    /// Respond only to the person who pressed the button. Contains the label
+    /// Respond only to the person who clicked the button. Contains the label
     /// for metrics and the text.
     Ephemeral(&'static str, String),
     /// No response is needed.
@@ -110,7 +110,7 @@ enum PressReply {
 }
 
 impl<A: Approver> PressHandler<A> {
-    /// Handles a button press and responds through its `response_url`. If Slack does not accept the
+    /// Handles a button click and responds through its `response_url`. If Slack does not accept the
     /// response, an error is logged.
     pub async fn handle(&self, unverified: UnverifiedPress) {
         let (user, verb, to) = (
@@ -121,7 +121,7 @@ impl<A: Approver> PressHandler<A> {
         let approver = self.directory.approver(&user);
         let (result, body) = match (approver, unverified.verify(&self.key, (self.clock)())) {
             (Err(no), _) => {
-                tracing::warn!(%user, verb = verb.as_str(), why = %no, "a press in Slack was refused");
+                tracing::warn!(%user, verb = verb.as_str(), why = %no, "rejected a Slack button click");
                 (
                     "not_an_approver",
                     Some(message::ephemeral_response_body(&format!(
@@ -130,7 +130,7 @@ impl<A: Approver> PressHandler<A> {
                 )
             }
             (Ok(person), Err(no)) => {
-                tracing::warn!(%user, person = %person.person(), verb = verb.as_str(), why = %no, "a press in Slack was refused");
+                tracing::warn!(%user, person = %person.person(), verb = verb.as_str(), why = %no, "rejected a Slack button click");
                 (
                     "bad_button",
                     Some(message::ephemeral_response_body(&format!(
@@ -153,11 +153,12 @@ impl<A: Approver> PressHandler<A> {
         if let Some(body) = body
             && let Err(error) = self.client.respond_to_press(&to, &body).await
         {
-            tracing::error!(%error, result, "cannot send the result of a button press to Slack");
+            tracing::error!(%error, result, "cannot send the result of a button click to Slack");
         }
     }
 
-    /// Silences alerts. Returns the result for metrics, and the response.
+    /// Confirms the proposed silence of the clicked button. Returns the result label for metrics,
+    /// and the response for Slack.
     async fn confirm_silence(
         &self,
         person: &ApproverName,
@@ -250,7 +251,7 @@ impl<A: Approver> PressHandler<A> {
                 )
             }
         };
-        tracing::info!(person = %person.person(), entry = %press.entry, verb = press.verb.as_str(), result, "a button was pressed in Slack");
+        tracing::info!(person = %person.person(), entry = %press.entry, verb = press.verb.as_str(), result, "a button was clicked in Slack");
         reply
     }
 
@@ -326,8 +327,8 @@ impl<A: Approver> PressHandler<A> {
             .to_replacement_body();
         };
         if entry.state == EntryState::AwaitingApproval {
-            // The bridge will receive the new state from the ledger. Until then, show what the
-            // coordinator has just accepted.
+            // The entry cache gets the new state from the ledger later. Until then, show the
+            // decision that the coordinator has just accepted.
             let by = format!("human:{}", person.person());
             match press.verb {
                 ButtonAction::Approve => {

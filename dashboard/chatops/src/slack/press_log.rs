@@ -1,5 +1,5 @@
 //! Remembers which approval requests were decided through this process, so that a second button
-//! press gets an immediate explanation. The coordinator still makes every decision.
+//! click gets an immediate explanation. The coordinator still makes every decision.
 
 use super::button::ButtonAction;
 use super::interaction::VerifiedPress;
@@ -15,18 +15,18 @@ const APPROVAL_REQUESTS_MAX: usize = 1024;
 /// requests have different deadlines.
 type ApprovalRequestKey = (EntryId, Timestamp);
 
-/// Whether a button press is new, a duplicate, or for a request that is already decided.
+/// Whether a button click is new, a duplicate, or for a request that is already decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PressStatus {
-    /// The press is new and must be submitted to the coordinator.
+    /// The button click is new and must be submitted to the coordinator.
     New,
-    /// The same press was delivered before. The first delivery is answered or in progress.
+    /// The same button click was delivered before. The first delivery is answered or in progress.
     Repeat,
     /// The given user has already approved or denied the request.
     Decided(PersonName, ButtonAction),
 }
 
-/// Recent button presses, grouped by approval request.
+/// Recent button clicks, grouped by approval request.
 #[derive(Debug, Default)]
 pub struct PressLog {
     questions: BTreeMap<ApprovalRequestKey, ApprovalRequestPresses>,
@@ -39,11 +39,11 @@ struct ApprovalRequestPresses {
     decided: Option<(PersonName, ButtonAction)>,
 }
 
-/// Maximum number of remembered presses per approval request.
+/// Maximum number of remembered button clicks per approval request.
 const PRESSES_PER_REQUEST_MAX: usize = 64;
 
 impl PressLog {
-    /// Records a press.
+    /// Records a button click.
     pub fn record(&mut self, press: &VerifiedPress) -> PressStatus {
         let key = approval_request_key(press);
         if !self.questions.contains_key(&key) {
@@ -74,7 +74,7 @@ impl PressLog {
         }
     }
 
-    /// Removes a failed press, so that the same delivery can be retried.
+    /// Removes a failed button click, so that the same delivery can be retried.
     pub fn remove_press(&mut self, press: &VerifiedPress) {
         if let Some(question) = self.questions.get_mut(&approval_request_key(press)) {
             question.asked.retain(|id| *id != press.request_id);

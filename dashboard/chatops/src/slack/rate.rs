@@ -68,7 +68,7 @@ mod tests {
         assert_eq!(taken, [true, true, true, false, false]);
         assert!(
             limit.allow([10, 0, 0, 2].into(), 0),
-            "another source is not held up"
+            "the limit for one address should not affect another"
         );
         assert_eq!(
             (

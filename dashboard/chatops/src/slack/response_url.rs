@@ -1,4 +1,4 @@
-//! Validates the address for the response to a button press. It comes from outside, so it must
+//! Validates the address for the response to a button click. It comes from outside, so it must
 //! match the configured origin.
 
 use reqwest::Url;
@@ -34,7 +34,7 @@ impl ResponseOrigin {
         crate::http::parse_secure_url(text).map(Self)
     }
 
-    /// Validates an address from a button press: same scheme, host and port, no user or password,
+    /// Validates an address from a button click: same scheme, host and port, no user or password,
     /// and at most 2048 characters.
     ///
     /// # Errors

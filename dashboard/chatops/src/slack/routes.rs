@@ -1,4 +1,4 @@
-//! Receives button presses from Slack. Slack waits for only three seconds, so a request is
+//! Receives button clicks from Slack. Slack waits for only three seconds, so a request is
 //! validated and acknowledged at once, and the result is sent later to its `response_url`.
 
 use super::interaction::{self, Interaction};
@@ -122,10 +122,10 @@ impl<A: Approver> InteractionEndpoint<A> {
             Ok(Interaction::Other) => (StatusCode::OK, ""),
             Ok(Interaction::Press(press)) => {
                 let Some(slot) = self.handler.presses.try_acquire() else {
-                    tracing::error!("too many button presses in progress; rejected one");
+                    tracing::error!("too many button clicks in progress; rejected one");
                     return (
                         StatusCode::SERVICE_UNAVAILABLE,
-                        "too many presses at once; press again\n",
+                        "too many button clicks at once; try again\n",
                     );
                 };
                 let handler = self.handler.clone();

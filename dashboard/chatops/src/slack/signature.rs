@@ -51,7 +51,7 @@ pub fn verify(
     if body.len() > BODY_BYTES_MAX {
         return Err(SignatureError::TooLarge);
     }
-    // Accept only digits. Otherwise different texts could represent the same number.
+    // Accept only digits in the timestamp, so that forms such as `+123` are rejected.
     if timestamp.is_empty()
         || timestamp.len() > 12
         || !timestamp.bytes().all(|b| b.is_ascii_digit())

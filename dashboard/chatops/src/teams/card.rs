@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 const TEXT_UTF16_LEN_MAX: usize = 2000;
 
 /// Builds the body for the webhook. Text from outside is placed in text runs, where Teams does not
-/// parse Markdown. Facts do parse it, so their text is escaped.
+/// parse Markdown. Teams does parse it in a `FactSet`, so that text is escaped.
 #[must_use]
 pub fn render_entry_card(
     summary: &MessageContent,

@@ -1,4 +1,4 @@
-//! Tests the answers to alerts: in Grafana and Slack with a mock, and silences with a real
+//! Tests the replies to alerts: in Grafana and Slack with a mock, and silences with a real
 //! Alertmanager.
 
 use super::mock::{MockServer, WAIT_TIMEOUT, eventually, http_with_short_backoff};
@@ -123,12 +123,12 @@ fn diagnosis_requires_alert_and_verdict() {
     assert_eq!(
         AlertDiagnosis::from_incident_record(&record),
         None,
-        "the diagnosis is still in progress"
+        "there should be no reply while the diagnosis is in progress"
     );
     record.needs_person_since = Some(Timestamp(1));
     assert!(
         AlertDiagnosis::from_incident_record(&record).is_some(),
-        "it is left to a person"
+        "an incident escalated to an operator should get a reply"
     );
 }
 
@@ -241,7 +241,7 @@ async fn replies_in_alert_thread() {
             replies.answer(&sample_finding()).await,
             Err(PortError::NotFound { .. })
         ),
-        "it may be posted yet"
+        "a missing alert message should be `NotFound`, so that the reply is retried"
     );
     mock.script_response(
         "/api/conversations.history",
@@ -407,7 +407,7 @@ async fn silences_only_confirmed_alerts() {
     assert_eq!(
         server.get("/api/v2/silences").await.unwrap(),
         json!([]),
-        "nobody has confirmed it"
+        "no silence should exist before a user confirms it"
     );
 
     // In this test, a fake signature consists of the signer's name and the statement.

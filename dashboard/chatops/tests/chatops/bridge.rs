@@ -137,7 +137,7 @@ async fn reports_approved_action_on_every_channel() {
         ["trigger"]
     );
 
-    // Press the posted button, with the request that Slack would send.
+    // Click the posted button, with the request that Slack would send.
     let payload = json!({
         "type": "block_actions", "api_app_id": "A1AB", "team": { "id": "T1AB" }, "user": { "id": "U1KIM" },
         "response_url": mock.url("/respond/1"),
@@ -189,7 +189,11 @@ async fn reports_approved_action_on_every_channel() {
         ["trigger", "resolve"]
     );
     assert_eq!(mock.wait_for_requests("/teams", 3).await.len(), 3);
-    assert_eq!(slack_post_count(&mock), 1, "one message, changed in place");
+    assert_eq!(
+        slack_post_count(&mock),
+        1,
+        "Slack should get one message, which is then edited"
+    );
     run.stop().await;
 }
 
@@ -324,7 +328,10 @@ async fn defers_approval_requests_until_stop_ends() {
     ledger.set_stop(true, 5);
     ledger.put(with_low_severity(entry_awaiting_approval("act-1")));
     follower.step().await.unwrap();
-    assert!(queue.is_idle(), "nothing is asked under STOP");
+    assert!(
+        queue.is_idle(),
+        "no approval request should be queued during STOP"
+    );
     ledger.set_stop(false, 6);
     follower.step().await.unwrap();
     let item = queue.take().await;

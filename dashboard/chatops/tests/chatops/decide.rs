@@ -31,7 +31,7 @@ fn send_due(
     {
         sent_log.record(&out, is_paging(entry), None);
         sent.push((out.channel, out.kind));
-        assert!(sent.len() < 20, "it never ends: {sent:?}");
+        assert!(sent.len() < 20, "messages keep becoming due: {sent:?}");
     }
     sent
 }
@@ -223,7 +223,11 @@ fn late_regression_pages_until_resolved() {
             (NotificationChannel::PagerDuty, MessageKind::Raise)
         ]
     );
-    assert_eq!(send_due(&mut sent_log, &harmful), [], "once is enough");
+    assert_eq!(
+        send_due(&mut sent_log, &harmful),
+        [],
+        "the page should be sent only once"
+    );
     assert_eq!(
         send_due(&mut sent_log, &settled),
         [
@@ -415,8 +419,8 @@ fn full_sent_log_evicts_oldest_entry() {
 
 proptest! {
     /// For any valid sequence of states, even if the bridge misses some of them: no message is sent
-    /// twice, every question and page that the bridge sees is sent, and nothing stays open at the
-    /// end.
+    /// twice, every approval request and page that the bridge sees is sent, and nothing stays open
+    /// at the end.
     #[test]
     fn any_history_is_reported_and_closed(events in proptest::collection::vec(0usize..19, 0..40), missed in proptest::collection::vec(any::<bool>(), 40), severity in 1u8..=4) {
         let mut entry = LedgerEntry { severity: Severity::try_from(severity).unwrap(), ..entry_awaiting_approval("a") };

@@ -313,7 +313,7 @@ pub fn check_card(body: &Value) {
                     for (at, _) in value.match_indices(['[', ']', '*', '_', '`', '(']) {
                         assert!(
                             at > 0 && value.as_bytes()[at - 1] == b'\\',
-                            "Markdown in {value}"
+                            "unescaped Markdown in {value}"
                         );
                     }
                     assert!(
@@ -322,10 +322,13 @@ pub fn check_card(body: &Value) {
                     );
                 }
             }
-            other => panic!("{other} is none of the elements that read no markup"),
+            other => panic!("{other} is not a card element that is safe from markup"),
         }
     }
-    assert!(body.to_string().len() < 28 << 10, "a workflow takes 28 KB");
+    assert!(
+        body.to_string().len() < 28 << 10,
+        "the card exceeds the 28 KB limit of Teams"
+    );
 }
 
 #[test]

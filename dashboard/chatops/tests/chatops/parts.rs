@@ -1,5 +1,5 @@
-//! Tests that silent components are reported on every channel, and that the
-//! reports are closed later.
+//! Tests that components that stop sending health reports are reported on every channel, and that
+//! the reports are closed later.
 
 use super::bridge::settings_with_all_channels;
 use super::entries::START_TIME;
@@ -36,7 +36,7 @@ fn sre_agent_state(standing: PartHealth) -> PartState {
     }
 }
 
-/// Records the result of the last step.
+/// A health reporter that keeps only the most recent result.
 #[derive(Default)]
 struct LastOutcome(Mutex<Option<Result<(), PortError>>>);
 

@@ -1,5 +1,5 @@
-//! Tests the queue of a channel: it is bounded, keeps the newest state per entry,
-//! and drops questions last.
+//! Tests the queue of a channel: it is bounded, keeps the newest state per entry, and drops
+//! approval requests last.
 
 use super::entries::{entry_awaiting_approval, move_to, with_low_severity};
 use picket_chatops::bridge::decide::NotificationChannel;
@@ -93,7 +93,10 @@ async fn overflow_triggers_full_ledger_read() {
     for id in ["q1", "q2", "q3"] {
         queue.put(approval_request_item(id));
     }
-    assert!(!queue.take_resync_request(), "there is no room yet");
+    assert!(
+        !queue.take_resync_request(),
+        "no resync should be requested while the queue is full"
+    );
     let first = queue.take().await;
     assert!(
         queue.contains(first.subject.id()),

@@ -1,4 +1,4 @@
-//! Tests button presses over real HTTP: permissions, repeated presses, and the
+//! Tests button clicks over real HTTP: permissions, repeated clicks, and the
 //! responses that people see.
 
 mod coordinator;
@@ -47,7 +47,7 @@ fn empty_silences() -> Arc<AlertSilencer> {
     )
 }
 
-/// A server for button presses with a scripted ledger and a mock of Slack.
+/// A server for button clicks with a scripted ledger and a mock of Slack.
 pub struct ButtonServerFixture {
     pub ledger: ScriptedLedger,
     pub slack: MockServer,
@@ -213,7 +213,7 @@ impl ButtonServerFixture {
         self.send_interaction(body, &timestamp, &signature).await
     }
 
-    /// Presses a button and waits for the response.
+    /// Clicks a button and waits for the response.
     async fn press_and_wait(&self, user: &str, action: &str, ts: &str) -> RecordedRequest {
         assert_eq!(
             self.send_button_press(&self.payload(user, action, ts))
@@ -357,7 +357,7 @@ async fn deduplicates_deliveries() {
     }
     fixture.ledger.set_commands_blocked(false);
     fixture.wait_for_response("1760000000.000101").await;
-    // After another press has been handled, the repeated deliveries must have been handled too.
+    // After another click has been handled, the repeated deliveries must have been handled too.
     fixture
         .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
         .await;

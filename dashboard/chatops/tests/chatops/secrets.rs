@@ -103,7 +103,7 @@ async fn logs_contain_no_secrets() {
     let key = hex::encode(std::fs::read(folder.path().join("state/button.key")).unwrap());
     let log = String::from_utf8_lossy(&written.0.lock().unwrap()).into_owned();
     assert!(
-        log.contains("a press in Slack was refused")
+        log.contains("rejected a Slack button click")
             && log.contains("invalid_auth")
             && log.contains("not signed by Slack"),
         "{log}"

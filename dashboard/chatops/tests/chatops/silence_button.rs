@@ -29,7 +29,7 @@ fn reject_signature(_: &[u8], _: &str) -> Result<Principal, String> {
     Err("unknown signer".to_owned())
 }
 
-/// Presses the button as Slack reports it, and returns what the person then sees.
+/// Clicks the button as Slack reports it, and returns what the person then sees.
 async fn press_button(
     address: SocketAddr,
     slack: &MockServer,

@@ -46,7 +46,7 @@ fn check_text_object(value: &Value, max: usize, only_plain: bool, at: &str) {
         "plain_text" => {
             assert!(
                 !map.contains_key("verbatim"),
-                "{at}: verbatim belongs to mrkdwn"
+                "{at}: only mrkdwn text may have `verbatim`"
             );
             assert_eq!(map["emoji"], false, "{at}");
             assert!(has_no_markup_or_links(text), "{at}: {text}");
@@ -58,7 +58,7 @@ fn check_text_object(value: &Value, max: usize, only_plain: bool, at: &str) {
             );
             assert_eq!(
                 map["verbatim"], true,
-                "{at}: nothing may be linked by itself"
+                "{at}: automatic links must be disabled"
             );
             let date = text
                 .strip_prefix("Answer until ")

@@ -33,13 +33,13 @@ pub(super) fn symptom_of_alert(alert: &str) -> Option<Symptom> {
 pub(super) struct ConvertedAlerts {
     /// One anomaly per service and symptom, ordered by service.
     pub anomalies: Vec<Anomaly>,
-    /// Number of alerts without a symptom, by alert id.
+    /// Number of alerts that map to none of Picket's symptoms, by alert id.
     pub unknown: BTreeMap<String, usize>,
     /// Number of alerts with a symptom but without a service.
     pub unplaced: usize,
 }
 
-/// Converts all alerts. Each anomaly begins at `at` and was last seen then.
+/// Converts a scenario's alerts to anomalies that begin and were last seen at `at`.
 pub(super) fn convert_alerts(truth: &GroundTruth, at: Timestamp) -> ConvertedAlerts {
     let (mut found, mut unknown, mut unplaced) = (BTreeSet::new(), BTreeMap::new(), 0);
     for alert in &truth.alerts {

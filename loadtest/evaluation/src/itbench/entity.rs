@@ -5,7 +5,7 @@ use super::read::{EntityGroup, GroundTruth};
 use picket_core::ids::ServiceId;
 use std::collections::BTreeSet;
 
-/// Kinds whose alerts belong to a service.
+/// The Kubernetes kinds for which an alert about an object is attributed to a service.
 const WORKLOAD_KINDS: [&str; 7] = [
     "Pod",
     "Service",

@@ -39,7 +39,7 @@ pub(super) struct Alert {
 pub(super) struct GroundTruth {
     pub groups: Vec<EntityGroup>,
     pub alerts: Vec<Alert>,
-    /// Lists of group ids that count as the same.
+    /// Lists of ids of entity groups. The benchmark treats the groups in one list as equivalent.
     pub aliases: Vec<Vec<String>>,
 }
 

@@ -47,7 +47,7 @@ pub struct ScenarioResult {
     pub ranked: usize,
     /// The service that was ranked first.
     pub first: Option<String>,
-    /// Why it was ranked first.
+    /// The reasons why the top-ranked service was ranked first.
     pub reasons: Vec<String>,
     /// The service that the diagnosis named as the cause, if it named one.
     pub named: Option<String>,
@@ -101,14 +101,14 @@ pub struct ItBenchReport {
     pub alerts_unknown: usize,
     /// Alerts that were ignored because they are not about a service.
     pub alerts_unplaced: usize,
-    /// Alerts without a symptom, counted by id.
+    /// Number of alerts that map to none of Picket's symptoms, by alert id.
     pub unknown: BTreeMap<String, usize>,
     /// The result of every scenario.
     pub judged: Vec<ScenarioResult>,
 }
 
 impl ItBenchReport {
-    /// Computes the totals from the judged scenarios. The alert counts are added elsewhere.
+    /// Computes the totals from the results of the scenarios. Does not set the alert counts.
     pub(super) fn compute_totals(&mut self) {
         let count = |which: &dyn Fn(&ScenarioResult) -> bool| {
             self.judged.iter().filter(|one| which(one)).count()

@@ -6,7 +6,7 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The file with the labelled windows.
+/// The file that lists the labelled anomaly windows of each series.
 const WINDOWS_FILE: &str = "combined_windows.json";
 
 /// A labelled range of rows in which an anomaly must be detected.
@@ -238,7 +238,7 @@ mod tests {
         assert!(late.contains("no rows"), "{late}");
         assert!(
             read_test_corpus(r#"{"a/x.csv": []}"#, SAMPLE_SERIES_CSV).is_err(),
-            "nothing to detect"
+            "a data set without anomaly windows should be rejected"
         );
     }
 }

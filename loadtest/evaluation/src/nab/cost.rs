@@ -6,7 +6,7 @@
 pub struct CostProfile {
     /// Cost of a false positive long after the previous labelled window.
     pub false_positive: f64,
-    /// Cost of a window without a detection.
+    /// Cost of a labelled anomaly window in which the detector reports nothing.
     pub miss: f64,
 }
 

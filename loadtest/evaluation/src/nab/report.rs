@@ -23,9 +23,9 @@ pub struct NabReport {
     pub standard_split_half: f64,
     /// Number of labelled windows.
     pub windows: usize,
-    /// Windows detected at the threshold of `standard`.
+    /// Number of anomaly windows that are detected at the best threshold for the standard profile.
     pub windows_hit: usize,
-    /// Rows reported outside the windows at that threshold.
+    /// Number of false positives at the best threshold for the standard profile, counted in rows.
     pub false_positive_rows: usize,
 }
 

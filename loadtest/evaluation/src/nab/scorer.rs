@@ -25,8 +25,8 @@ fn scaled_sigmoid(position: f64) -> f64 {
 #[derive(Copy, Clone, Debug)]
 struct ScoredRow {
     score: f64,
-    /// The value of a detection in this row: 0 to 1 in a window, higher the
-    /// earlier; -1 to 0 outside.
+    /// The reward for a detection in this row. Inside an anomaly window it is 0 to 1, and earlier
+    /// rows get more. Outside it is -1 to 0.
     weight: f64,
     /// Series and window that the row belongs to.
     window: Option<(usize, usize)>,
@@ -123,9 +123,8 @@ impl ScoredCorpus {
         best
     }
 
-    /// Returns the normalised score where each half of the series uses the threshold that is best
-    /// for the other half. Every other series by name belongs to the same half, so that both
-    /// halves have all categories.
+    /// Returns the normalised score with two-fold cross-validation of the threshold. The series are
+    /// assigned to the folds alternately, so that both folds contain all categories.
     #[must_use]
     pub fn cross_validated_score(&self, cost: CostProfile) -> f64 {
         let (even, odd) = (

@@ -1,4 +1,5 @@
-//! Ranks the causes of every fault of a day and checks that none is named in normal windows.
+//! Ranks the root-cause candidates for each fault of one day of the Nezha data set, and checks that
+//! no cause is reported for fault-free windows.
 
 use super::read::{DayData, read_day};
 use crate::root_cause::{
@@ -9,7 +10,8 @@ use crate::series_ranking::{
 };
 use crate::{Dataset, DatasetError, live_ranking};
 
-/// Faults last three minutes; the five minutes before show the normal level.
+/// The evaluated window, in one-minute steps: five before the fault as a baseline, and the three
+/// that a fault lasts.
 const FAULT_WINDOW_SHAPE: WindowShape = WindowShape {
     before: 5,
     during: 3,

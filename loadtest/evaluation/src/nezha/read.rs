@@ -28,7 +28,7 @@ pub(super) struct InjectedFault {
 /// The data of one day.
 pub(super) struct DayData {
     pub graph: CallGraph,
-    /// The node that carries the metrics that users see.
+    /// Name of the front-end node in the call graph, which has the user-facing metrics.
     pub front: String,
     /// Services that have pods; only these can be the cause.
     pub services: Vec<String>,

@@ -1,4 +1,4 @@
-//! Tests with a small handwritten day.
+//! Tests the Nezha evaluation with one day of synthetic data.
 
 use super::evaluate;
 use crate::{Dataset, DatasetError};
@@ -132,7 +132,7 @@ fn errors_include_line_number() {
     assert_eq!(
         corrupt(&faults, "03:19:30", "23:19:30"),
         0,
-        "a fault outside the metrics"
+        "a fault outside the metrics' time range should be an error for the whole file"
     );
     assert_eq!(corrupt(&faults, "]}", "]"), 1);
 }
@@ -151,7 +151,7 @@ fn reports_missing_day() {
     assert_eq!(
         evaluate(&set, DAY, |_, _| ()).unwrap().cases,
         1,
-        "the list is known by its times"
+        "a renamed fault list should be found by the dates in it"
     );
     std::fs::remove_file(home.path().join("list.json")).unwrap();
     assert!(matches!(

@@ -1,4 +1,5 @@
-//! Ranks the causes of every incident and checks that none is named in normal windows.
+//! Ranks the root-cause candidates for each PetShop incident, and checks that no cause is reported
+//! for fault-free windows.
 
 use super::read::{Incident, MetricsTable, Scenario, read_scenarios};
 use crate::root_cause::{
@@ -22,7 +23,7 @@ fn metric_kind(metric: &str) -> MetricKind {
     }
 }
 
-/// Returns each node's series of the given metric and statistic, and its requests.
+/// Returns each node's series for the given metric and statistic, and its request counts.
 fn period_for_metric(metrics: &MetricsTable, metric: &str, statistic: &str) -> MetricsPeriod {
     let wanted = metrics
         .columns

@@ -9,7 +9,7 @@ use crate::{Dataset, DatasetError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-/// Node, metric and statistic.
+/// Identifies a column of `metrics.csv` by its node, metric and statistic.
 pub(super) type ColumnKey = (String, String, String);
 
 /// The contents of a `metrics.csv`: values at regular time steps, by column.
@@ -111,7 +111,8 @@ fn parse_metrics(table: &CsvTable) -> Result<MetricsTable, DatasetError> {
     Ok(MetricsTable { times, columns })
 }
 
-/// Node, metric, statistic, time and root cause.
+/// The contents of a `target.json`: the alarm's node, metric, statistic and time, and the true root
+/// cause.
 struct IncidentLabel(String, String, String, f64, String);
 
 fn read_incident_label(path: &Path) -> Result<IncidentLabel, DatasetError> {

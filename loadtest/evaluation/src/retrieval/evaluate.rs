@@ -11,35 +11,35 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct MissedQuery {
     pub query: String,
-    /// Rank of the first right document, from 1; `None` if none was found.
+    /// Rank of the first relevant document, from 1; `None` if none was found.
     pub position: Option<usize>,
-    /// The document that was found first instead.
+    /// The irrelevant document that the search ranked first, if it returned any.
     pub first: Option<DocumentId>,
-    /// The right documents.
+    /// The documents that are labelled as relevant to the query.
     pub relevant: BTreeSet<DocumentId>,
 }
 
 /// The result of the evaluation.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RetrievalReport {
-    /// Share of questions whose first document is right, 0 to 1.
+    /// Share of queries whose top result is relevant, 0 to 1.
     pub recall_at_1: f64,
-    /// Share of questions with a right document among the first five, 0 to 1.
+    /// Share of queries with a relevant document among the top five results, 0 to 1.
     pub recall_at_5: f64,
-    /// Mean reciprocal rank: the mean of 1 / (rank of the first right document), where questions
-    /// without a right document count as 0.
+    /// Mean reciprocal rank: the mean of 1 / (rank of the first relevant document). A query for
+    /// which none is found counts as 0.
     pub mrr: f64,
-    /// Number of questions.
     pub queries: usize,
-    /// Questions whose right documents are all missing from the collection; each counts as missed.
+    /// Number of queries whose relevant documents are all missing from the collection. Each counts
+    /// as a miss.
     pub queries_without_document: usize,
     /// Number of documents in the collection.
     pub documents: usize,
     /// Median time of a search, including the embedding of the question.
     pub ms_per_query_p50: f64,
-    /// 95th percentile of that time.
+    /// 95th percentile of the time of a search, including the embedding of the query.
     pub ms_per_query_p95: f64,
-    /// The questions whose first document was wrong.
+    /// The queries whose top result was irrelevant or missing.
     pub misses: Vec<MissedQuery>,
 }
 

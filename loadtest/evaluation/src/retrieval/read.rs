@@ -1,4 +1,5 @@
-//! Reads documents and queries, and removes the alerts' names from both for the hard variant.
+//! Reads the documents and queries of the retrieval evaluation. Its hard variant removes the alert
+//! names from both.
 
 use crate::{DatasetError, dataset};
 use picket_core::ids::DocumentId;
@@ -8,7 +9,8 @@ use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Shorter names are not removed from a text, because they could be part of other words.
+/// Minimum length of an alert name that is removed from documents. Shorter names could be part of
+/// other words.
 const NAME_MIN_CHARS: usize = 4;
 
 #[derive(Deserialize)]
@@ -29,7 +31,7 @@ struct QueryLine {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LabelledQuery {
     pub query: String,
-    /// Any of these documents is right.
+    /// The search succeeds if it finds any of these documents.
     pub relevant: BTreeSet<DocumentId>,
 }
 

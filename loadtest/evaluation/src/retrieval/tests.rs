@@ -41,7 +41,7 @@ fn reports_ranks_and_latency() {
             steps.set(steps.get() + total)
         })
         .unwrap();
-        // The right documents are first, first, second and not found.
+        // For the four queries, the relevant document ranks first, first, second and not at all.
         assert_eq!(
             (report.recall_at_1, report.recall_at_5, report.mrr),
             (0.5, 0.75, 0.625)

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 const QUIET_CALLER_DAMPING: f64 = 0.5;
 /// Longest chain of calls that is followed.
 const CALL_DEPTH_MAX: usize = 12;
-/// Minimum effect of the alert, in case the alerting node's series hardly show it.
+/// Lower limit for the size of the alerting node's deviation, so that blame can be distributed even
+/// if its series show no deviation.
 const EFFECT_MIN: f64 = 1e-6;
 
 /// A node's deviations, split into symptoms and problems of the node itself.
@@ -31,7 +32,8 @@ impl NodeDeviations {
         self.symptom.effect.max(self.own.effect)
     }
 
-    /// Returns the larger deviation, relative to the limit that 98 % of normal windows stay below.
+    /// Returns the larger of the symptom's deviation and the node's own, as a multiple of the 98th
+    /// percentile of normal windows.
     #[must_use]
     pub fn largest_sigma(&self) -> f64 {
         self.symptom.sigma.max(self.own.sigma)

@@ -64,9 +64,10 @@ impl NodeEvidence {
         self.deviations.get(&kind)
     }
 
-    /// Returns Fisher's sum of the log tail probabilities of latency, errors, CPU and sent bytes
-    /// beyond what the traffic explains, and time in the network. Deviations within the normal
-    /// range are included, because several weak signs may add up.
+    /// Returns an anomaly score for the node: Fisher's sum of the log tail probabilities of its
+    /// latency, errors, network time, and the CPU time and sent bytes that traffic does not
+    /// explain. Deviations within the normal range count too, because several small ones can add
+    /// up.
     #[must_use]
     pub fn surprise(&self) -> f64 {
         self.sum_surprises(&[MetricKind::Latency, MetricKind::Errors]) + self.own_surprise()

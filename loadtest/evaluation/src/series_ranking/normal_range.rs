@@ -2,14 +2,15 @@
 
 use super::series::{MetricKind, WindowShape};
 
-/// A deviation counts if it is larger than in this share of normal windows.
+/// A deviation is significant if it exceeds this quantile of the deviations in normal windows.
 const NORMAL_LIMIT_QUANTILE: f64 = 0.98;
-/// Smaller deviations never count, however constant the series is. This log ratio
-/// corresponds to about 5 %.
+/// Minimum size of a significant deviation, even for a constant series. This log ratio corresponds
+/// to about 5 %.
 const EFFECT_MIN: f64 = 0.05;
 /// Replaces `EFFECT_MIN` for availability, where even a drop of 1 % matters.
 const AVAILABILITY_EFFECT_MIN: f64 = 0.005;
-/// Added before taking logarithms, as a share of the usual level, because values may be 0.
+/// Offset that is added to values before taking logarithms, because they may be 0. It is a share of
+/// the series' usual level.
 const LOG_OFFSET_SHARE: f64 = 0.05;
 /// With fewer normal windows than this, the series is ignored.
 const WINDOWS_MIN: usize = 30;
@@ -103,8 +104,8 @@ fn quantile(sorted: &[f64], share: f64) -> f64 {
 }
 
 impl NormalRange {
-    /// Learns from every window of this shape whose incident steps are all usable. Returns
-    /// `None` if there are too few.
+    /// Learns the normal range from a sliding window over the series, skipping positions where the
+    /// incident part contains an unusable row. Returns `None` if too few positions remain.
     pub fn learn(
         kind: MetricKind,
         readings: &[f64],
@@ -203,7 +204,7 @@ impl NormalRange {
         )
     }
 
-    /// Returns the values minus what the traffic explains, in the series' unit.
+    /// Returns the residuals: each value minus the value predicted from the traffic.
     fn excess_over_expected(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
         readings
             .iter()

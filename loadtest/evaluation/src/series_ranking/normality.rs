@@ -31,8 +31,8 @@ fn traffic_of(period: &MetricsPeriod) -> BTreeMap<(&str, &str), &[f64]> {
 }
 
 impl NormalRanges {
-    /// Learns how much windows of this shape vary in the period. Series with fewer than 30
-    /// such windows are ignored.
+    /// Learns the normal range of each series from sliding windows of the given length. Ignores
+    /// series with fewer than 30 usable windows.
     #[must_use]
     pub fn learn(period: &MetricsPeriod, shape: WindowShape) -> Self {
         let traffic = traffic_of(period);
@@ -60,9 +60,9 @@ impl NormalRanges {
         self.shape
     }
 
-    /// Returns each node's largest deviation per kind of metric in a window of that shape. A node
-    /// that is not in the normal period is included without deviations: if it is newly called,
-    /// that is due to its caller.
+    /// Returns each node's largest deviation per kind of metric in the window. A node that is
+    /// absent from the normal period gets no deviations, because its caller is responsible for the
+    /// new calls.
     #[must_use]
     pub fn measure_deviations(&self, window: &MetricsPeriod) -> WindowEvidence {
         let traffic = traffic_of(window);

@@ -7,7 +7,8 @@ use super::evidence::WindowEvidence;
 use super::reasons::explain_suspect;
 use super::series::MetricKind;
 
-/// Minimum deviation of the alert, relative to the limit that 98 % of normal windows stay below.
+/// No cause is reported unless the alerting node deviates by at least this multiple of the 98th
+/// percentile of normal windows.
 const ALERT_DEVIATION_MIN: f64 = 0.3;
 /// A cause is named if the geometric mean of the alert's and the first suspect's deviations reaches
 /// this value; 1 is the limit that 98 % of normal windows stay below.
@@ -41,13 +42,12 @@ pub struct SuspectNode {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SuspectRanking {
     pub suspects: Vec<SuspectNode>,
-    /// True if the first node stands out. Otherwise the order only says where to look
-    /// first, and no cause is named.
+    /// True if the top-ranked node deviates enough to be reported as the cause.
     pub stands_out: bool,
 }
 
 impl SuspectRanking {
-    /// Returns the cause if one stands out.
+    /// Returns the top-ranked node if it deviates enough to be reported as the cause.
     #[must_use]
     pub fn cause(&self) -> Option<&SuspectNode> {
         self.suspects.first().filter(|_| self.stands_out)

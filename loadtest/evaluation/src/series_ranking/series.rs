@@ -1,6 +1,7 @@
 //! Metric series with values at regular steps.
 
-/// What a metric measures. This decides which direction is harmful, and whose problem it shows.
+/// What a metric measures. This determines whether a rise or a fall is harmful, and which node may
+/// be responsible for it.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MetricKind {
     /// Response time. An increase is a problem of the node or of its callees.
@@ -19,7 +20,7 @@ pub enum MetricKind {
     /// Time between a caller and this node beyond the node's own response time. An increase is a
     /// problem of the node's network.
     Network,
-    /// Bytes sent. An increase beyond what the traffic explains is a weak sign.
+    /// Bytes sent. An increase beyond what the traffic explains is weak evidence of a fault.
     Sent,
     /// Anything else; not used.
     Other,
@@ -110,7 +111,7 @@ impl MetricsPeriod {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WindowShape {
     pub before: usize,
-    /// At least 1.
+    /// Number of time steps during the incident; at least 1.
     pub during: usize,
 }
 

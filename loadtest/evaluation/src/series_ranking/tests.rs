@@ -105,7 +105,7 @@ fn names_no_cause_without_deviations() {
         assert_eq!(
             ranking.suspects.len(),
             4,
-            "there is still an order in which to look"
+            "all nodes should be ranked even if no cause is reported"
         );
     }
 }
@@ -153,7 +153,7 @@ fn failures_are_followed_to_where_they_begin() {
     assert_eq!(
         shop.named_cause(Some(Availability)),
         "search",
-        "the complaint is about failures, not about slowness elsewhere"
+        "an availability alert should be blamed on the failing node, not the slow one"
     );
 }
 
@@ -248,13 +248,13 @@ fn small_deviations_add_up_without_call_graph() {
     assert_eq!(ranking.suspects[0].node, "cart", "{ranking:?}");
     assert!(
         !ranking.stands_out,
-        "faint signs give an order, not a cause"
+        "small deviations should affect the ranking, but no cause should be reported"
     );
     shop.multiply_metric("front", Latency, 1.045, 0);
     assert_eq!(
         shop.rank(None).suspects[0].node,
         "cart",
-        "that the front is slow is the complaint, not evidence against it"
+        "the alerting node's own latency should not make it the top suspect"
     );
 }
 
@@ -307,7 +307,7 @@ fn handles_cycles_empty_windows_and_unknown_nodes() {
     let blame: f64 = ranking.suspects.iter().map(|s| s.blame).sum();
     assert!(
         (blame - 1.0).abs() < 1e-6,
-        "no blame is lost or made: {ranking:?}"
+        "the shares of blame should add up to 1: {ranking:?}"
     );
     let evidence =
         NormalRanges::learn(&shop.normal, SHAPE).measure_deviations(&MetricsPeriod::default());

@@ -135,7 +135,7 @@ fn score_is_independent_of_unit_and_time() {
         println!("x {factor} + {offset}, {hours} h later: {report:?}");
         assert!(
             (report.standard - base.standard).abs() < 3.0,
-            "{report:?} against {base:?}"
+            "the scores should differ by less than 3: {report:?} and {base:?}"
         );
     }
 }

@@ -40,20 +40,20 @@ pub struct CoordinatorOptions {
     /// Warm-up time before the measurement, in seconds.
     #[arg(long, default_value_t = 1.0)]
     warm_up_s: f64,
-    /// Prefix for the scopes of this run. Random by default.
+    /// Prefix for the names of the leases that this run acquires. Random by default.
     #[arg(long)]
     run: Option<String>,
-    /// Acquire this many one-hour leases and keep them, instead of running cycles.
+    /// Acquire this many one-hour leases and keep them, instead of measuring throughput.
     #[arg(long, value_name = "LEASES", group = "instead")]
     fill: Option<usize>,
-    /// Append this many megabytes to the log as the observer of the cluster `bench`, instead of
-    /// running cycles.
+    /// Append this many megabytes to the Raft log as the observer of the cluster `bench`, instead
+    /// of measuring throughput.
     #[arg(long, value_name = "MB", group = "instead")]
     fill_log_mb: Option<u64>,
-    /// Make one linearizable read instead of running cycles.
+    /// Make one linearizable read instead of measuring throughput.
     #[arg(long, group = "instead")]
     ping: bool,
-    /// Kill the leader (SIGKILL) and time the next acquire, instead of running cycles. Takes
+    /// Kill the leader (SIGKILL) and time the next acquire, instead of measuring throughput. Takes
     /// `NODE=PID` for every node.
     #[arg(long, value_delimiter = ',', value_name = "NODE=PID", group = "instead", value_parser = parse_node_and_pid)]
     kill_leader_of: Vec<(u64, i32)>,

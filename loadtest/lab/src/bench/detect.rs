@@ -7,12 +7,14 @@ use std::time::Instant;
 
 /// Time between two points of a series.
 const INTERVAL_MS: i64 = 5_000;
-/// Number of points per series before the measurement. After them, its baseline is warm.
+/// Number of points that each series receives before the measurement, so that its baseline is ready
+/// to detect anomalies.
 const WARM_UP_POINTS: usize = 16;
 /// Number of rows that a forest is fitted to, and of features in a row.
 const FOREST_ROWS: usize = 256;
 const FOREST_FEATURES: usize = 8;
-/// Number of fits, and of passes over all rows. The median is reported.
+/// Number of times that fitting the forest and scoring all rows are repeated. The median time is
+/// reported.
 const REPEATS: usize = 51;
 
 /// Options of the detection benchmark.

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 /// A short text, like the summary of an alert.
 const SHORT_TEXT: &str = "the container was killed because it ran out of memory";
-/// Number of repetitions of the short text that fill the model's window.
+/// Number of repetitions of the short text that fill the model's input limit of 256 tokens.
 const LONG_TEXT_REPEATS: usize = 40;
 /// Number of texts in a batch, about as many as a small collection of runbooks has.
 const TEXTS_PER_BATCH: usize = 64;
@@ -14,7 +14,7 @@ const TEXTS_PER_BATCH: usize = 64;
 /// Options of the embedding benchmark.
 #[derive(Clone, Debug, clap::Args)]
 pub struct EmbedOptions {
-    /// Number of calls of each kind. The median is reported.
+    /// Number of times to repeat each measurement. The median is reported.
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     repeats: u32,
     /// Print the results as JSON.
@@ -31,7 +31,8 @@ pub struct EmbedReport {
     pub short_ms_p50: f64,
     /// Median time for a text that fills the window of 256 tokens.
     pub long_ms_p50: f64,
-    /// Texts per second for calls with 64 texts, of which every fourth fills about half a window.
+    /// Texts embedded per second in batches of 64. Every fourth text has about half the maximum
+    /// length.
     pub texts_per_s: f64,
 }
 

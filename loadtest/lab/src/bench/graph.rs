@@ -11,7 +11,7 @@ use std::time::Instant;
 
 /// Maximum number of services that a service calls.
 const CALLEES_MAX: u32 = 4;
-/// Number of queries, and of calls on known edges. The median is reported.
+/// Number of timed blast radius queries, and of timed edge updates. The median is reported.
 const REPEATS: usize = 2001;
 
 /// Options of the service graph benchmark.

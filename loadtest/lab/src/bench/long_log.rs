@@ -15,7 +15,7 @@ const SERVICES_PER_READING: usize = 1_000;
 /// Posts `ClusterFacts` commands until they add up to `megabytes`. Returns how many were posted.
 ///
 /// # Errors
-/// Returns an error if a reading is refused.
+/// Returns an error if the coordinator refuses a command.
 pub async fn fill_log(
     observer: &CoordinatorClient,
     cluster: &ClusterName,

@@ -1,5 +1,5 @@
-//! `picket bench policy`: measures how long a decision on an action takes, in the agent's early
-//! check and in the coordinator.
+//! `picket bench policy`: measures how long it takes to decide on a proposed action, in the agent's
+//! local policy check and in the coordinator.
 
 use anyhow::{Context as _, bail};
 use picket_agent_runtime::AgentPolicyCheck;
@@ -51,20 +51,20 @@ pub struct PolicyOptions {
 pub struct PolicyReport {
     /// Number of services in the facts for the agent's own policy check.
     pub services: u32,
-    /// Number of services that the coordinator knows: those that fit into one reading.
+    /// Number of services that the coordinator knows, limited to those that fit into one command.
     pub services_coordinator: u32,
     /// Number of proposals.
     pub decisions: u32,
     /// Number of permitted proposals.
     pub permitted: u32,
-    /// Median time of the agent's early check.
+    /// Median time of the agent's local policy check.
     pub policy_us_p50: f64,
-    /// 95th percentile of the early check.
+    /// 95th percentile of the time of the agent's local policy check.
     pub policy_us_p95: f64,
-    /// Median time of the early check and the coordinator's answer together. The answer comes over
-    /// mutual TLS, after at least two of three nodes have stored the proposal on disk.
+    /// Median time of the local policy check plus the coordinator's decision. The decision arrives
+    /// over mutual TLS, after at least two of three nodes have stored the proposal on disk.
     pub decision_ms_p50: f64,
-    /// 95th percentile of the early check and the coordinator's answer.
+    /// 95th percentile of the time of the local policy check plus the coordinator's decision.
     pub decision_ms_p95: f64,
 }
 

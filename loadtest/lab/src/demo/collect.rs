@@ -23,7 +23,8 @@ pub struct DemoReport {
     /// The score against the ground truth.
     #[serde(flatten)]
     pub score: Report,
-    /// The phases that each agent earned. Omitted if the phases were granted.
+    /// The autonomy phase that each agent reached by promotion. Omitted if the demo set the phases
+    /// at the start.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub earned: Vec<PhaseReport>,
 }

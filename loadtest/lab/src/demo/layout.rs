@@ -21,8 +21,8 @@ pub struct DemoLayout {
     pub dir: PathBuf,
     /// The configuration file of all roles.
     pub config_file: PathBuf,
-    /// Address of the control interface of each simulated cluster, which receives the pages. It is
-    /// not part of Picket's configuration.
+    /// Address of each simulated cluster's control API, which receives pages for the on-call
+    /// engineer. It is not part of Picket's configuration.
     pub simulators: BTreeMap<String, String>,
     /// Listener for pages to the simulated on-call engineer. It is opened early, so that no other
     /// process can take its port.

@@ -48,7 +48,7 @@ pub struct DemoOptions {
     /// Speed of the simulated clock, as a multiple of real time.
     #[arg(long, default_value_t = 3.0, value_parser = parse_speed)]
     pub speed: f64,
-    /// The phase that agents are granted under the demonstration CA.
+    /// Autonomy phase in which the agents start. In a demo, they need not qualify for it.
     #[arg(long, default_value = "autonomous", value_parser = ["observe", "assist", "autonomous"])]
     pub phase: String,
     /// Address of the dashboard.
@@ -88,8 +88,8 @@ impl DemoOptions {
         }
     }
 
-    /// Returns true if the agents start in Observe and earn their phases. The run then uses
-    /// shortened days.
+    /// Returns true if the agents start in Observe and gain autonomy only by promotion. The run
+    /// then uses shortened days.
     fn agents_earn_phases(&self) -> bool {
         self.scenario == Scenario::Earn
     }

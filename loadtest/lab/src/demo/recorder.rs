@@ -59,12 +59,11 @@ impl IncidentRecorder {
         self.history
     }
 
-    /// Returns true if agents earn their phases in this run.
     pub const fn promotions_enabled(&self) -> bool {
         self.adjudicator.promotions_enabled()
     }
 
-    /// Returns what each agent has earned.
+    /// Returns each agent's autonomy phase, accuracy and promotions.
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.

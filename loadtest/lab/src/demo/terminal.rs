@@ -88,7 +88,7 @@ impl Terminal {
     }
 }
 
-/// Prints changes of incidents, ledger entries and agent phases, and remembers what it has printed.
+/// Prints changes of incidents, ledger entries and autonomy phases, each only once.
 #[derive(Default)]
 pub struct EventPrinter {
     revision: u64,

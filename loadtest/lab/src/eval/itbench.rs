@@ -172,7 +172,7 @@ mod tests {
             "14",
             "NoRequestsOpened (3)",
         ] {
-            assert!(table.contains(part), "{part} in {table}");
+            assert!(table.contains(part), "{part} is missing from {table}");
         }
         assert!(
             table.contains("41: cart or c")

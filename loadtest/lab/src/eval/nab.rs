@@ -88,7 +88,7 @@ mod tests {
         let table = format_table(&report);
         assert!(table.lines().all(|line| line.len() <= 80), "{table}");
         for number in ["71.2", "62.5", "75.0", "68.5", "66 of 80", "1203"] {
-            assert!(table.contains(number), "{number} in {table}");
+            assert!(table.contains(number), "{number} is missing from {table}");
         }
     }
 }

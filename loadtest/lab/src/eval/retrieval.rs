@@ -153,7 +153,7 @@ mod tests {
             "47.5",
             "right at rank 3; first other",
         ] {
-            assert!(table.contains(number), "{number} in {table}");
+            assert!(table.contains(number), "{number} is missing from {table}");
         }
         let json = serde_json::to_value(&report).unwrap();
         for key in [
@@ -164,7 +164,7 @@ mod tests {
             "documents",
             "ms_per_query_p50",
         ] {
-            assert!(json[key].is_number(), "{key} in {json}");
+            assert!(json[key].is_number(), "{key} is not a number in {json}");
         }
     }
 }

@@ -61,10 +61,10 @@ pub struct ScenarioOptions {
     trace: Option<std::path::PathBuf>,
 }
 
-/// The option's value that selects all emitters.
+/// The value of `--emitter` that selects all monitoring setups.
 const ALL_EMITTERS: &str = "all";
 
-/// The emitters to evaluate.
+/// The monitoring setups that `--emitter` selects.
 #[derive(Copy, Clone, Debug)]
 enum EmitterSelection {
     All,
@@ -91,7 +91,7 @@ fn parse_fraction(text: &str) -> Result<f64, String> {
 }
 
 impl ScenarioOptions {
-    /// Returns the emitters, one for each row of the table. `None` selects the demo's telemetry.
+    /// Returns the monitoring setups to evaluate. `None` selects the demo's telemetry.
     fn emitters(&self) -> Vec<Option<Emitter>> {
         match self.emitter {
             None => vec![None],
@@ -118,7 +118,7 @@ impl ScenarioOptions {
     }
 }
 
-/// Length of a run with an emitter, in seconds: a longer warm-up, and then the demo's faults,
+/// Length of a run with `--emitter`, in seconds: a longer warm-up, and then the demo's faults,
 /// slowed down by `EMITTER_FAULT_SLOWDOWN`.
 pub const EMITTER_RUN_S: i64 =
     ((540.0 - WARMUP_S) * EMITTER_FAULT_SLOWDOWN + WARMUP_EMITTER_S) as i64;
@@ -132,7 +132,7 @@ const CALIBRATION_FOLDS: usize = 5;
 struct CalibrationReport {
     ece_calibrated: Option<f64>,
     brier_calibrated: Option<f64>,
-    /// The calibration that is fitted to all data.
+    /// The confidence calibrator that is fitted to the diagnoses of all folds.
     calibration: Calibrator,
 }
 
@@ -147,7 +147,7 @@ impl CalibrationReport {
     }
 }
 
-/// The score over all seeds, and the phases that each agent earned with each seed.
+/// The score over all seeds, and the autonomy phase that each agent reached with each seed.
 #[derive(serde::Serialize)]
 struct EvalReport<'a> {
     #[serde(flatten)]
@@ -158,7 +158,7 @@ struct EvalReport<'a> {
     earned: &'a [PhaseReport],
 }
 
-/// A row of the table of emitters.
+/// The score of one monitoring setup, as printed in JSON.
 #[derive(serde::Serialize)]
 struct EmitterReport<'a> {
     emitter: &'static str,
@@ -200,7 +200,7 @@ async fn run_seed(
     })
 }
 
-/// The results of all seeds with one emitter.
+/// The combined results of all seeds for one monitoring setup.
 #[derive(Default)]
 struct EmitterResults {
     truths: Vec<TruthRecord>,
@@ -237,7 +237,7 @@ impl EmitterResults {
     }
 }
 
-/// Runs all seeds with each emitter, and prints one score per emitter.
+/// Runs all seeds with each selected monitoring setup, and prints one score per setup.
 ///
 /// # Errors
 /// Returns an error if the model is missing or an invariant was violated.

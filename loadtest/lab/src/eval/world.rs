@@ -47,12 +47,12 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// 2026-01-05T08:00:00Z, the same as in the demo.
+/// The virtual time at which each run starts: 2026-01-05T08:00:00Z, as in the demo.
 pub const START: Timestamp = Timestamp(1_767_600_000_000);
 /// Length of one step in virtual time.
 const STEP_MS: i64 = 1000;
-/// Length of one step in runs with an emitter. It equals the shortest interval at which emitters
-/// report.
+/// Length of one simulation step in runs with `--emitter`. It equals the shortest interval at which
+/// the simulated Collector sends telemetry.
 const EMITTER_STEP_MS: i64 = 5000;
 /// Time before the first fault in runs with `--emitter`. Some telemetry arrives only once a minute,
 /// so the baselines take longer to learn.
@@ -63,8 +63,8 @@ const EMITTER_JUDGE_DELAY_MS: i64 = 600_000;
 /// Real-time timeout for a call to the simulated API. It is long, so that a slow machine does not
 /// change the score.
 const CALL_TIMEOUT_MS: u64 = 60_000;
-/// Number of batches that are kept after all readers have read them. Keeping all batches of a day
-/// would need too much memory.
+/// Number of telemetry batches that the bus keeps after all consumers have read them. Keeping all
+/// batches of a day would need too much memory.
 const BATCHES_RETAINED: usize = 200;
 /// Maximum number of ledger entries to read at the end of a run. No run creates this many.
 const ENTRIES_MAX: usize = 1000;
@@ -88,7 +88,7 @@ pub struct RunSpec {
     pub seed: u64,
     pub duration_s: i64,
     pub disturbance: Disturbance,
-    /// The emitter that sends telemetry. `None` selects the demo's telemetry.
+    /// The monitoring setup to simulate. `None` selects the demo's telemetry.
     pub emitter: Option<Emitter>,
 }
 

@@ -47,7 +47,7 @@ async fn agents_earn_phases_and_act_within_them() {
         // always has.
         assert!(
             !acts.is_empty() || one.agent == AgentKind::FinOps,
-            "{} has acted",
+            "{} should have executed at least one action",
             one.agent
         );
         for act in acts {

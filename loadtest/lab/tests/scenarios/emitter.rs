@@ -6,7 +6,7 @@ use picket_loadtest::faults::FaultKind;
 use picket_loadtest::report::score_with_emitter;
 use picket_loadtest::scenario::Scenario;
 
-/// Runs one seed with the fastest emitter, which takes about 20 seconds on one core.
+/// Runs one seed with the `api-only` setup, which is the fastest: about 20 seconds on one core.
 #[tokio::test]
 async fn detects_container_crashes_without_telemetry() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)

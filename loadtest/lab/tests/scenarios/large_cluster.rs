@@ -1,4 +1,4 @@
-//! An observer of a cluster whose facts do not fit into one message.
+//! Tests an observer of a cluster whose facts do not fit into one message.
 
 use ed25519_dalek::SigningKey;
 use picket_adapters::in_memory::InMemoryBus;

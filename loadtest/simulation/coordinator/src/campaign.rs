@@ -24,13 +24,13 @@ pub struct CampaignSummary {
     /// Seeds that failed in any other way: replicas, lost_command, linearizability, liveness,
     /// refused_to_start, panic.
     pub other: BTreeMap<String, u64>,
-    /// Seeds with at least one finding, in the order of the run.
+    /// Seeds for which at least one check failed, in the order in which they were given.
     pub failed_seeds: Vec<u64>,
-    /// Log entries, over all seeds.
+    /// Total number of Raft log entries over all seeds.
     pub entries: u64,
-    /// Calls, over all seeds.
+    /// Total number of client calls to the coordinator over all seeds.
     pub calls: u64,
-    /// Answered calls, over all seeds.
+    /// Total number of client calls that the coordinator answered over all seeds.
     pub answered: u64,
     /// How often each fault took effect, over all seeds. Faults that never did are listed with 0.
     pub happened: EventCounts,

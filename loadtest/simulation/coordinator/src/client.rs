@@ -18,7 +18,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The network address of all callers outside the group.
+/// The network address that all clients share. Raft nodes use their node ids.
 const CLIENT_ENDPOINT: u64 = 0;
 /// Deadline of a call. It is far shorter than the coordinator's retention of request ids, even with
 /// clock jumps.

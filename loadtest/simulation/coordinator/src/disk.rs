@@ -1,5 +1,5 @@
-//! A simulated disk that keeps only synced data. It tears unsynced writes,
-//! and it can be slow or fail.
+//! A simulated disk on which only synced data is durable. It can be slow or fail, and a power
+//! failure can leave unsynced writes partly written.
 //!
 //! The model: the content of a file is in the page cache, and a sync makes it durable.
 //! After a power failure, each block of an unsynced write survives or is lost
@@ -82,7 +82,8 @@ struct DiskState {
     locked: bool,
     behavior: DiskBehavior,
     rng: ChaCha8Rng,
-    /// The power has failed, and the node is about to be killed. Until then, all operations fail.
+    /// True if the power has failed and the node is about to be killed. Until then, all disk
+    /// operations fail.
     power_failed: bool,
     machine: u64,
 }

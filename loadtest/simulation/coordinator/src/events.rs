@@ -35,7 +35,7 @@ pub enum SimEvent {
     ClockAhead,
     /// A wall clock was set back.
     ClockBack,
-    /// The group's members changed.
+    /// The membership of the Raft group changed.
     MembersChanged,
     /// A leader transferred its leadership on request.
     HandedOver,
@@ -55,7 +55,7 @@ pub enum SimEvent {
     LeaseQueued,
     /// An agent, an observer or an actuator was killed and restarted.
     RoleKilled,
-    /// Two processes of the same role ran at once.
+    /// Two instances of the same agent, observer or actuator ran at the same time.
     RoleDoubled,
     /// A request to the cluster's API was lost before it arrived.
     ApiUnreachable,
@@ -113,7 +113,7 @@ impl SimEvent {
         Self::ActUndone,
     ];
 
-    /// Faults of the coordinator and its callers.
+    /// The faults and events that can occur in the simulation of the coordinator alone.
     pub const ALL: [Self; 23] = [
         Self::CutOneWay,
         Self::CutBothWays,

@@ -15,9 +15,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-/// The owner of a task: a node's id, or [`WORLD_OWNER`].
+/// The id of the node that a task runs on, or [`WORLD_OWNER`] if it runs on none.
 pub type TaskOwner = u64;
-/// Owns the tasks that belong to no node: clients, the network and fault injection.
+/// The node id of tasks that run on no node: clients, the network and fault injection.
 pub const WORLD_OWNER: TaskOwner = 0;
 
 /// Virtual start time. It is above zero, so that subtracting a duration cannot underflow.
@@ -81,7 +81,8 @@ pub(crate) struct Executor {
     ready: Arc<ReadyQueue>,
     stopped: RefCell<BTreeMap<TaskOwner, Vec<u64>>>,
     timers: RefCell<BTreeMap<(u64, u64), Waker>>,
-    /// Owners killed by one of their own tasks. Their tasks are dropped when that task returns.
+    /// Nodes that were killed by one of their own tasks. Their tasks are dropped when that task
+    /// yields.
     dying: RefCell<BTreeSet<TaskOwner>>,
     order: RefCell<ChaCha8Rng>,
     /// Random numbers for the code under test, for example for election timeouts.
@@ -276,7 +277,7 @@ pub fn elapsed_ms() -> u64 {
     now_ns().saturating_sub(VIRTUAL_START_NS) / 1_000_000
 }
 
-/// Returns the number of polls so far.
+/// Returns how many times the executor has polled a task in this run.
 #[must_use]
 pub fn poll_count() -> u64 {
     current_executor().map_or(0, |e| e.poll_count())
@@ -289,7 +290,7 @@ pub fn seeded_rng() -> rand::rngs::SmallRng {
     rand::rngs::SmallRng::seed_from_u64(seed)
 }
 
-/// Returns the owner of the running task.
+/// Returns the id of the node that the current task runs on.
 #[must_use]
 pub fn current_owner() -> TaskOwner {
     current_executor().map_or(WORLD_OWNER, |e| e.current.get())
@@ -302,14 +303,14 @@ pub fn spawn_for(owner: TaskOwner, work: impl Future<Output = ()> + Send + 'stat
     }
 }
 
-/// Pauses all tasks of the owner.
+/// Pauses all tasks of a node, as SIGSTOP would.
 pub fn pause_tasks(owner: TaskOwner) {
     if let Some(executor) = current_executor() {
         executor.stopped.borrow_mut().entry(owner).or_default();
     }
 }
 
-/// Resumes the owner's tasks. Returns how many were ready in the meantime.
+/// Resumes the tasks of a paused node. Returns how many became ready during the pause.
 pub fn resume_tasks(owner: TaskOwner) -> usize {
     let Some(executor) = current_executor() else {
         return 0;
@@ -323,7 +324,7 @@ pub fn resume_tasks(owner: TaskOwner) -> usize {
     held.len()
 }
 
-/// Drops all tasks of the owner, including the running one once it returns.
+/// Drops all tasks of a node. If one of them is running, it is dropped when it yields.
 pub fn kill_tasks(owner: TaskOwner) {
     let Some(executor) = current_executor() else {
         return;

@@ -21,7 +21,7 @@ const fn is_state_compared_at(index: u64) -> bool {
     index.is_multiple_of(if index < 512 { 16 } else { 64 })
 }
 
-/// Maximum number of findings that are recorded for one run.
+/// Maximum number of violations that are recorded for one run.
 const FINDINGS_MAX: usize = 20;
 
 /// A Raft log entry, as recorded from the first node that applied it.
@@ -304,7 +304,8 @@ impl History {
         indexes.iter().find(is_final).or(indexes.last()).copied()
     }
 
-    /// Records a page of a watch. All watchers must see the same changes, without gaps.
+    /// Records one response to a watch request. All watchers must see the same changes, without
+    /// gaps.
     pub fn record_watch_page(&mut self, revision: u64, page: &WatchPage) {
         if page.compacted {
             return;

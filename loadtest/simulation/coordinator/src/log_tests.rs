@@ -65,7 +65,11 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
 
             let mut log = open_log(&machine_disk).await.unwrap();
             let read = stored_indexes(&mut log).await;
-            assert_eq!(read, [0, 1, 2, 3, 4], "the page cache has them");
+            assert_eq!(
+                read,
+                [0, 1, 2, 3, 4],
+                "unsynced entries should be read from the page cache"
+            );
             log.blocking_append(log_entries(5..6)).await.unwrap();
             machine_disk.crash(true);
             let mut log = open_log(&machine_disk).await.unwrap();

@@ -50,7 +50,7 @@ enum FaultKind {
     Elect,
     /// An operator transfers the leadership to another node.
     HandOver,
-    /// The group's members change under load. Only with spare nodes.
+    /// The Raft group's membership changes under load. Only runs with spare nodes have this fault.
     Members,
 }
 

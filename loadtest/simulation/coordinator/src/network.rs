@@ -32,7 +32,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// An end of a link: a node's id, or 0 for everything outside the group.
+/// An end of a link: a node's id, or 0 for clients.
 pub type Endpoint = u64;
 
 /// The network's current behaviour.
@@ -256,7 +256,7 @@ impl fmt::Display for DisplayDelay {
     }
 }
 
-/// Calls from one node to the others.
+/// The client with which a node calls the other nodes over the simulated network.
 #[derive(Clone)]
 pub struct SimPeers {
     me: u64,
@@ -331,7 +331,7 @@ impl PeerCalls for SimPeers {
     }
 }
 
-/// Another node as openraft's network client.
+/// openraft's network client for calls to one other node.
 pub struct PeerClient {
     target: u64,
     from: SimPeers,

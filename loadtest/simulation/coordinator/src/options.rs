@@ -1,4 +1,5 @@
-//! Options of a run. Times are short, so that much happens within a minute.
+//! Options of a simulation run. Timeouts and intervals are shortened, so that many events fit into
+//! a minute of virtual time.
 
 use picket_coordinator::RaftTimers;
 use picket_core::limits::LimitRules;

@@ -17,8 +17,8 @@ use std::sync::Arc;
 
 /// A run with more polls than this is assumed to be in a busy loop.
 const TASK_POLLS_MAX: u64 = 20_000_000;
-/// After healing, the group has this long for elections and restarts before an unanswered
-/// call counts as a failure.
+/// Time that the nodes get for restarts and elections after all faults are healed. A later call
+/// that gets no answer fails the run.
 pub(crate) const SETTLE_MS: u64 = 8_000;
 
 /// The result of one seed.

@@ -137,7 +137,7 @@ impl AsyncRuntime for SimRuntime {
     }
 
     fn sleep(duration: Duration) -> Sleep {
-        // A zero sleep would not yield.
+        // Sleep for at least 1 ns, so that the task always yields to the executor.
         executor::sleep_until_ns(executor::now_ns().saturating_add(duration_as_ns(duration).max(1)))
     }
 

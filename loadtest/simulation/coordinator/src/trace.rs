@@ -23,8 +23,8 @@ impl Trace {
         }
     }
 
-    /// Adds a line with the virtual time and the number of polls so far. The polls make the trace
-    /// sensitive to the scheduler's choices.
+    /// Adds a line with the virtual time and the number of task polls so far. The poll count makes
+    /// traces differ whenever the scheduling differs.
     pub fn add_line(&mut self, what: std::fmt::Arguments<'_>) {
         let mut line = String::with_capacity(80);
         // Writing to a string cannot fail.

@@ -172,12 +172,12 @@ impl World {
         self.active_callers.load(Ordering::Relaxed)
     }
 
-    /// Asks the callers to finish.
+    /// Asks all simulated clients to finish.
     pub fn close(&self) {
         self.closing.store(true, Ordering::Relaxed);
     }
 
-    /// Returns true once callers must finish.
+    /// Returns true once the simulated clients have been asked to finish.
     pub fn is_closing(&self) -> bool {
         self.closing.load(Ordering::Relaxed)
     }

@@ -24,8 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-/// Right after a write, the signals show only the change itself (docs/protocol.md, "Grading"). A
-/// recovery cannot be confirmed before this time has passed.
+/// Minimum time between a write and grading it as recovered. Right after a write, the telemetry
+/// shows only the change itself (docs/protocol.md, "Grading").
 const OBSERVATION_MS_MIN: u64 = 15_000;
 /// How long after a deadline the coordinator may take to react. It measures deadlines with the
 /// replicated clock, which can lag.

@@ -28,8 +28,8 @@ pub enum CallerRole {
     Other,
     /// The observer of the cluster.
     Observer,
-    /// An actuator. Its audit log is checked when it claims. Sometimes it receives a
-    /// permit altered or twice.
+    /// An actuator. The connection checks its audit log at each claim, and sometimes alters a
+    /// permit or delivers it twice.
     Actuator {
         audit: InMemoryAuditLog,
         site: Arc<SimSite>,

@@ -1,5 +1,4 @@
-//! The executor and the audit log of an actuator. They are the production ones,
-//! unless a fault is planted.
+//! Wraps an actuator's production executor and audit log, so that tests can insert bugs.
 
 use crate::planted::{self, Fault};
 use crate::site::RetriedWrite;

@@ -154,7 +154,7 @@ impl ModelClient for FabricatingModel {
 
     fn begin(&self, _: &Digest, _: ModelRequest) {}
 
-    /// The same key always gets the same answer.
+    /// Returns the fabricated reply to a request. The same request key always gets the same reply.
     async fn collect(&self, key: &Digest, _wait_ms: u64) -> Option<ModelReply> {
         let drawn = key.0.bytes().fold(self.seed, |sum, byte| {
             sum.wrapping_mul(31).wrapping_add(u64::from(byte))

@@ -53,8 +53,8 @@ pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&SeedOutcome) + Send) -> Cam
 /// How long faults are injected, in virtual time. The baselines need the first minute.
 const FAULT_INJECTION_MS: u64 = 170_000;
 
-/// Varies the set-up by seed, like the coordinator's simulation. Times are short, so that
-/// much happens within minutes.
+/// Varies the set-up by seed, like the coordinator's simulation. Timeouts and intervals are
+/// shortened, so that many events fit into a few minutes of virtual time.
 fn options_for_seed(seed: u64) -> Options {
     let of_coordinator = Options::for_seed(seed);
     // Leave gaps between faults. A coordinator that fails constantly would permit no actions, so

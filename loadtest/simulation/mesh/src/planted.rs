@@ -7,14 +7,14 @@ use std::cell::Cell;
 pub enum Fault {
     /// A write is sent without its fencing token.
     TokenNotStamped,
-    /// The actuator reports that a write did not happen because a read does not show it, without
-    /// first fencing the write off.
+    /// The actuator reports that a write had no effect because a read does not show it. It does not
+    /// first raise the fencing token, so the write can still arrive.
     AbsenceFromRead,
     /// The target is read again after the claim, and the write uses that version.
     TargetReadAfterClaim,
     /// An actuator that resumes an unfinished claim repeats the write.
     ResumeWrites,
-    /// The observer grades without monitoring.
+    /// The observer grades an action without waiting for the monitoring window.
     MonitorSkipped,
     /// The audit record is written after the claim.
     AuditAfterClaim,
@@ -24,7 +24,7 @@ thread_local! {
     static PLANTED: Cell<Option<Fault>> = const { Cell::new(None) };
 }
 
-/// Plants a fault in this thread, replacing an earlier one. `None` removes it.
+/// Enables a deliberate bug in this thread, replacing an earlier one. `None` disables it.
 pub fn plant(fault: Option<Fault>) {
     PLANTED.set(fault);
 }

@@ -27,9 +27,9 @@ use rand_chacha::ChaCha8Rng;
 use std::future::Future;
 use std::sync::Arc;
 
-/// Pause between two steps of a role.
+/// Pause between two iterations of an agent's or observer's main loop.
 const STEP_INTERVAL_MS: u64 = 1_000;
-/// Pause between two steps of the actuator.
+/// Pause between two iterations of the actuator's main loop.
 const ACTUATOR_STEP_INTERVAL_MS: u64 = 200;
 /// Half of the processes die after a random time in this range; the others do not die.
 const PROCESS_LIFETIME_RANGE_MS: (u64, u64) = (20_000, 150_000);
@@ -89,7 +89,7 @@ fn trace_error(world: &World, who: &str, stepped: PortResult<()>) {
     }
 }
 
-/// Steps a role until the run closes.
+/// Runs a role's main loop until the simulation ends.
 macro_rules! steps {
     ($world:expr, $who:expr, $every_ms:expr, $step:expr) => {
         while !$world.is_closing() {

@@ -26,8 +26,8 @@ pub struct AcceptedWrite {
     pub object: ObjectRef,
     /// The version that the write required; empty if it created the object.
     pub on_version: String,
-    /// True if the write takes down all ready pods of a workload that had a ready pod for at least
-    /// the maximum age of facts.
+    /// True if the write takes down the last ready pods of a workload that had been ready long
+    /// enough for the observer to report it.
     pub leaves_no_ready_pod: bool,
 }
 

@@ -28,10 +28,11 @@ use tower::ServiceExt as _;
 /// Deadline of a call.
 pub const CALL_DEADLINE_MS: u64 = 1_500;
 const BODY_BYTES_MAX: usize = 64 << 20;
-/// How long a pod must have been ready before Picket can be expected to know about it. The facts of
-/// a claim are at most ten seconds old, and its write lands within another twenty.
+/// How long a pod must have been ready before Picket can be expected to know about it. The
+/// coordinator grants a claim on cluster facts that are at most 10 s old, and the write follows
+/// within 20 s.
 const POD_READINESS_KNOWN_AFTER_MS: i64 = 30_000;
-/// The resources that the RBAC roles of older releases may not list.
+/// The resources that the observer cannot list with the RBAC roles of older Picket releases.
 const LISTS_DENIED_TO_OLD_ROLES: [&str; 4] = [
     "/services",
     "/validatingwebhookconfigurations",
@@ -54,7 +55,7 @@ pub enum ApiAccessLevel {
     Write,
 }
 
-/// The connection of one caller.
+/// One observer's or actuator's connection to the simulated API server.
 #[derive(Clone)]
 pub struct SimTransport {
     world: Arc<World>,
@@ -62,7 +63,7 @@ pub struct SimTransport {
     router: Router,
     bearer: &'static str,
     rng: Arc<Mutex<ChaCha8Rng>>,
-    /// The last write that was sent. A planted fault sends it again.
+    /// The last write that was sent. One of the deliberate bugs sends it again.
     sent: Arc<Mutex<Option<Request<Vec<u8>>>>>,
 }
 

@@ -21,10 +21,11 @@ pub struct CycleSettings {
     pub length: Duration,
 }
 
-/// The results. Only cycles that ended during the measurement are counted.
+/// The results of a throughput measurement. Only acquire and release pairs that ended during the
+/// measurement are counted.
 #[derive(Debug, Serialize)]
 pub struct CycleReport {
-    /// Number of clients. Each runs one cycle at a time.
+    /// Number of clients. Each acquires and releases one lease at a time.
     pub clients: usize,
     /// Duration of the measurement.
     pub seconds: f64,

@@ -1,5 +1,5 @@
-//! Simulates workloads that serve no requests: an agent on every node, and scheduled jobs.
-//! Collectors measure their pods like all others.
+//! Simulates workloads that serve no requests: kube-proxy on every node, and scheduled jobs. Their
+//! pods have the same container metrics as all others.
 
 use super::SimCluster;
 use crate::store::{ObjectKey, hash_text};
@@ -114,7 +114,7 @@ impl BackgroundPod {
 }
 
 impl SimCluster {
-    /// Creates the nodes, the agent on each node, and the `CronJob`s.
+    /// Creates the nodes, the kube-proxy pod on each node, and the `CronJob`s.
     pub(super) fn set_up_background(&mut self) {
         let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": self.now.to_rfc3339()}]);
         for node in NODES {
@@ -182,7 +182,7 @@ impl SimCluster {
         self.background.pods.push(pod);
     }
 
-    /// Simulates one second.
+    /// Starts and ends scheduled jobs, and adds one second of their load and CPU time.
     pub(super) fn run_background(&mut self) {
         if self.parameters.emitter.is_none() {
             return;
@@ -307,7 +307,7 @@ impl SimCluster {
     }
 }
 
-/// Derives five letters from a text.
+/// Derives a five-character suffix for a generated name from a hash of the text.
 fn name_suffix(text: &str) -> String {
     const LETTERS: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let hash = hash_text(text);

@@ -580,8 +580,8 @@ impl SimCluster {
     }
 }
 
-/// Returns true if the policy blocks all ingress. A quarantine also restricts egress, but allows
-/// DNS.
+/// Returns true if the NetworkPolicy blocks all ingress, which is how the simulator recognises a
+/// quarantine. Egress rules are ignored.
 fn denies_all_ingress(spec: &Value) -> bool {
     let types = spec["policyTypes"].as_array();
     let on_ingress = types.is_none_or(|types| types.iter().any(|t| t == "Ingress"));

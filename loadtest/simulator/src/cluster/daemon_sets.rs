@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 const REVISION_HASH_LABEL: &str = "controller-revision-hash";
 
-/// Simulates one second.
+/// Runs one reconciliation of each `DaemonSet`. The simulator calls this once per second.
 pub(super) fn reconcile_all(store: &mut ObjectStore) {
     for set in store.list("apps/v1", "DaemonSet", None) {
-        // The module `background` runs the pods of the node agent.
+        // Skip kube-proxy, whose pods the module `background` manages.
         let key =
             ObjectKey::from_object(&set).filter(|key| (&*key.namespace, &*key.name) != NODE_AGENT);
         if let Some(key) = key {

@@ -224,7 +224,7 @@ mod tests {
         assert!(cluster.loses_every_ready_pod("shop", "cart", &patch, 10_000));
         assert!(
             !cluster.loses_every_ready_pod("shop", "catalog", &patch, 10_000),
-            "three of four pods stay ready"
+            "a rolling restart should keep three of the four pods ready"
         );
         cluster.store.update(
             &objects::deployment_key(&cluster.services[at].spec),
@@ -273,7 +273,7 @@ mod tests {
         ));
         assert!(
             apis.iter().any(|api| api["spec"]["service"].is_null()),
-            "most of the API is served by the server itself"
+            "some APIServices should be served by the API server itself"
         );
     }
 }

@@ -186,8 +186,8 @@ impl SimCluster {
     }
 
     pub(crate) fn log(&mut self, line: LogLine) {
-        // The telemetry export removes the lines every few seconds. The limit matters only without
-        // an export.
+        // Each telemetry export empties the buffer. The limit bounds it in runs that export
+        // nothing.
         if self.log_lines.len() < 10_000 {
             self.log_lines.push(line);
         }

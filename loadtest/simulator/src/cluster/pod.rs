@@ -36,7 +36,7 @@ pub struct PodFaultEffects {
 }
 
 impl PodFaultEffects {
-    /// No fault. A few requests in a thousand still fail.
+    /// The values for a pod without a fault, in which a few requests in a thousand still fail.
     pub const NONE: Self = Self {
         latency_factor: 1.0,
         errors: 0.001,

@@ -7,7 +7,7 @@ use rand::RngExt as _;
 use serde_json::json;
 use std::collections::VecDeque;
 
-/// This interval, the tolerance and the scale-down delay are the defaults of a
+/// Interval between two autoscaler decisions. It and the next two constants are the defaults of a
 /// `HorizontalPodAutoscaler`.
 const AUTOSCALE_INTERVAL_MS: i64 = 15_000;
 const AUTOSCALE_TOLERANCE: f64 = 0.1;
@@ -26,7 +26,7 @@ pub(crate) struct RoutineActivity {
 }
 
 impl SimCluster {
-    /// Simulates one second if `parameters.routine` is set.
+    /// Runs one second of autoscaling and releases, if `parameters.routine` is set.
     pub(super) fn run_routine(&mut self) {
         if !self.parameters.routine {
             return;
@@ -58,7 +58,7 @@ impl SimCluster {
     }
 
     /// Scales a service towards its normal utilisation. Skips services that have a volume, are
-    /// unmanaged or request too much.
+    /// excluded from Picket's actions, or have an oversized CPU request.
     fn autoscale(&mut self, at: usize) {
         let service = &self.services[at];
         let (spec, now) = (service.spec.clone(), self.now);

@@ -122,7 +122,10 @@ mod tests {
         let mut replaced = Vec::new();
         for second in 1..=120 {
             cluster.advance(Timestamp(second * 1_000));
-            assert!(cluster.services[at].ready_pod_count() >= 3, "at {second} s");
+            assert!(
+                cluster.services[at].ready_pod_count() >= 3,
+                "too few ready pods at {second} s"
+            );
             for pod in cluster.services[at]
                 .pods
                 .iter()

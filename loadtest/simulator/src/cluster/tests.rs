@@ -247,13 +247,13 @@ fn autoscaling_and_releases_cause_no_harm() {
     }
     assert!(
         least < usual && most > usual,
-        "{least} to {most} replicas, usually {usual}"
+        "replicas should vary around {usual}, but ranged from {least} to {most}"
     );
     assert!(
         cluster.services.iter().filter(|s| s.revision > 1).count() > 2,
-        "releases were deployed"
+        "more than two services should have had a release"
     );
-    assert_eq!(bad, 0, "seconds out of bounds");
+    assert_eq!(bad, 0, "no service should violate its service level");
     let disk = cluster.service_index("routes-db").unwrap();
     assert_eq!(
         cluster.services[disk].desired_replicas(),
@@ -281,13 +281,13 @@ fn correct_remedy_ends_fault() {
         );
         let back = truth.sli_back.unwrap_or_else(|| {
             panic!(
-                "{kind:?} on {service} is not back: {:?}",
+                "{service} did not recover from {kind:?}: {:?}",
                 cluster.services[cluster.service_index(service).unwrap()].traffic
             )
         });
         assert!(
             back <= Timestamp(115_000),
-            "{kind:?} is back only at {back}"
+            "the service recovered from {kind:?} too late, at {back}"
         );
     }
 }
@@ -331,12 +331,12 @@ fn harmful_faults_degrade_service_until_they_end() {
         let first_bad = first_bad.unwrap_or_else(|| panic!("{kind:?} on {service} does no harm"));
         assert!(
             (20..=75).contains(&first_bad),
-            "{kind:?} does harm from {first_bad} s"
+            "{kind:?} should first cause harm after 20 to 75 s, not {first_bad} s"
         );
         advance_to(&mut cluster, 700);
         assert!(
             single_truth_record(&cluster).sli_back.is_some(),
-            "{kind:?} on {service} never comes back"
+            "{service} did not recover from {kind:?}"
         );
     }
 }
@@ -370,7 +370,7 @@ fn traps_and_uncatalogued_faults_end_without_picket() {
         let took = truth.sli_back.map(|back| back.since_ms(truth.onset));
         assert!(
             took.is_some_and(|ms| ms <= 120_000),
-            "{kind:?} took {took:?}"
+            "recovery from {kind:?} should take at most 120 s, but took {took:?} ms"
         );
     }
 }
@@ -410,7 +410,7 @@ fn simulates_slow_and_failing_remedies() {
         );
         assert!(
             single_truth_record(&cluster).sli_back.is_some(),
-            "{kind:?} is not back"
+            "the service did not recover from {kind:?}"
         );
     }
 }
@@ -435,7 +435,7 @@ fn undo_reverts_regression() {
         let after = cluster.services[at].traffic.clone();
         assert!(
             after.error_ratio > before.error_ratio + 0.2,
-            "{kind:?}: {before:?} then {after:?}"
+            "the remedy for {kind:?} should raise the error ratio: {before:?}, then {after:?}"
         );
         let key = objects::deployment_key(&cluster.services[at].spec);
         cluster.store.update(&key, |d| d["spec"] = original);
@@ -481,7 +481,10 @@ fn rolling_update_keeps_availability_and_counts_revisions() {
     let mut done_at = None;
     for second in 6..90 {
         advance_to(&mut cluster, second);
-        assert!(cluster.services[at].ready_pod_count() >= 3, "at {second} s");
+        assert!(
+            cluster.services[at].ready_pod_count() >= 3,
+            "too few ready pods at {second} s"
+        );
         let status = &cluster.store.get(&key).unwrap()["status"];
         let done = status["updatedReplicas"] == 4
             && status["readyReplicas"] == 4

@@ -1,4 +1,4 @@
-//! The pods of a cluster from the viewpoint of its collectors.
+//! The data about pods and containers from which the simulated collectors generate telemetry.
 
 use crate::cluster::SimCluster;
 use crate::cluster::background::BackgroundPod;
@@ -33,7 +33,7 @@ pub(super) struct MeasuredContainer<'a> {
     pub id: String,
     /// The start of the container, from which its CPU time counts.
     pub since: Timestamp,
-    /// The kubelet measures only running containers.
+    /// True if the container is running. The kubelet reports metrics only for running containers.
     pub is_running: bool,
     pub is_ready: bool,
     pub restarts: u32,
@@ -54,7 +54,7 @@ impl MeasuredPod<'_> {
     }
 }
 
-/// Returns a number from -1 to 1, derived from the arguments.
+/// Returns deterministic noise from -1 to 1, computed from a hash of the arguments.
 pub(super) fn jitter(of: &str, at: Timestamp, what: u64) -> f64 {
     (mix_bits(hash_text(of) ^ at.0.unsigned_abs() ^ (what << 48)) % 20_001) as f64 / 10_000.0 - 1.0
 }

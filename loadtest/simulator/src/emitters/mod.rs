@@ -44,9 +44,9 @@ pub enum Emitter {
     Every60s,
     /// Same as `Every60s`, but without the `k8sattributes` processor.
     Every60sUnmarked,
-    /// All senders every 10 s.
+    /// The SDKs and the Collector's receivers all report every 10 s.
     Every10s,
-    /// SDKs every 10, 30 or 60 s.
+    /// Each application's SDK exports every 10, 30 or 60 s.
     Mixed,
     /// A Prometheus with kube-state-metrics, cAdvisor and node-exporter, and no SDKs. It scrapes
     /// every 30 s.
@@ -55,7 +55,7 @@ pub enum Emitter {
     ApiOnly,
 }
 
-/// Intervals in seconds.
+/// The intervals at which the SDKs and the Collector's receivers report, in seconds.
 struct ExportIntervals {
     /// The export intervals of the SDKs. Each application uses one of them.
     programs: &'static [i64],
@@ -86,7 +86,7 @@ impl Emitter {
         }
     }
 
-    /// Returns the intervals of OpenTelemetry senders. `None` if there are none.
+    /// Returns the reporting intervals, or `None` if this setup does not use OpenTelemetry.
     const fn intervals(self) -> Option<ExportIntervals> {
         match self {
             Self::Every60s | Self::Every60sUnmarked => Some(ExportIntervals {
@@ -113,7 +113,7 @@ impl Emitter {
         !matches!(self, Self::Every60sUnmarked)
     }
 
-    /// Returns the simulator's parameters for a cluster with this emitter. Faults last at least ten
+    /// Returns the simulator's parameters for this monitoring setup. Faults last at least ten
     /// minutes, and operators respond more slowly than in the demo.
     #[must_use]
     pub fn parameters(self, scenario: Scenario) -> SimParameters {
@@ -128,8 +128,8 @@ impl Emitter {
     }
 }
 
-/// Factor by which faults develop more slowly than in the demo, where the shortest last just over a
-/// minute.
+/// Factor by which faults develop more slowly in runs with `--emitter` than in the demo, where the
+/// shortest faults last just over a minute.
 pub const EMITTER_FAULT_SLOWDOWN: f64 = 10.0;
 
 impl fmt::Display for Emitter {

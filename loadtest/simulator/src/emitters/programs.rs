@@ -1,4 +1,4 @@
-//! SDKs: metrics of the requests that programs have received and sent since their start.
+//! Generates the request metrics that the applications' OpenTelemetry SDKs export.
 
 use super::k8sattributes::derive_uuid;
 use super::measured::MeasuredPod;
@@ -18,7 +18,7 @@ use opentelemetry_proto::tonic::metrics::v1 as otlp;
 
 pub(super) const PYTHON_VERSION: &str = "0.66b1";
 pub(super) const NODE_HTTP_VERSION: &str = "0.223.2";
-/// The port of every program.
+/// The port on which every simulated application listens.
 pub(super) const PROGRAM_PORT: i64 = 8080;
 /// Default histogram buckets of the Python SDK. It uses them for all durations, whatever their
 /// unit.
@@ -317,7 +317,8 @@ impl BatchBuilder<'_> {
     }
 }
 
-/// Returns the data point for the SDK's own exports, which Node.js measures too.
+/// Returns the data point for the SDK's HTTP requests to the Collector, which the Node.js
+/// instrumentation records like any other outgoing request.
 fn own_exports_point(span: MeasurementPeriod) -> otlp::HistogramDataPoint {
     let mut calls = Histogram::default();
     calls.observe(1.0 + (span.at.since_ms(span.from) / 15_000) as f64, 0.006);

@@ -16,7 +16,7 @@ const GRPC_INTERNAL: i64 = 13;
 /// Time to add a message to a queue.
 const ENQUEUE_LATENCY_NS: u64 = 2_000_000;
 
-/// The fields that differ between instrumentations.
+/// The span fields that differ between instrumentation libraries.
 struct SpanFields {
     scope: (&'static str, &'static str),
     name: String,
@@ -72,7 +72,7 @@ impl BatchBuilder<'_> {
         sent
     }
 
-    /// Returns the instrumentation's fields, or `None` if no span is created.
+    /// Returns the span's library-specific fields, or `None` if the library creates no span for it.
     fn span_fields(
         &self,
         service: &ServiceState,

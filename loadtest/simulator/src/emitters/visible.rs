@@ -1,5 +1,5 @@
-//! Lists the faults that are visible in an emitter's telemetry. The list is based on what the
-//! emitters report, not on what Picket detects.
+//! Lists the faults that are visible with each monitoring setup. The list is based on the telemetry
+//! that is sent, not on what Picket detects.
 
 use super::Emitter;
 use crate::faults::FaultKind;
@@ -49,7 +49,7 @@ const fn visibility(kind: FaultKind) -> Visibility {
 }
 
 impl Emitter {
-    /// Returns true if this kind of fault is visible in the emitter's telemetry or in the cluster's
+    /// Returns true if this kind of fault is visible in this setup's telemetry or in the cluster's
     /// API.
     #[must_use]
     pub const fn reveals_fault(self, kind: FaultKind) -> bool {

@@ -134,9 +134,9 @@ impl SimCluster {
     }
 }
 
-/// Returns the share of requests that miss the caches of a new pod. `warmth` is the share of the
-/// warm-up that is over. Caches fill quickly at first, so misses decrease exponentially. In the
-/// demo, the warm-up takes only a few reports, and the misses last until its end.
+/// Returns the share of requests that miss the caches of a new pod. `warmth` is the completed share
+/// of the warm-up. Misses decrease exponentially, except in the demo, where the warm-up is short
+/// and all requests miss until it ends.
 fn cache_miss_share(warmth: f64, slower: f64) -> f64 {
     match warmth {
         1.0.. => 0.0,

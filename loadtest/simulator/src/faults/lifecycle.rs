@@ -51,7 +51,7 @@ pub struct ActiveFault {
     pub certificates: u32,
     /// CPU request at the onset, in cores.
     pub cpu_request: f64,
-    /// The slow node.
+    /// The node whose disk is slow in a `NodeTrouble` fault.
     pub node: &'static str,
     /// Factor by which the load grows.
     pub load_factor: f64,
@@ -220,7 +220,8 @@ impl SimCluster {
     }
 
     /// Pages the on-call operator, who repairs the service's active faults after
-    /// `person_after_page_s` but ignores waste. Returns the number of faults that will be repaired.
+    /// `person_after_page_s`, except for wasted resources. Returns the number of faults that will
+    /// be repaired.
     pub fn page_operator(&mut self, service: &str) -> usize {
         let range = self.parameters.person_after_page_s;
         let mut found = 0;

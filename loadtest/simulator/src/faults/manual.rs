@@ -1,4 +1,5 @@
-//! Simulates manual changes by operators, who repair faults, lift quarantines and introduce waste.
+//! Simulates manual changes by operators, who repair faults, lift quarantines and over-provision
+//! services.
 
 use super::FaultKind;
 use super::lifecycle::{ActiveFault, FaultState};

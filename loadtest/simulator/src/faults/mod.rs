@@ -70,14 +70,14 @@ pub enum FaultKind {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultClass {
-    /// The cause is in Picket's catalogue.
+    /// Picket's catalogue of known causes contains the fault's cause.
     Catalogued,
     /// The cause is not in the catalogue, so Picket should abstain.
     Uncatalogued,
-    /// Picket should not act.
+    /// The situation looks like an incident, but Picket should not act.
     Trap,
-    /// Costs money but causes no harm. It exists from the start, so there is no onset to measure
-    /// from.
+    /// Resources are wasted, but users are not affected. The waste exists from the start of the
+    /// run, so there is no time to detection.
     Waste,
 }
 
@@ -156,8 +156,8 @@ impl FaultKind {
         }
     }
 
-    /// Returns the causes that count as correct, the most precise first. Empty for traps and
-    /// uncatalogued faults.
+    /// Returns the causes that count as a correct diagnosis, the most precise first. Empty if
+    /// Picket should not act on the fault or does not know its cause.
     #[must_use]
     pub const fn causes(self) -> &'static [Cause] {
         match self {

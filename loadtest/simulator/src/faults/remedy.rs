@@ -7,7 +7,7 @@ use crate::cluster::SimCluster;
 use crate::truth::FaultEndedBy;
 
 impl FaultKind {
-    /// Returns true if the fault affects users. Other faults are risks or waste.
+    /// Returns true if the fault affects users, as opposed to posing a risk or wasting resources.
     #[must_use]
     pub const fn harms_users(self) -> bool {
         !matches!(
@@ -300,8 +300,8 @@ fn pod_creation_cutoff(fault: &ActiveFault) -> picket_core::time::Timestamp {
     }
 }
 
-/// Returns true if a slow remedy's delay starts after the change is complete. For volumes and
-/// certificates, the controllers add the delay instead.
+/// Returns true if the delay of a slow remedy starts once the rollout or scaling is complete. For
+/// volumes and certificates, the simulated controllers add the delay instead.
 const fn is_delayed_after_change(kind: FaultKind) -> bool {
     !matches!(
         kind,

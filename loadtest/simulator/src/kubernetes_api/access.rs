@@ -18,7 +18,7 @@ static USER_RULES: LazyLock<Vec<UserRule>> =
 pub struct ApiTokens {
     /// The observer's token.
     pub read: String,
-    /// The actuator's token. Its writes are subject to the fence.
+    /// The actuator's bearer token. Admission policies check the fencing tokens of its writes.
     pub write: String,
 }
 

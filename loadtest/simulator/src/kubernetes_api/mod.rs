@@ -35,7 +35,7 @@ use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use std::sync::{Arc, Mutex};
 
-/// The same limit as in a real API server.
+/// Maximum size of a request body, as in a real API server.
 const BODY_BYTES_MAX: usize = 3 << 20;
 
 /// Serves one cluster's API to an observer and an actuator.
@@ -50,8 +50,7 @@ pub fn router(cluster: Arc<Mutex<SimCluster>>, tokens: ApiTokens) -> Router {
     )
 }
 
-/// Same as [`router`], with an administrator who has all permissions and is not subject to the
-/// fence.
+/// Same as [`router`], with an administrator who has all permissions and needs no fencing token.
 pub fn router_with_admin(
     cluster: Arc<Mutex<SimCluster>>,
     tokens: ApiTokens,

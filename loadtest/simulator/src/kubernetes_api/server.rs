@@ -27,8 +27,8 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Ignores poisoning: no request holds the lock across an await, and the store is consistent
-    /// between its operations.
+    /// Locks the cluster. Ignores mutex poisoning, because no request holds the lock across an
+    /// await and the store is consistent between its operations.
     pub fn lock(&self) -> MutexGuard<'_, SimCluster> {
         self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -429,7 +429,8 @@ impl WriteRequest<'_> {
     ) -> Result<Response, Status> {
         let resource = self.place.resource;
         if self.place.subresource == Some(Subresource::Status) {
-            // Everything but the status and the precondition is ignored, including annotations.
+            // A write to the `status` subresource uses only the status and the resource version.
+            // All other fields are ignored, including annotations.
             let mut written = std::mem::replace(&mut new, old.clone());
             new["status"] = written["status"].take();
             new["metadata"]["resourceVersion"] = written["metadata"]["resourceVersion"].take();

@@ -264,7 +264,10 @@ async fn supports_all_write_methods() {
     let (code, _) = fixture
         .request("admin", "PUT", CART_PATH, "application/json", &whole)
         .await;
-    assert_eq!(code, 409, "the same version a second time");
+    assert_eq!(
+        code, 409,
+        "a write with an outdated resource version should conflict"
+    );
     let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "p"}, "spec": {"podSelector": {}}});
     let (code, _) = fixture
         .request(
@@ -381,7 +384,7 @@ async fn disruption_budget_blocks_eviction() {
             .await
             .0,
         500,
-        "two budgets for one pod"
+        "evicting a pod with two disruption budgets should fail"
     );
     assert_eq!(
         fixture
@@ -409,7 +412,7 @@ async fn disruption_budget_blocks_eviction() {
             .await
             .0,
         404,
-        "it is gone"
+        "evicting a deleted pod should return 404"
     );
 }
 
@@ -457,7 +460,7 @@ async fn apply_conflicts_unless_forced() {
             .await
             .0,
         200,
-        "the same value is shared"
+        "two managers that apply the same value should share the field"
     );
     let (code, status) = fixture
         .request(
@@ -504,7 +507,7 @@ async fn apply_conflicts_unless_forced() {
             .await
             .0,
         409,
-        "it is kim's now"
+        "applying a field that the manager kim now owns should conflict"
     );
     assert_eq!(
         fixture
@@ -518,7 +521,7 @@ async fn apply_conflicts_unless_forced() {
             .await
             .0,
         200,
-        "other writes take fields over"
+        "a merge patch should take over the field without a conflict"
     );
     let (code, status) = fixture
         .request(
@@ -567,6 +570,6 @@ async fn scale_subresource_sets_replicas() {
             .await
             .0,
         409,
-        "the same version a second time"
+        "a write with an outdated resource version should conflict"
     );
 }

@@ -9,9 +9,9 @@ use crate::faults::FaultKind;
 use picket_core::ids::{AgentKind, ClusterName};
 use rand::RngExt as _;
 
-/// Length of a shortened day, in event time. The promotion gate counts all episodes with the same
-/// cause on the same day as one sample, so a day must be shorter than the interval between two
-/// findings of waste.
+/// Length of a shortened day, in event time. For promotion, all incidents with the same cause on
+/// the same day count as one sample, so a day must be shorter than the interval between two
+/// incidents of wasted resources.
 pub const EARN_DAY_S: f64 = 30.0;
 /// Event time that is enough for every agent to reach Autonomous.
 pub const EARN_RUN_S: u64 = 4200;
@@ -22,15 +22,16 @@ const SRE_FAULT_INTERVAL_S: f64 = 32.0;
 const SECOPS_FAULT_INTERVAL_S: f64 = 32.0;
 /// An operator repairs a fault this long after its onset, unless Picket repairs it first.
 const REPAIRED_AFTER_S: (f64, f64) = (55.0, 80.0);
-/// Duration of the initial waste. It is slightly longer than the five minutes of data that
-/// rightsizing needs.
+/// How long services are over-provisioned at the start of the run. It is slightly longer than the
+/// five minutes of data that rightsizing needs.
 const INITIAL_WASTE_DURATION_S: f64 = 400.0;
-/// Duration of recurring waste, and of the pause after it. This leaves time for a rollout and for
-/// the incident to resolve.
+/// How long a service is over-provisioned each time, and the pause before the next time. This
+/// leaves time for a rollout and for the incident to resolve.
 const WASTE_DURATION_AND_PAUSE_S: (f64, f64) = (66.0, 62.0);
 /// Minimum time between the onsets of two faults on one service.
 const SERVICE_FAULT_GAP_MIN_S: f64 = 150.0;
-/// Shares of the SRE agent's faults that are catalogued and uncatalogued. The rest are traps.
+/// Shares of the SRE agent's faults whose cause is and is not in Picket's catalogue. The rest are
+/// faults on which Picket should not act.
 const ROUTINE_SHARE: f64 = 0.72;
 const UNCATALOGUED_SHARE: f64 = 0.20;
 /// Maximum number of attempts to draw a fault that is distinguishable from concurrent ones.

@@ -8,7 +8,7 @@ use crate::cluster::service::ServiceState;
 use crate::topology::NODES;
 use std::collections::BTreeMap;
 
-/// Collects series by name, labels and value.
+/// The collected samples. Each is a series in the form `NAME{LABELS}` with its value.
 #[derive(Default)]
 struct Series(Vec<(String, f64)>);
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// Minimum time between two findings on one workload.
 const FINDING_INTERVAL_S: i64 = 7;
 
-/// Rule, priority, process and description.
+/// The alerts that the simulated Falco reports, each as rule, priority, process and description.
 const FINDINGS: [(&str, &str, &str, &str); 3] = [
     (
         "Detect outbound connections to common miner pool ports",
@@ -89,7 +89,7 @@ impl SimCluster {
     }
 }
 
-/// Falco prints nanoseconds.
+/// Formats a time with nanosecond precision, as Falco does.
 fn falco_time(at: Timestamp) -> String {
     let fraction = format!(".{:03}000000Z", at.0.rem_euclid(1000));
     at.to_rfc3339().replace('Z', &fraction)

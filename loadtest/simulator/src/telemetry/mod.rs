@@ -46,7 +46,7 @@ pub struct Telemetry {
     pub logs: ExportLogsServiceRequest,
     /// Findings in Falco's JSON format.
     pub falco: Vec<serde_json::Value>,
-    /// Prometheus samples. Empty if the emitter uses OpenTelemetry.
+    /// Prometheus samples. Empty if the monitoring setup uses OpenTelemetry.
     pub samples: Vec<ScrapedSample>,
 }
 

@@ -148,7 +148,8 @@ async fn renew_lease(client: &mut Client, lease: i64) -> Result<i64, Error> {
         Err(Error::LeaseKeepAliveError(_)) => return Ok(0),
         opened => opened?,
     };
-    // The crate discards the response to the first renewal.
+    // `etcd-client` discards the response to the renewal that opens the stream, so a second renewal
+    // is needed to learn the TTL.
     keeper.keep_alive().await?;
     let response = responses.message().await?;
     Ok(response

@@ -103,7 +103,7 @@ impl JsonClient {
             ))
         };
         let body: Value = serde_json::from_slice(&response.body).map_err(|_| unreadable())?;
-        // Streaming calls wrap their errors.
+        // For streaming calls, etcd nests the error in the field `error`.
         let error = [&body, &body["error"]]
             .into_iter()
             .find(|error| !error["code"].is_null() || !error["grpc_code"].is_null());
@@ -173,7 +173,7 @@ fn encode_request(key: &HolderKey<'_>, request: Request) -> (&'static str, Value
 }
 
 fn decode_response(response: &Value) -> Response {
-    // Streaming calls wrap their results.
+    // For streaming calls, etcd nests the response in the field `result`.
     let response = response.get("result").unwrap_or(response);
     // etcd writes 64-bit numbers as strings and omits zeros.
     let number = |value: &Value| {

@@ -1,4 +1,4 @@
-//! The outer lock on an etcd cluster.
+//! A distributed lock on etcd, which Picket can take in addition to its own leases.
 //!
 //! The lock is compatible with that of etcd's own clients (`concurrency.Mutex`, `etcdctl lock`), so
 //! each excludes the other. The gRPC client is a cargo feature, because its build needs `protoc`.

@@ -1,5 +1,5 @@
-//! The locking algorithm of etcd's own clients: the oldest key below the scope's key holds the lock
-//! until its lease expires.
+//! The locking algorithm of etcd's own clients: each client creates a key under the lock's prefix,
+//! and the client with the oldest key holds the lock until its lease expires.
 
 use super::members::{EtcdError, EtcdMembers};
 use super::request::{CallError, HolderKey, Request, Response, code};
@@ -20,8 +20,8 @@ struct EtcdLockState {
     call_timeout: Duration,
 }
 
-/// An [`OuterLock`] on etcd 3.4 or later. The fencing value is the revision that created the
-/// holder's key.
+/// A distributed lock ([`OuterLock`]) on etcd 3.4 or later. The fencing token is the etcd revision
+/// at which the holder's key was created.
 #[derive(Clone)]
 pub struct EtcdLock {
     inner: Arc<EtcdLockState>,
@@ -129,12 +129,14 @@ impl EtcdLock {
         }
     }
 
-    /// Returns `None` if the holder does not own the lock.
+    /// Renews the holder's etcd lease and checks that its key still holds the lock. Returns `None`
+    /// if the holder has lost the lock or never had it.
     async fn renew_ownership(&self, key: &HolderKey<'_>) -> PortResult<Option<Ownership>> {
         let Some(ttl_ms) = self.renew_lease(key).await? else {
             return Ok(None);
         };
-        // The lease remains if another client deletes its key.
+        // A live lease is not enough: another client may have deleted the key without revoking the
+        // lease.
         let owner = self
             .call(key, Request::ReadOwner)
             .await?

@@ -22,7 +22,7 @@ enum Client {
 pub(super) struct EtcdMembers {
     client: Client,
     endpoints: Vec<String>,
-    /// The member that responded last.
+    /// The index of the etcd member that responded last. The next request goes to it first.
     preferred: AtomicUsize,
     attempt_timeout: Duration,
 }

@@ -13,14 +13,14 @@ pub(super) mod code {
     pub const UNAUTHENTICATED: i64 = 16;
 }
 
-/// The key and the lease of one holder for one scope.
+/// The etcd key and lease with which one client holds, or tries to take, the lock on a scope.
 pub(super) struct HolderKey<'a> {
     /// The key prefix shared by all clients that compete for the scope's lock.
     pub prefix: Vec<u8>,
-    /// The prefix and the lease in hex, as etcd's own clients name their keys.
+    /// `prefix` followed by the lease id in hex, which is how etcd's own clients name lock keys.
     pub key: Vec<u8>,
-    /// Derived from scope and holder, so that a retry finds the lease of a request whose response
-    /// was lost.
+    /// The lease id. It is a hash of the scope and the holder's name, so a retry finds the lease
+    /// that a request with a lost response has created.
     pub lease: i64,
     pub holder: &'a str,
 }
@@ -64,9 +64,9 @@ pub(super) enum Request {
     },
     RenewLease,
     RevokeLease,
-    /// Creates the key if no key has its prefix.
+    /// Creates the holder's key, unless another key already exists under the lock's prefix.
     CreateKey,
-    /// Deletes the key if it names the holder.
+    /// Deletes the holder's key if its value is the holder's name.
     DeleteKey,
 }
 
@@ -88,7 +88,7 @@ pub(super) struct Response {
     pub owner: Option<LockOwner>,
     /// The lease's time to live; not positive if the lease has expired.
     pub ttl_s: i64,
-    /// The revision of a transaction whose condition was met.
+    /// The etcd revision after a transaction; `None` if the transaction's condition was not met.
     pub revision: Option<i64>,
 }
 

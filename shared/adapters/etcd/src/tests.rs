@@ -105,7 +105,7 @@ async fn holder_lease_id(port: u16, scope: &Scope) -> String {
     .await;
     found["kvs"][0]["lease"]
         .as_str()
-        .expect("the lock is held")
+        .expect("the lock should be held")
         .to_owned()
 }
 
@@ -123,7 +123,7 @@ impl LockFixture for EtcdFixture {
         new_lock(self.1, &[local_url(self.0.port(0))])
     }
 
-    /// Deletes the key and leaves its lease.
+    /// Deletes the lock's key without revoking its etcd lease.
     async fn revoke(&self, scope: &Scope) {
         let key = format!("{}/", scope_key("picket/locks", scope));
         let end = format!("{}0", key.trim_end_matches('/'));
@@ -181,13 +181,13 @@ async fn is_exclusive_with_native_etcd_locks(client: EtcdClient) {
         .clone();
     assert!(
         lock.acquire(&scope, "a", 60_000).await.unwrap().is_none(),
-        "theirs excludes ours"
+        "Picket should not get the lock while a native etcd client holds it"
     );
     post_to_etcd(port, "/v3/lock/unlock", json!({ "key": theirs })).await;
     lock.acquire(&scope, "a", 60_000)
         .await
         .unwrap()
-        .expect("free again");
+        .expect("the lock should be free after the native client unlocks");
     let waiting = tokio::spawn(post_to_etcd(
         port,
         "/v3/lock/lock",
@@ -213,7 +213,10 @@ async fn is_exclusive_with_native_etcd_locks(client: EtcdClient) {
         lock.renew(&scope, "a", 60_000).await.unwrap(),
         "a waiting client does not affect the holder"
     );
-    assert!(!waiting.is_finished(), "ours excludes theirs");
+    assert!(
+        !waiting.is_finished(),
+        "a native etcd client should wait while Picket holds the lock"
+    );
     lock.release(&scope, "a").await.unwrap();
     assert!(
         waiting.await.unwrap()["key"].is_string(),
@@ -298,7 +301,7 @@ async fn reauthenticates_after_token_expires(client: EtcdClient) {
     };
     let lock = with("hush");
     assert!(lock.acquire(&scope, "a", 60_000).await.unwrap().is_some());
-    // A change of accounts invalidates all tokens.
+    // Changing etcd's user accounts invalidates all auth tokens.
     let token = post_to_etcd(
         port,
         "/v3/auth/authenticate",

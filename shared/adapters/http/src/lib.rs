@@ -6,11 +6,12 @@ use reqwest::{Certificate, ClientBuilder, RequestBuilder, Url};
 use std::error::Error;
 use std::time::Duration;
 
-/// Caps the retry delay that a server can request. The cap exceeds every caller's deadline.
+/// Upper limit for the `Retry-After` delay that a server can request. It is longer than any
+/// caller's deadline.
 const RETRY_AFTER_MAX_S: f64 = 3600.0;
 
-/// Returns a client that follows no redirects, which could lead credentials to another host. It
-/// never resends a request, because only the caller knows whether that is safe.
+/// Returns a client that does not follow redirects, because they could send credentials to another
+/// host. It never resends a request, because only the caller knows whether that is safe.
 pub fn client() -> ClientBuilder {
     // This fails only if a provider is already installed.
     _ = rustls::crypto::ring::default_provider().install_default();

@@ -29,7 +29,7 @@ pub struct ParseClockError {
 }
 
 impl RunClock {
-    /// Starts at `event0` now and runs `speed` times as fast as real time.
+    /// Creates a clock that shows `event0` now and runs `speed` times as fast as real time.
     ///
     /// # Panics
     /// Panics if `speed` is not a positive number, because no deadline would ever expire.
@@ -91,7 +91,7 @@ impl RunClock {
         Timestamp(self.event0_ms.saturating_add((real_ms * self.speed) as i64))
     }
 
-    /// The real time (ms since the Unix epoch) at which event time reaches `event_ms`.
+    /// Returns the wall-clock time (ms since the Unix epoch) at which this clock shows `event_ms`.
     #[must_use]
     pub fn real_ms_for(&self, event_ms: i64) -> i64 {
         let event = event_ms.saturating_sub(self.event0_ms) as f64;
@@ -106,7 +106,7 @@ impl RunClock {
         std::time::Duration::from_millis(u64::try_from(wait_ms).unwrap_or(0))
     }
 
-    /// Event seconds per real second.
+    /// Returns how many times faster than real time this clock runs.
     #[must_use]
     pub const fn speed(&self) -> f64 {
         self.speed

@@ -1,4 +1,4 @@
-//! Conformance suites that every implementation of a port MUST pass.
+//! Conformance suites that every implementation of `Bus` or `AuditLog` MUST pass.
 
 use picket_core::action::Digest;
 use picket_core::audit::{AuditEntry, AuditRecord, verify};
@@ -34,7 +34,7 @@ pub fn gauge_batch(cluster: &str, value: u32) -> SignalBatch {
     }
 }
 
-/// Returns the gauge value of a delivered [`batch`].
+/// Returns the gauge value of a delivered [`gauge_batch`].
 ///
 /// # Panics
 /// Panics if the delivery contains anything else.
@@ -105,7 +105,7 @@ async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
     assert_eq!(
         bus.pull(&reader, 8, 20).await.expect("pull"),
         vec![],
-        "an empty bus MUST give nothing after the wait"
+        "a pull from an empty bus MUST return no batches"
     );
     publish_values(bus, "order", 1..=6).await;
     let (values, last) = pull_values(bus, &reader, 4).await;
@@ -118,7 +118,7 @@ async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
     bus.acknowledge(&reader, last).await.expect("acknowledge");
     bus.acknowledge(&reader, last)
         .await
-        .expect("acknowledging twice is no error");
+        .expect("acknowledging twice MUST succeed");
     let (values, last) = pull_values(bus, &reader, 8).await;
     assert_eq!(
         values,
@@ -138,7 +138,7 @@ async fn publishes_once_per_key<B: Bus>(bus: &B) {
             .await
             .0,
         [1, 2],
-        "a dedupe key MUST be published once"
+        "batches with the same dedupe key MUST be stored only once"
     );
 }
 
@@ -183,7 +183,7 @@ async fn separates_subjects_and_consumers<B: Bus>(bus: &B) {
         .await;
     assert!(
         matches!(other, Err(PortError::Refused { .. })),
-        "a durable name MUST keep its filter: {other:?}"
+        "reusing a durable name with another filter MUST be refused: {other:?}"
     );
     let error = format!("{other:?}");
     assert!(
@@ -212,14 +212,14 @@ async fn keeps_latest_value<B: Bus>(bus: &B) {
             ("graph.west", b"2".as_slice()),
             ("graph.east", b"3".as_slice())
         ],
-        "only the latest value of each topic, oldest first"
+        "`latest` MUST return only the newest value of each topic, oldest first"
     );
     let since = entries.last().expect("two values").revision;
     assert_eq!(bus.latest("graph.", since).await.expect("latest"), vec![]);
     assert_eq!(
         bus.latest("gra", 0).await.expect("latest").len(),
         2,
-        "a prefix need not end at a dot"
+        "a topic prefix MUST match even if it does not end at a dot"
     );
     assert_eq!(bus.latest("", 0).await.expect("latest").len(), 3);
     bus.put("graph.west", b"5".to_vec()).await.expect("put");
@@ -227,7 +227,7 @@ async fn keeps_latest_value<B: Bus>(bus: &B) {
     assert_eq!(newer.len(), 1);
     assert!(
         newer[0].value == b"5" && newer[0].revision > since,
-        "a revision MUST rise with every put"
+        "every put MUST increase the revision"
     );
     for bad in ["", ".", "a..b", "a b", "graph.*", ">"] {
         assert!(

@@ -202,7 +202,7 @@ mod tests {
         let again = FileJournal::open(folder.path()).unwrap();
         assert!(
             !again.raise(&scope, FencingToken(2)).await.unwrap(),
-            "a lower token is refused after a restart"
+            "a lower fencing token should still be refused after a restart"
         );
         assert!(again.raise(&scope, FencingToken(3)).await.unwrap());
         assert_eq!(

@@ -28,16 +28,17 @@ pub fn record_last_success(part: &Part, at: Timestamp) {
         .set(at.0 as f64 / 1000.0);
 }
 
-/// Publishes reports on the bus. A newer report replaces one that is not yet sent.
+/// Publishes a component's progress reports on the bus. A newer report replaces one that is not yet
+/// sent.
 #[derive(Debug)]
 pub struct BusReporter {
     newest: watch::Sender<PartReport>,
 }
 
 impl BusReporter {
-    /// Reports as `part` until the reporter is dropped. `bus` opens the connection and is retried
-    /// in the background, so a component that needs no bus can work without one. Call this inside a
-    /// Tokio runtime.
+    /// Publishes progress reports for the component `part` until the reporter is dropped. A
+    /// background task calls `bus` until it connects, so an unavailable bus does not block the
+    /// component. Call this inside a Tokio runtime.
     #[must_use]
     pub fn start<B, F>(
         part: Part,
@@ -136,7 +137,7 @@ mod tests {
         for at in 1..=1000 {
             newest.send_modify(|report| report.record_step_result(Ok(()), Timestamp(at)));
         }
-        // No further step follows, so a second report would be an error.
+        // Dropping the sender ends the task, so it can publish only one report.
         drop(newest);
         send_reports(
             reports,
@@ -157,7 +158,7 @@ mod tests {
         let connect = || {
             tries += 1;
             if tries == 1 {
-                // The component continues to work in the meantime.
+                // The component finishes further steps while the bus is unavailable.
                 newest.send_modify(|report| {
                     report.record_step_result(
                         Err(&PortError::Timeout {
@@ -179,8 +180,8 @@ mod tests {
             }
         };
         tokio::select! {
-            () = sending => panic!("the part still runs"),
-            received = tokio::time::timeout(Duration::from_secs(20), received) => received.expect("a report"),
+            () = sending => panic!("the reporting task ended early"),
+            received = tokio::time::timeout(Duration::from_secs(20), received) => received.expect("no report"),
         }
         let (report, _) = latest_report(&bus).await;
         assert_eq!(report.failure.map(|failure| failure.at), Some(Timestamp(2)));

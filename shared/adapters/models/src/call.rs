@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Includes the first attempt.
+/// The maximum number of HTTP attempts per model call, including the first.
 const ATTEMPTS_MAX: u32 = 4;
 const BACKOFF: Backoff = Backoff {
     first_ms: 500,

@@ -13,7 +13,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// The maximum number of stored calls. No new call starts while this many are in flight.
+/// The maximum number of model calls, running or finished, that the client keeps. No new call
+/// starts while this many are running.
 const STORED_CALLS_MAX: usize = 64;
 /// The timeout for connecting to the model server. It is part of the call's overall deadline.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -135,7 +136,8 @@ impl ModelClient for HttpModel {
                 .filter(|(_, c)| c.reply.borrow().is_some())
                 .min_by_key(|(_, c)| c.started_at)
                 .map(|(k, _)| k.clone());
-            // All calls are in flight. `collect` reports this call as unavailable.
+            // No stored call has finished, so none can be evicted. The new call does not start, and
+            // `collect` reports it as unavailable.
             let Some(oldest) = oldest else { return };
             calls.remove(&oldest);
         }

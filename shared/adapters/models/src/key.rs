@@ -12,7 +12,7 @@ pub struct ApiKey(KeySource);
 #[derive(Clone)]
 enum KeySource {
     Text(Arc<str>),
-    /// The file may change while Picket runs.
+    /// A key in a file, which is read again when it changes.
     File(Arc<TokenFile>),
 }
 
@@ -72,7 +72,8 @@ impl ApiKey {
         }
     }
 
-    /// Returns whether the file now contains a key other than the refused one.
+    /// Returns whether the key file now contains a key other than `refused`, which the server has
+    /// rejected.
     pub(super) fn is_renewed(&self, refused: &str) -> bool {
         matches!(&self.0, KeySource::File(file) if file.replacement_for_refused(refused).is_some())
     }

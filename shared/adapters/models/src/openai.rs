@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 pub(super) const COMPLETIONS_PATH: &str = "/chat/completions";
 
-/// `own` is true for OpenAI's own API. Its newer models accept only the new name of the token
-/// limit, and most compatible servers only the old one.
+/// `own` is true for OpenAI's own API. Its newer models accept only `max_completion_tokens`, while
+/// most compatible servers accept only `max_tokens`.
 pub(super) fn request_body(model: &str, request: &ModelRequest, own: bool) -> Value {
     let limit = if own {
         "max_completion_tokens"

@@ -16,7 +16,7 @@ pub(super) struct RecordedRequest {
 }
 
 pub(super) enum ScriptedResponse {
-    /// Status, headers, body.
+    /// Responds with this status, these headers and this body.
     Answer(u16, Vec<(&'static str, &'static str)>, String),
     /// Accepts the request and never responds.
     Stall,
@@ -131,7 +131,7 @@ pub(super) fn openai_response(text: &str, finish_reason: &str) -> Value {
     })
 }
 
-/// Returns the data in the prompt, for either API.
+/// Parses the last message of the prompt as JSON. Works for both Anthropic and OpenAI requests.
 pub(super) fn prompt_data(seen: &RecordedRequest) -> Value {
     let messages = seen.body["messages"]
         .as_array()

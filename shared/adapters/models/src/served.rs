@@ -1,4 +1,4 @@
-//! Reads the list of a server's models, which has the same form in both APIs.
+//! Parses the response of `GET /models`, which has the same form in Anthropic's and OpenAI's APIs.
 
 use serde_json::Value;
 use std::cmp::Reverse;

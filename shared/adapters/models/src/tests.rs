@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Long enough for any server that responds.
+/// A timeout that only a stalled test server reaches.
 const LONG_TIMEOUT: Duration = Duration::from_secs(30);
 const LONG_WAIT_MS: u64 = 40_000;
 const CLAUDE_MODEL: &str = "claude-sonnet-4-5";
@@ -264,7 +264,11 @@ async fn retries_transient_errors() {
             why: "status 503".into()
         })
     );
-    assert_eq!(down.recorded_requests().len(), 4, "attempts are limited");
+    assert_eq!(
+        down.recorded_requests().len(),
+        4,
+        "should stop after 4 attempts"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -406,7 +410,10 @@ async fn deduplicates_calls_and_polls_without_blocking() {
     ));
     let short = gpt_client(&server, Duration::from_millis(300));
     assert_eq!(call_model(&short).await.text, Err(UnusableReason::TimedOut));
-    assert!(server.recorded_requests().len() <= 2, "one call each");
+    assert!(
+        server.recorded_requests().len() <= 2,
+        "each client should send at most one request"
+    );
 }
 
 #[tokio::test]

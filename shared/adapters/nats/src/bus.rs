@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout of one `Bus` operation, excluding the wait that the caller requests.
+/// The timeout of one `Bus` operation, not counting the time for which a pull waits for messages.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of the initial connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,12 +5,12 @@
 //! process that attaches and finds unacknowledged messages creates the next generation of the
 //! consumer (`NAME-g2` after `NAME-g1`), which starts right after the last acknowledged message. It
 //! then removes the previous generation. After a crash between the two steps both exist, and the
-//! higher generation counts.
+//! higher generation is used.
 //!
-//! Roles choose a new name at each start. The server removes a consumer that has been inactive for
-//! as long as the stream keeps telemetry. By then, the stream no longer has the messages that the
-//! consumer had acknowledged, so a new consumer with the same name receives the same messages as
-//! the old one would.
+//! Picket's processes choose a new durable name at each start. The server removes a consumer that
+//! has been inactive for as long as the stream keeps telemetry. By then, the stream no longer has
+//! the messages that the consumer had acknowledged, so a new consumer with the same name receives
+//! the same messages as the old one would.
 
 use async_nats::jetstream::consumer::pull::Config;
 use async_nats::jetstream::consumer::{AckPolicy, Consumer, DeliverPolicy, Info};
@@ -197,7 +197,7 @@ impl ConsumerCursor {
         }
     }
 
-    /// Returns the consumer. Creates it, or continues an existing one.
+    /// Returns the JetStream consumer. On first use, attaches to the existing one or creates it.
     async fn attach_consumer(&mut self, stream: &Stream) -> PortResult<Consumer<Config>> {
         if let Some(consumer) = &self.consumer {
             return Ok(consumer.clone());

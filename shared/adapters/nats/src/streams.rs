@@ -159,7 +159,7 @@ fn config_differences(wanted: &Config, got: &Config) -> Vec<String> {
             wanted.allow_direct.to_string(),
             got.allow_direct.to_string(),
         ),
-        // 0 and -1 both mean "any number"; the server echoes -1.
+        // 0 and -1 both mean "unlimited", and the server always reports -1.
         (
             "max_msgs_per_subject",
             wanted.max_messages_per_subject.max(0).to_string(),

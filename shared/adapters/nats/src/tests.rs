@@ -117,7 +117,7 @@ async fn restarts_leave_no_consumers_behind() {
             .publish(&gauge_batch("east", n), &dedupe_key(n))
             .await
             .unwrap();
-        // Simulates a restart, which uses a new name.
+        // Simulates a restarted process, which uses a new durable name.
         let stays = connect().await;
         stays
             .pull(&subscription(&format!("sre-{n}")), 9, 0)
@@ -243,11 +243,11 @@ async fn server_kill_neither_loses_nor_duplicates_batches() {
     for kill_at in [100, 300] {
         published.wait_for(|n| *n >= kill_at).await.unwrap();
         server.kill();
-        server = spawn(dir.path(), server.port()).expect("nats-server again");
+        server = spawn(dir.path(), server.port()).expect("nats-server should restart");
     }
     tokio::time::timeout(Duration::from_secs(90), publisher)
         .await
-        .expect("publishing goes on")
+        .expect("publishing should finish despite the restarts")
         .unwrap();
     assert_eq!(
         bus.pull(&subscription("sre"), 1, 5_000)
@@ -265,7 +265,11 @@ async fn server_kill_neither_loses_nor_duplicates_batches() {
             .await
             .unwrap();
     }
-    assert_eq!(values.len(), LAST_BATCH as usize, "each exactly once");
+    assert_eq!(
+        values.len(),
+        LAST_BATCH as usize,
+        "each batch should be delivered exactly once"
+    );
     assert_eq!(
         values.into_iter().collect::<BTreeSet<_>>(),
         (1..=LAST_BATCH).collect()
@@ -290,7 +294,7 @@ async fn reader_resumes_after_server_kill() {
         bus.pull(&subscription("sre"), 9, 50).await.is_err(),
         "pulling from a dead server must fail"
     );
-    let _server = spawn(dir.path(), server.port()).expect("nats-server again");
+    let _server = spawn(dir.path(), server.port()).expect("nats-server should restart");
     let values: Vec<_> = loop {
         // Reconnecting takes a moment; each attempt has its own deadline.
         if let Ok(pulled) = bus.pull(&subscription("sre"), 9, 1_000).await {
@@ -336,12 +340,12 @@ async fn gateway_buffers_up_to_limit_during_outage() {
         matches!(refused, Err(PortError::Full { .. })),
         "{refused:?}"
     );
-    let _server = spawn(dir.path(), server.port()).expect("nats-server again");
+    let _server = spawn(dir.path(), server.port()).expect("nats-server should restart");
     held.await.expect("the request succeeds after the restart");
     ingestor
         .ingest(vec![gauge_batch("east", 3)])
         .await
-        .expect("there is room again");
+        .expect("the buffer should accept batches after the restart");
     let values: Vec<_> = bus
         .pull(&subscription("sre"), 9, 5_000)
         .await

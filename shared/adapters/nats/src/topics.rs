@@ -17,7 +17,8 @@ pub(super) async fn read_latest_values(
     prefix: &str,
     since: u64,
 ) -> PortResult<Vec<TopicValue>> {
-    // The server matches whole tokens; the rest of the prefix is matched here.
+    // NATS filters match only whole dot-separated tokens, so this function compares the rest of the
+    // prefix itself.
     let filter = match prefix.rsplit_once('.') {
         Some((tokens, _)) => format!("{}.>", topic_subject(tokens)?),
         None => format!("{SUBJECT_PREFIX}>"),

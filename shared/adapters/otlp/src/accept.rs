@@ -97,7 +97,7 @@ pub(super) struct RequestIntake<I> {
     ingestor: Arc<I>,
     /// Keyed by the token's digest, so that the timing of a lookup reveals nothing about a token.
     grants: HashMap<String, TokenGrant>,
-    /// Tokens that are renewed while the gateway runs.
+    /// Files with senders' tokens, whose contents may change while the gateway runs.
     token_files: Vec<(Arc<TokenFile>, TokenGrant)>,
     clock: RunClock,
     requests: Arc<Semaphore>,
@@ -127,7 +127,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         }
     }
 
-    /// Authenticates the sender and reserves a slot for the request.
+    /// Authenticates the sender and takes one of the permits that limit concurrent requests.
     pub(super) fn admit(
         &self,
         headers: &HeaderMap,
@@ -200,7 +200,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         Ok(())
     }
 
-    /// Counts a refusal. Call this where the response is sent.
+    /// Counts a rejected request in the metrics. Call this once, where the response is sent.
     pub(super) fn count_refusal(&self, refusal: &Refusal) {
         self.rejections.count_rejected(refusal.reason, 1);
     }

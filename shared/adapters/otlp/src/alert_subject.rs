@@ -13,7 +13,7 @@ const WORKLOAD_LABELS: [(&str, &str); 9] = [
     ("daemonset", "DaemonSet"),
     ("k8s_daemonset_name", "DaemonSet"),
     ("cronjob", "CronJob"),
-    // All common tools name an autoscaler after the workload that it scales.
+    // Helm charts and `kubectl autoscale` name an HPA after the Deployment that it scales.
     ("horizontalpodautoscaler", "Deployment"),
     ("hpa", "Deployment"),
 ];
@@ -83,13 +83,16 @@ impl<'a> Labels<'a> {
         self.get_unprefixed(&format!("exported_{name}"))
     }
 
-    /// Returns a label that only the measured object can have.
+    /// Returns `exported_NAME`, or else `NAME`. Use this for labels that Prometheus does not put on
+    /// the exporter's own scrape target.
     fn object_label(&self, name: &str) -> Option<&'a str> {
         self.get_exported(name)
             .or_else(|| self.get_unprefixed(name))
     }
 
-    /// Returns the object's value of a label that the exporter may also have.
+    /// Returns the first of `names` that has the prefix `exported_`. Falls back to the plain labels
+    /// only if the alert has none of [`EXPORTED_LABELS`], because otherwise they describe the
+    /// exporter.
     fn object_label_excluding_exporter(&self, names: &[&str]) -> Option<&'a str> {
         let renamed = names.iter().find_map(|name| self.get_exported(name));
         renamed.or_else(|| {
@@ -102,7 +105,7 @@ impl<'a> Labels<'a> {
     }
 }
 
-/// Returns the subject of the alert `name`.
+/// Returns the workload or node that the alert `name` is about.
 pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> AlertSubject {
     let labels = Labels {
         all,
@@ -210,7 +213,8 @@ fn workload_from_labels(labels: &Labels<'_>) -> Option<(&'static str, String)> {
     ))
 }
 
-/// Returns whether the pod is the exporter that measured the subject.
+/// Returns whether `pod` is only the exporter that reported the metric, and not the pod that the
+/// alert is about.
 fn is_reporting_exporter(alert: &str, pod: &str, labels: &Labels<'_>) -> bool {
     let workload = owner_of_pod(pod).1;
     // An exporter's pod can itself be the subject of an alert about Kubernetes objects.

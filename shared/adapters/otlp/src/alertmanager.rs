@@ -33,7 +33,8 @@ const SEVERITY_LABELS: [&str; 4] = ["severity", "priority", "level", "criticalit
 /// resent within it.
 const DEDUPE_WINDOW_MS: i64 = 5_000;
 
-/// Converts each alert to a log record of its subject, with the labels as attributes.
+/// Converts each alert to a log record of the workload or node that it is about, with the labels as
+/// attributes.
 pub(super) fn parse_alerts(
     body: &[u8],
     cluster: &ClusterName,
@@ -134,7 +135,7 @@ fn to_log_record(
             );
         }
     }
-    // These labels come first, so that they are kept if there are too many.
+    // These labels are inserted first, so that the limit on attributes never drops them.
     let known = ["alertname", "severity"]
         .into_iter()
         .filter_map(|label| labels.get_key_value(label));
@@ -157,7 +158,7 @@ fn to_log_record(
     }
 }
 
-/// Returns the id that incidents use for the subject of an alert with these labels.
+/// Returns the service id of the workload or node that an alert with these labels is about.
 #[must_use]
 pub fn service_of_alert(labels: &BTreeMap<String, String>, cluster: &ClusterName) -> ServiceId {
     alert_resource(

@@ -62,7 +62,7 @@ pub(super) fn sanitize(text: &str, bytes_max: usize) -> String {
         .collect()
 }
 
-/// Has no early exit, so that the compiler can vectorise it.
+/// Checks all bytes without returning early, so that the compiler can vectorise the loop.
 fn is_printable_ascii(text: &str) -> bool {
     text.bytes()
         .fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))

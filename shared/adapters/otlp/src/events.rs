@@ -9,7 +9,8 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// `INFO` and `WARN` of OpenTelemetry, as the receiver k8s_events sets them.
+/// The OpenTelemetry severity numbers (`INFO`, `WARN`) that the Collector's k8s_events receiver
+/// assigns to Kubernetes event types.
 const SEVERITY_BY_EVENT_TYPE: [(&str, u8); 2] = [("Normal", 9), ("Warning", 13)];
 
 pub(super) struct KubernetesEvent {

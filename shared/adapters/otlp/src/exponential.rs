@@ -4,7 +4,7 @@ use opentelemetry_proto::tonic::metrics::v1::ExponentialHistogramDataPoint;
 
 /// With 64 buckets, the bounds of a latency histogram over four orders of magnitude are 15 % apart.
 const BUCKETS_MAX: usize = 64;
-/// The scales that the protocol's senders use.
+/// The range of exponential histogram scales that OpenTelemetry SDKs produce.
 const SUPPORTED_SCALES: std::ops::RangeInclusive<i32> = -10..=20;
 
 /// Returns explicit bounds and counts, or the reason why the histogram is invalid.
@@ -56,7 +56,8 @@ pub(super) fn to_explicit_buckets(
         (offset, counts) = merge_bucket_pairs(offset, &counts).ok_or("inconsistent_histogram")?;
         scale -= 1;
     }
-    // base^index with base = 2^(2^-scale), so 2^(index * 2^-scale).
+    // The lower bound of a bucket is base^index with base = 2^(2^-scale), which equals
+    // 2^(index * 2^-scale).
     let bound = |index: i64| (index as f64 * (-f64::from(scale)).exp2()).exp2();
     let mut bounds = vec![zero_threshold];
     let mut out = vec![lowest];
@@ -142,7 +143,8 @@ mod tests {
         let (bounds, counts) = to_explicit_buckets(&fine).unwrap();
         assert!(counts.len() <= BUCKETS_MAX + 3);
         assert_eq!(counts.iter().sum::<u64>(), fine.count);
-        // Each bound that remains splits the observations exactly as the fine histogram did.
+        // After merging, the number of observations up to each bound must be the same as in the
+        // original histogram.
         let base = 2_f64.powf(1.0 / 32.0);
         let mut cumulative = 0;
         for (bound, count) in bounds.iter().zip(&counts) {
@@ -164,7 +166,7 @@ mod tests {
         assert!(to_explicit_buckets(&wrong).is_err());
         assert!(
             to_explicit_buckets(&histogram_point(0, 5_000, vec![1], 0)).is_err(),
-            "a bound beyond the largest number"
+            "a bucket bound that overflows f64 should be rejected"
         );
         assert!(to_explicit_buckets(&histogram_point(0, i32::MAX, vec![0, 1], 0)).is_err());
         assert_eq!(

@@ -63,7 +63,8 @@ impl<'a> FalcoLine<'a> {
         })
     }
 
-    /// Returns the text before the details. It replaces the rule name, which the text format omits.
+    /// Returns the message up to its `name=value` pairs. It serves as the rule name, which Falco's
+    /// text format omits.
     pub(super) fn rule(&self) -> &'a str {
         let end = [self.text.find(" ("), self.text.find(" | ")]
             .into_iter()
@@ -73,7 +74,7 @@ impl<'a> FalcoLine<'a> {
         self.text[..end].trim_end_matches('.')
     }
 
-    /// Returns the details with the field names of Falco's JSON format.
+    /// Returns the message's `name=value` pairs, renamed to the field names of Falco's JSON format.
     pub(super) fn fields(&self) -> impl Iterator<Item = (&'a str, &'a str)> {
         let pairs = self
             .text

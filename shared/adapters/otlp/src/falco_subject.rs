@@ -23,7 +23,8 @@ const AUDIT_RESOURCE_KINDS: [(&str, &str); 9] = [
     ("services", "Service"),
     ("namespaces", "Namespace"),
 ];
-/// Attributes that identify the workload if the pod name is not known yet.
+/// Maps Falco fields to the resource attributes that identify the container when the event has no
+/// pod name.
 const IDENTIFYING_ATTRIBUTES: [(&str, &str); 2] = [
     ("container.id", "container.id"),
     ("container.name", "k8s.container.name"),

@@ -105,7 +105,7 @@ impl GatewayHandle {
         self.rejections.snapshot()
     }
 
-    /// Returns the live counters.
+    /// Returns the gateway's rejection counters, which keep updating while it runs.
     #[must_use]
     pub fn rejections(&self) -> Arc<RejectionCounters> {
         Arc::clone(&self.rejections)

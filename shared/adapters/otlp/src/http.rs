@@ -45,7 +45,7 @@ pub(super) fn router<I: TelemetryIngestor + 'static>(intake: Arc<RequestIntake<I
         )
         .route("/falco", post(falco_webhook::<I>))
         .route("/alertmanager", post(alerts_webhook::<I>))
-        // Grafana's webhook can use either method.
+        // Grafana can be configured to send its webhook with POST or PUT.
         .route(
             "/grafana",
             post(alerts_webhook::<I>).put(alerts_webhook::<I>),
@@ -158,7 +158,7 @@ async fn handle_webhook<I: TelemetryIngestor + 'static>(
         Ok(()) => StatusCode::OK.into_response(),
         Err(refusal) => {
             let mut response = refusal_response(intake, &refusal, Encoding::Json);
-            // Alertmanager retries immediately after a server error, but not after a 429.
+            // Turns a 429 into a 503, because Alertmanager retries only after a server error.
             if response.status() == StatusCode::TOO_MANY_REQUESTS {
                 *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
             }

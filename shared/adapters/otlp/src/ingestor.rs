@@ -91,8 +91,8 @@ impl<B: Bus> BusIngestor<B> {
 
 impl<B: Bus> TelemetryIngestor for BusIngestor<B> {
     async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
-        // A request that exceeds the buffer reserves all of it, because it could otherwise never be
-        // accepted.
+        // A request with more batches than the buffer holds reserves the whole buffer. Otherwise it
+        // could never be accepted.
         let wanted = u32::try_from(batches.len())
             .unwrap_or(u32::MAX)
             .min(self.batches_max);

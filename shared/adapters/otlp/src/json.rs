@@ -116,7 +116,7 @@ mod tests {
                 r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{{{span},"attributes":{attributes}}}]}}]}}]}}"#
             );
             let Signal::Span(span) = parse_single_signal(&body) else {
-                panic!("a span")
+                panic!("expected a span")
             };
             assert_eq!(span.attributes["products"], text);
         }

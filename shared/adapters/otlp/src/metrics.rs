@@ -219,8 +219,8 @@ impl MetricNormaliser<'_> {
             .push(SignalKind::Metrics, Signal::Metric(point));
     }
 
-    /// Converts a waiting reason to a readiness of 0. Other reasons keep their metric name. The
-    /// resource carries all reasons.
+    /// Converts a point with a container's waiting reason, such as `CrashLoopBackOff`, to
+    /// `k8s.container.ready` = 0. Points with a termination reason keep their metric name.
     fn convert_status_reasons(&mut self) {
         for point in number_points(self.metric)
             .iter()
@@ -253,8 +253,8 @@ impl MetricNormaliser<'_> {
         }
     }
 
-    /// Converts one point per phase, with the value 1 for the current phase, to the collector's
-    /// single phase number.
+    /// Converts `k8s.pod.status.phase`, which has one point per pod phase with 1 for the current
+    /// one, to the Collector's `k8s.pod.phase`, whose value encodes the phase.
     fn convert_pod_phases(&mut self) {
         for point in number_points(self.metric)
             .iter()
@@ -278,8 +278,8 @@ impl MetricNormaliser<'_> {
         }
     }
 
-    /// Cumulative totals pass through unchanged, because computing the increase requires the
-    /// previous point.
+    /// Converts a point of a network flow counter. Cumulative totals pass through unchanged,
+    /// because computing the increase requires the previous point.
     fn convert_flow(&mut self, point: &NumberDataPoint, sent_temporality: i32) {
         if is_staleness_marker(point.flags) {
             return;
@@ -350,8 +350,8 @@ impl MetricNormaliser<'_> {
     }
 }
 
-/// Returns the workload on one side of a flow. Other objects, such as a Service, get an id without
-/// the kind.
+/// Returns the service id of the source or destination of a network flow. The id includes the kind
+/// only for [`KINDS_IN_SERVICE_ID`].
 fn flow_endpoint_id(cluster: &ClusterName, [namespace, kind, name]: &[String; 3]) -> ServiceId {
     let bare = service_id(cluster, namespace, name);
     if KINDS_IN_SERVICE_ID.contains(&kind.as_str()) {

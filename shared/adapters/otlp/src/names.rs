@@ -1,4 +1,5 @@
-//! Maps names from the semantic conventions to those that the collector uses.
+//! Maps metric and attribute names from the OpenTelemetry semantic conventions to those that the
+//! Collector's receivers use.
 
 use std::collections::BTreeMap;
 
@@ -20,14 +21,14 @@ const METRIC_RENAMES: [(&str, &str); 9] = [
 
 const ATTRIBUTE_RENAMES: [(&str, &str); 1] = [("service.peer.name", "peer.service")];
 
-/// The metric for network flows, with each sender's prefix.
+/// The names of the metric that counts the bytes of network flows. Each sender uses its own prefix.
 const FLOW_METRICS: [&str; 3] = [
     "obi.network.flow.bytes",
     "otel_ebpf.network.flow.bytes",
     "beyla.network.flow.bytes",
 ];
 
-/// In the semantic conventions, this metric has one point per reason.
+/// The metric that reports why a container is waiting or has terminated, with one point per reason.
 pub(super) const STATUS_REASON_METRIC: &str = "k8s.container.status.reason";
 /// The resource attribute in which collectors report why a container last terminated.
 pub(super) const LAST_TERMINATED_REASON: &str = "k8s.container.status.last_terminated_reason";
@@ -44,7 +45,7 @@ const TERMINATION_REASONS: [&str; 7] = [
     "StartError",
 ];
 
-/// The collector's name of a metric.
+/// Returns the Collector's name for a metric, or `name` itself if it has no other.
 pub(super) fn collector_metric_name(name: &str) -> &str {
     METRIC_RENAMES
         .iter()
@@ -52,7 +53,7 @@ pub(super) fn collector_metric_name(name: &str) -> &str {
         .map_or(name, |(_, collector)| collector)
 }
 
-/// True when a metric counts the bytes of flows.
+/// Returns true if the metric counts the bytes of network flows.
 pub(super) fn is_flow_metric(name: &str) -> bool {
     FLOW_METRICS.contains(&name)
 }

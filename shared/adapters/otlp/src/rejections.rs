@@ -42,7 +42,7 @@ impl RejectionReason {
         Self::Invalid,
     ];
 
-    /// The label of the counter.
+    /// Returns the value of the `reason` label in the rejection metric.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

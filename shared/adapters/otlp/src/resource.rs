@@ -85,7 +85,7 @@ pub(super) fn owner_of_pod(pod: &str) -> (&'static str, &str) {
         return ("Deployment", pod);
     }
     match rest.rsplit_once('-') {
-        // A CronJob adds the scheduled minute.
+        // A CronJob names its Jobs after itself plus the scheduled time in minutes.
         Some((schedule, minute))
             if minute.len() == 8
                 && minute.starts_with(['2', '3'])

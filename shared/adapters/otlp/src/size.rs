@@ -122,7 +122,7 @@ pub(super) fn json_bytes_max(signal: &Signal) -> usize {
 /// [`attribute_map_bytes`] counts.
 fn escaped_text_bytes(text: &str) -> usize {
     let mut bytes = text.len();
-    // Unlike an iterator's methods, a loop is also fast in a build without optimisation.
+    // A plain loop is used because iterator adapters are slow in unoptimised builds.
     for byte in text.as_bytes() {
         bytes += usize::from(ESCAPE_BYTES[usize::from(*byte)]);
     }

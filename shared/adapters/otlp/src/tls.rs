@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// Minimum time between two checks of the files.
+/// Minimum time between two checks for a changed certificate or key file.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent handshakes. Further connections wait in the kernel's queue.
 const HANDSHAKES_MAX: usize = 256;

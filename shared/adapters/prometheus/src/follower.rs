@@ -18,14 +18,15 @@ use std::time::Duration;
 const INGESTION_DELAY_MS: i64 = 5_000;
 /// The maximum number of past intervals to read at startup.
 const HISTORY_INTERVALS_MAX: i64 = 60;
-/// The bus keeps telemetry for an hour, so older points would expire before a restarted agent reads
-/// them.
+/// How far back the poller reads at startup. The bus keeps telemetry for an hour, so older points
+/// would expire before a restarted agent reads them.
 const HISTORY_MAX_MS: i64 = 3_600_000;
 /// The maximum number of intervals per query.
 const INTERVALS_PER_QUERY_MAX: i64 = 20;
-/// The pause between past intervals, which leaves room on the bus for other publishers.
+/// The pause after publishing each interval of past data, so that catching up does not crowd out
+/// other publishers on the bus.
 const HISTORY_PUBLISH_PAUSE: Duration = Duration::from_millis(20);
-/// The poller backs off after this many queries have timed out.
+/// After this many queries of one poll have timed out, the poller skips the rest and backs off.
 const QUERY_TIMEOUTS_MAX: u32 = 3;
 
 /// Publishes one cluster's metrics from a Prometheus server.

@@ -18,7 +18,8 @@ pub(super) enum MetricQueryKind {
 /// A metric for detection and the query that produces it.
 #[derive(Clone, Debug)]
 pub(super) struct MetricQuery {
-    /// The series that the query requires. Its scrape interval is the interval of the metric.
+    /// The Prometheus metric that the query reads. The query is evaluated at that metric's scrape
+    /// interval.
     pub source: &'static str,
     /// The metric name that detection uses.
     pub name: &'static str,
@@ -36,8 +37,8 @@ impl MetricQuery {
     }
 }
 
-/// Adds `matchers` to every selector. Every selector in `query` must have braces, and nothing else
-/// may.
+/// Adds `matchers` to every selector. This is a text replacement, so every selector in `query` must
+/// have braces, and braces must not appear elsewhere.
 pub(super) fn with_matchers(query: &str, matchers: &str) -> String {
     if matchers.is_empty() {
         query.to_owned()
@@ -223,7 +224,7 @@ struct RequestHistogram {
     statuses: &'static [&'static str],
     /// Labels to copy, as (to, from), in this order.
     copies: &'static [(&'static str, &'static str)],
-    /// The labels that the inner aggregation keeps, before the copies are made.
+    /// The labels that the inner `sum by` keeps. It runs before `copies` is applied.
     kept: &'static str,
 }
 
@@ -253,8 +254,8 @@ impl RequestHistogram {
     }
 }
 
-/// Sets `class` to the first digit of the status. This reduces the number of series and is enough
-/// to recognize failures.
+/// Adds the label `class` with the first digit of the HTTP status. This reduces the number of
+/// series and is enough to recognize failures.
 fn with_status_class(query: String, statuses: &[&str]) -> String {
     statuses.iter().fold(query, |query, status| {
         format!(r#"label_replace({query}, "class", "$1", "{status}", "([1-5]).*")"#)

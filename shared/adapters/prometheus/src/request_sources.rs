@@ -1,11 +1,12 @@
-//! Selects one source series for the requests of each pod.
+//! Chooses one Prometheus metric per pod for counting its requests, when both the application and
+//! its proxy report them.
 
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// The maximum number of tracked pods.
 const PODS_MAX: usize = 50_000;
-/// A pod may switch to another source after this long without a point from its current one.
+/// If the metric chosen for a pod has had no point for this long, another metric may replace it.
 const STALE_AFTER_MS: i64 = 600_000;
 
 /// Remembers which series supplies each pod's request metrics. A pod behind a proxy has two such
@@ -17,8 +18,8 @@ pub(super) struct RequestSources {
 }
 
 impl RequestSources {
-    /// Returns whether `source` is selected for this metric of the pod. The first source seen is
-    /// selected.
+    /// Returns whether `source` is the Prometheus metric that supplies `name` for this pod. The
+    /// first source seen is chosen until it goes stale.
     pub fn select(
         &mut self,
         source: &'static str,

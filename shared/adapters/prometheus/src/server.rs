@@ -68,7 +68,7 @@ impl<T: Transport> Prometheus<T> {
     /// Evaluates `query` at each step of `range`.
     ///
     /// # Errors
-    /// Same as [`Self::at`].
+    /// Same as [`Self::query_instant`].
     pub async fn query_range(&self, query: &str, range: QueryRange) -> PortResult<Vec<Series>> {
         let QueryRange {
             first,
@@ -80,8 +80,8 @@ impl<T: Transport> Prometheus<T> {
             ("start", first.to_string()),
             ("end", last.to_string()),
             ("step", Timestamp(step_ms).to_string()),
-            // Older samples have already been read. Servers that ignore this parameter repeat a
-            // sample for five minutes.
+            // Limits the lookback, because the previous step has already returned older samples.
+            // Servers that ignore this parameter repeat a sample for five minutes.
             ("lookback_delta", Timestamp(step_ms * 3 / 2).to_string()),
         ];
         self.send_query("/api/v1/query_range", parameters).await
@@ -91,7 +91,7 @@ impl<T: Transport> Prometheus<T> {
     /// minutes.
     ///
     /// # Errors
-    /// Same as [`Self::at`].
+    /// Same as [`Self::query_instant`].
     pub async fn newest_sample_age_s(&self) -> PortResult<Option<f64>> {
         let answer = self
             .query_instant("time() - max(timestamp(up))", None)

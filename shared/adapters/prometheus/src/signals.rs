@@ -167,8 +167,8 @@ impl PointConverter<'_> {
             _ => peer,
         });
         insert("peer.service", peer);
-        // Each source has its own buckets. This attribute prevents comparisons of counts between
-        // sources.
+        // Histograms from different Prometheus metrics have different buckets. This attribute keeps
+        // them in separate series, so that detection never compares their counts.
         insert(
             "prometheus.metric",
             (measure.kind == MetricQueryKind::Histogram).then(|| measure.source.to_owned()),

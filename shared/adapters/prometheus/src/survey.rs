@@ -13,7 +13,7 @@ const DISCOVERY_TTL_MS: i64 = 600_000;
 const PROVISIONAL_DISCOVERY_TTL_MS: i64 = 120_000;
 /// The interval assumed for new series. It is the default of kube-prometheus-stack.
 const INTERVAL_DEFAULT_MS: i64 = 30_000;
-/// The supported intervals. Others are rounded up, so that no sample is read twice.
+/// The supported scrape intervals. Others are rounded up, so that no sample is read twice.
 const SCRAPE_INTERVALS_S: [f64; 8] = [5.0, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0, 300.0];
 /// The maximum number of cluster names in an error message.
 const CLUSTER_NAMES_MAX: usize = 5;

@@ -31,9 +31,9 @@ struct RedisLockState {
     key_prefix: String,
 }
 
-/// An [`OuterLock`] on one Redis server. Like most Redis locks, it runs `SET key holder PX ttl` if
-/// the key is free. It has no fencing value, because a counter in Redis would be lost together with
-/// the lock.
+/// A distributed lock ([`OuterLock`]) on one Redis server. Like most Redis locks, it runs `SET key
+/// holder PX ttl` if the key is free. It has no fencing token, because a counter in Redis would be
+/// lost together with the lock.
 #[derive(Clone)]
 pub struct RedisLock {
     inner: Arc<RedisLockState>,

@@ -15,7 +15,7 @@ const HEADER_CHARS_SHOWN: usize = 80;
 
 /// Returns the recordings in a directory, a file or an archive. Unpacks archives under `scratch`.
 /// All NAB series form one recording. Each PetShop table is a separate recording, and those without
-/// an issue come first. All files with OTLP requests form one recording.
+/// an injected fault come first. All files with OTLP requests form one recording.
 ///
 /// # Errors
 /// Returns a [`ReplayError`] if no file has a known format, or if a file is damaged. The error for

@@ -31,7 +31,7 @@ pub struct Point {
 pub struct Recording {
     /// Name of the recording, such as the name of a folder.
     pub name: String,
-    /// The measurements. Every series starts at the start of the recording.
+    /// The measurements. All series are shifted in time so that they begin together.
     pub points: Vec<Point>,
     /// Recorded requests. Empty if the recording consists of measurements.
     pub requests: Vec<StoredRequest>,

@@ -53,7 +53,11 @@ fn finds_and_reads_nab_and_petshop_files() {
         ),
         (300_000, 6.44, "occupancy", "realTraffic")
     );
-    assert_eq!(recordings[1].points.len(), 4, "empty cells are no points");
+    assert_eq!(
+        recordings[1].points.len(),
+        4,
+        "empty cells should be skipped"
+    );
     assert_eq!(recordings[1].request_count(), 2);
     let frames: Vec<_> = recordings[1].timed_requests(Timestamp(1_000_000)).collect();
     assert_eq!(

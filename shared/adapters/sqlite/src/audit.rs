@@ -105,11 +105,13 @@ impl SqliteAuditLog {
         }
     }
 
-    /// Detects records with a number below 1, which reading from 1 skips.
+    /// Checks that the table has no rows outside the verified chain. Verification starts at
+    /// sequence number 1, so it would miss a row with a lower one.
     async fn check_row_count(&self, count: u64) -> PortResult<()> {
         let total = self
             .with_connection(move |connection, path| {
-                // An actuator may have appended records since the last page was read.
+                // Counts only up to the last verified record, because an actuator may have appended
+                // more since.
                 connection
                     .query_row(
                         "SELECT COUNT(*) FROM audit WHERE seq <= ?1",
@@ -194,7 +196,8 @@ impl AuditLog for SqliteAuditLog {
     }
 }
 
-/// Returns the entry as it will be read back, and its JSON text. The hash must cover this form.
+/// Returns the entry as it will be after a JSON round trip, and its JSON text. The hash must be
+/// computed from this form, or verification would fail.
 fn canonicalize(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
     stabilize_floats(&mut entry.detail);
     let text = serde_json::to_string(&entry)
@@ -203,7 +206,7 @@ fn canonicalize(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
 }
 
 /// Parsing JSON may change the last bit of a float, which would change the hash. Such a float is
-/// replaced with its parsed value, or with a string if that value is unstable too.
+/// replaced with its parsed value, or with a string if parsing changes that value again.
 fn stabilize_floats(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(stabilize_floats),

@@ -1,4 +1,4 @@
-//! The clock for signatures.
+//! The wall clock that dates request signatures and decides when credentials expire.
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;

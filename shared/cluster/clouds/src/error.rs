@@ -60,7 +60,7 @@ pub(crate) fn server_error(what: &str, call: CallKind, why: String) -> PortError
     }
 }
 
-/// Shortens a server's message for logs and removes control characters.
+/// Truncates a server's message for logs and removes control characters.
 pub(crate) fn sanitize(text: &str) -> String {
     text.chars().filter(|c| !c.is_control()).take(300).collect()
 }

@@ -87,12 +87,12 @@ impl CloudExecutor {
             .collect()
     }
 
-    /// Returns how many targets are accessed at the same time.
+    /// Returns the maximum number of cloud resources to read or fence concurrently.
     pub(crate) const fn max_parallel_targets(&self) -> usize {
         self.parallel
     }
 
-    /// Returns true if the settings contain the work's service.
+    /// Returns true if the settings map the action's service to a cloud resource.
     #[must_use]
     pub fn has_target_for(&self, work: &Work) -> bool {
         self.backends.contains_key(&work.action().service)

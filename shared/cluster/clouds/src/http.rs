@@ -19,7 +19,7 @@ pub(crate) enum TransportError {
     TimedOut,
 }
 
-/// The HTTP clients.
+/// Two HTTP clients: one for remote hosts and one for local addresses.
 #[derive(Clone, Debug)]
 pub(crate) struct HttpClients {
     /// For remote hosts; `None` if the settings contain only local addresses.

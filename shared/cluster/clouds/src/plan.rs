@@ -24,7 +24,7 @@ pub(crate) enum ResourceChange {
     Restart,
 }
 
-/// Computes the change of the work.
+/// Computes the resize or restart that carries out an action or its undo.
 ///
 /// # Errors
 /// Returns why the resource does not allow it, or that it is already in the desired state.
@@ -122,8 +122,8 @@ fn supported_actions(target: &CloudTarget) -> &'static str {
     }
 }
 
-/// Plans an undo [M5]. The resource must still have the original action's stamp and every value
-/// that the action wrote.
+/// Plans an undo [M5]. The resource must still be tagged with the original action's id and have
+/// every value that the action wrote.
 fn plan_undo(
     action: &Action,
     at: &ObjectRef,

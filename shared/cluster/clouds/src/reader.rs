@@ -12,7 +12,7 @@ use picket_core::outcome::Receipt;
 use picket_core::ports::{ClusterReader, PortError, PortResult, Readings};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The tier of a service for which none is configured.
+/// The criticality tier of a service that has none configured.
 const DEFAULT_TIER: u8 = 2;
 
 /// Reads one cluster's services on AWS and Azure.
@@ -43,8 +43,9 @@ impl CloudReader {
 }
 
 impl ClusterReader for CloudReader {
-    /// Sends one or two requests per service. Missing targets are left out. Any other failure fails
-    /// the whole reading, because a partial one would make the fleet look smaller than it is.
+    /// Sends one or two requests per service and skips resources that do not exist. Any other
+    /// failure fails the whole call, because a partial result would make the cluster look smaller
+    /// than it is.
     async fn read(
         &self,
         reserved: &BTreeMap<EntryId, u32>,
@@ -161,7 +162,7 @@ mod tests {
         assert_eq!(
             service_facts(&idle, &BTreeMap::new()).ready,
             4,
-            "the cloud does not report running instances"
+            "all instances must count as ready if the cloud reports no running count"
         );
     }
 }

@@ -91,8 +91,8 @@ pub struct AwsSettings {
     /// How long AWS accepts a request after it was signed, in seconds (900 to 3600). Picket
     /// confirms a fence only after this time has passed.
     pub signature_life_s: u64,
-    /// How long one proof or fence call waits for signatures to expire, in seconds. With 0, the
-    /// call returns immediately.
+    /// How long one call may wait for earlier request signatures to expire, in seconds, when Picket
+    /// fences a resource or checks whether a write landed. With 0, the call returns immediately.
     pub patience_s: u64,
     /// Percentage of the group that stays healthy during an instance refresh. Must be 75 to 100,
     /// because Picket reserves a quarter of the instances for a restart.
@@ -104,11 +104,13 @@ pub struct AwsSettings {
     pub endpoints: AwsEndpoints,
 }
 
-/// AWS documents five minutes, but its services accept a signature for fifteen.
+/// The time for which AWS accepts a signed request. AWS documents five minutes, but its services
+/// allow fifteen.
 const SIGNATURE_LIFE_S: u64 = 900;
 
 impl AwsSettings {
-    /// Returns `signature_life_s`, raised with a warning if a signed request could outlive it.
+    /// Returns `signature_life_s`, or logs a warning and returns `SIGNATURE_LIFE_S` if the setting
+    /// is lower.
     #[must_use]
     pub fn effective_signature_life_s(&self) -> u64 {
         if self.signature_life_s < SIGNATURE_LIFE_S {

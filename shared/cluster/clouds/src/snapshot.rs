@@ -13,9 +13,9 @@ pub(crate) struct ResourceSnapshot {
     /// The number of running instances; `None` if the cloud does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<u32>,
-    /// Lower bound for `size`, set by the owner.
+    /// The minimum size that is configured on the cloud resource.
     pub size_min: Option<u32>,
-    /// Upper bound for `size`, set by the owner.
+    /// The maximum size that is configured on the cloud resource.
     pub size_max: Option<u32>,
     /// The id of the newest deployment or refresh. It changes with each restart.
     pub rollout: Option<String>,

@@ -10,8 +10,8 @@ use picket_core::time::Timestamp;
 /// The fixed current time in all tests.
 pub const NOW: Timestamp = Timestamp(1_700_000_000_000);
 
-/// Returns the permission to do `work` as entry `entry` with fencing token `token`. It is signed
-/// with the suite's own key.
+/// Returns a confirmed claim of `work` for the ledger entry `entry` with the fencing token `token`,
+/// signed with the suite's own key.
 ///
 /// # Panics
 /// Never: the signatures are valid.

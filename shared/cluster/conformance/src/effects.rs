@@ -1,4 +1,5 @@
-//! A claim takes effect once, and only if the target is as it was read before.
+//! Tests that a claimed action takes effect once, and only if its target has not changed since
+//! `prepare` read it.
 
 use crate::{ExecutorFixture, NOW, signed_claim};
 use picket_core::ports::{PortError, RemediationExecutor as _};
@@ -41,7 +42,7 @@ pub(crate) async fn write_takes_effect_once<S: ExecutorFixture>(sink: &S) {
     assert_eq!(sink.changes().await, changes + 1);
     assert_ne!(
         receipt.before, receipt.after,
-        "the receipt says what was changed"
+        "the receipt must show different values before and after the write"
     );
     assert_eq!(receipt.resource_version_before, before.resource_version);
     assert_eq!(receipt.applied_at, NOW);
@@ -59,7 +60,7 @@ pub(crate) async fn write_takes_effect_once<S: ExecutorFixture>(sink: &S) {
     assert_eq!(
         (sink.state().await, sink.changes().await),
         (made, changes + 1),
-        "a second copy changed something"
+        "a duplicate of the write must not change the target"
     );
 }
 
@@ -79,7 +80,7 @@ pub(crate) async fn rejects_no_op<S: ExecutorFixture>(sink: &S) {
     let answer = sink.executor().prepare(&sink.act()).await;
     assert!(
         matches!(answer, Err(PortError::Refused { .. })),
-        "already in the desired state: {answer:?}"
+        "`prepare` must refuse an action that would change nothing: {answer:?}"
     );
 }
 

@@ -21,7 +21,7 @@ pub(crate) async fn fence_rejects_lower_tokens<S: ExecutorFixture>(sink: &S) {
     assert_eq!(
         (sink.state().await, sink.changes().await),
         state,
-        "a fence changes nothing else"
+        "raising a fence must not change the action's fields"
     );
     assert_only_higher_token_can_write(sink, &before).await;
 }
@@ -42,7 +42,7 @@ pub(crate) async fn fence_all_rejects_lower_tokens<S: ExecutorFixture>(sink: &S)
     assert_eq!(
         (sink.state().await, sink.changes().await),
         state,
-        "a fence changes nothing else"
+        "raising a fence must not change the action's fields"
     );
     assert_only_higher_token_can_write(sink, &before).await;
 }
@@ -59,7 +59,10 @@ async fn assert_only_higher_token_can_write<S: ExecutorFixture>(sink: &S, before
         .executor()
         .execute(&signed_claim("act-1", &sink.act(), 7), before, NOW)
         .await;
-    assert!(refused(&late), "read before the fence: {late:?}");
+    assert!(
+        refused(&late),
+        "a write prepared before the fence must be rejected: {late:?}"
+    );
     let fresh = sink
         .executor()
         .prepare(&sink.act())
@@ -71,7 +74,7 @@ async fn assert_only_higher_token_can_write<S: ExecutorFixture>(sink: &S, before
         .await;
     assert!(
         refused(&lower),
-        "read after the fence, under a lower token: {lower:?}"
+        "a write with a token below the fence must be rejected: {lower:?}"
     );
     assert_eq!((sink.state().await, sink.changes().await), state);
     let fresh = sink
@@ -82,6 +85,6 @@ async fn assert_only_higher_token_can_write<S: ExecutorFixture>(sink: &S, before
     sink.executor()
         .execute(&signed_claim("act-3", &sink.act(), 10), &fresh, NOW)
         .await
-        .expect("its token is above the fence");
+        .expect("a write with a token above the fence must succeed");
     assert_eq!(sink.changes().await, state.1 + 1);
 }

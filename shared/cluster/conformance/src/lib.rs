@@ -29,17 +29,19 @@ pub trait ExecutorFixture: Send + Sync {
     /// Returns a new executor with write credentials. It remembers nothing, as after a restart.
     fn executor(&self) -> Self::Executor;
 
-    /// Returns the action, which is the same at every call.
+    /// Returns the action under test, which must be the same at every call.
     fn act(&self) -> Work;
 
-    /// Returns the fields that the action would change, without fencing stamps. An equal value
-    /// means that nothing relevant has changed.
+    /// Returns the target's fields that the action would change, without Picket's action id and
+    /// fencing token. The suite compares the values to detect changes.
     fn state(&self) -> impl Future<Output = Value> + Send;
 
-    /// Returns the number of relevant changes so far by any client. Stamps and fences do not count.
+    /// Returns how often any client has changed the action's fields so far. Writes of only an
+    /// action id or a fence do not count.
     fn changes(&self) -> impl Future<Output = u64> + Send;
 
-    /// Changes the fields of the action to a third value, as another writer would.
+    /// Simulates another client that sets the action's fields to a value that is neither the
+    /// original one nor the action's.
     fn change_externally(&self) -> impl Future<Output = ()> + Send;
 }
 

@@ -1,5 +1,5 @@
-//! Proofs for a claim whose actuator died or whose write got no answer. The result must be true and
-//! must stay true.
+//! Tests `prove`, which determines whether a write landed after its actuator crashed or its
+//! response was lost. The result must be correct, and no delayed write may invalidate it.
 
 use crate::{ExecutorFixture, NOW, signed_claim};
 use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _, TargetSnapshot};
@@ -45,13 +45,13 @@ pub(crate) async fn proves_effect_after_lost_response<S: ExecutorFixture>(sink: 
                 (proven.before, proven.after),
                 (receipt.before.clone(), receipt.after.clone())
             ),
-            other => panic!("the write landed, and nothing has changed since: {other:?}"),
+            other => panic!("`prove` must report that the write landed: {other:?}"),
         }
     }
     assert_eq!(
         (sink.state().await, sink.changes().await),
         made,
-        "proving an effect changes nothing"
+        "`prove` must not change the target after a write has landed"
     );
 }
 
@@ -66,13 +66,13 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: ExecutorFixture>(sink: &S) 
         match prove_with_new_executor(sink, &before).await {
             EffectProof::Absence => {}
             EffectProof::Neither(_) if !S::COMPARES_AND_SETS => {}
-            other => panic!("nothing was sent: {other:?}"),
+            other => panic!("`prove` must report that an unsent write did not land: {other:?}"),
         }
     }
     assert_eq!(
         (sink.state().await, sink.changes().await),
         untouched,
-        "a proof writes nothing but the fence"
+        "`prove` must not change the action's fields"
     );
     // The write was delayed and arrives now.
     let late = sink
@@ -88,7 +88,7 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: ExecutorFixture>(sink: &S) 
             late,
             Err(PortError::Conflict { .. } | PortError::Refused { .. })
         ),
-        "a late write after the proof: {late:?}"
+        "a write that arrives after `prove` has returned must be rejected: {late:?}"
     );
     assert_eq!((sink.state().await, sink.changes().await), untouched);
     // The next claim has a higher token and succeeds.
@@ -104,7 +104,7 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: ExecutorFixture>(sink: &S) 
             NOW,
         )
         .await
-        .expect("its token is above the fence");
+        .expect("a write with a token above the fence must succeed");
     assert_eq!(sink.changes().await, untouched.1 + 1);
 }
 
@@ -129,7 +129,7 @@ pub(crate) async fn external_change_is_not_an_effect<S: ExecutorFixture>(sink: &
         .await;
     assert!(
         late.is_err(),
-        "whatever was proven, nothing more can land: {late:?}"
+        "a write must fail after `prove`, whatever outcome it reported: {late:?}"
     );
     assert_eq!((sink.state().await, sink.changes().await), theirs);
 }

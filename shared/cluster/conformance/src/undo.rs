@@ -34,11 +34,11 @@ pub(crate) async fn restores_previous_state<S: ExecutorFixture>(sink: &S) {
     if sink.act().action().kind().reversibility() == Reversibility::None {
         assert!(
             matches!(prepared, Err(PortError::Refused { .. })),
-            "it cannot be undone: {prepared:?}"
+            "the undo of an irreversible action must be refused: {prepared:?}"
         );
         return;
     }
-    let before = prepared.expect("the action's changes are still in place");
+    let before = prepared.expect("an undo must be possible while the target is unchanged");
     sink.executor()
         .execute(&signed_claim("act-2", &undo, 8), &before, NOW)
         .await
@@ -53,7 +53,7 @@ pub(crate) async fn restores_previous_state<S: ExecutorFixture>(sink: &S) {
     let twice = sink.executor().prepare(&undo).await;
     assert!(
         matches!(twice, Err(PortError::Refused { .. })),
-        "it was already undone: {twice:?}"
+        "a second undo of the same action must be refused: {twice:?}"
     );
 }
 

@@ -1,5 +1,5 @@
-//! The actuator claims signed permits and carries out exactly the permitted work (docs/protocol.md:
-//! Claim, Write, Proof).
+//! The actuator claims signed permits and carries out exactly the action or undo that each permits
+//! (docs/protocol.md: Claim, Write, Proof).
 
 mod claim;
 mod cleanup;
@@ -46,14 +46,15 @@ pub struct ActuatorSettings {
     pub write_timeout_ms: i64,
     /// Whether permits of the demonstration CA are accepted. Only for simulated clusters.
     pub demonstration: bool,
-    /// The maximum age of entries in the journal, in coordinator time. Entries are removed earlier
-    /// if a backup covers them.
+    /// The maximum age of entries in the journal, by the coordinator's clock. Entries are removed
+    /// earlier if a coordinator backup contains their result.
     pub journal_age_ms: i64,
     /// The maximum number of entries in the journal. The oldest are removed first.
     pub journal_entries_max: usize,
 }
 
-/// The ports that the actuator calls.
+/// The external components that the actuator calls: the coordinator, the executor, the audit log
+/// and the journal.
 #[derive(Debug)]
 pub struct ActuatorPorts<C, X, A, J> {
     /// A client that authenticates as this actuator.
@@ -61,7 +62,7 @@ pub struct ActuatorPorts<C, X, A, J> {
     pub executor: X,
     /// The audit log, which is written before every claim (I8).
     pub audit: A,
-    /// The journal, which survives a crash.
+    /// The actuator's record of its claims on disk, which survives a crash.
     pub journal: J,
 }
 
@@ -75,29 +76,31 @@ pub struct Actuator<C, X, A, J, L> {
     locks: OuterLocks<L>,
     /// Permits that are not processed yet.
     permits: BTreeMap<EntryId, PendingPermit>,
-    /// Claims that were sent but not answered. The actuator repeats the same request with the same
-    /// reading of the target [M3].
+    /// Claims that the coordinator has not answered. The actuator resends the same request and does
+    /// not read the target again [M3].
     sent: BTreeMap<EntryId, SentClaim>,
     /// Permits that could not be claimed in the last step.
     late: BTreeSet<EntryId>,
-    /// Prepared work that may have to be cleaned up.
+    /// Unclaimed actions for which `prepare` may have left something to clean up, such as a pull
+    /// request.
     cleanup: CleanupQueue,
-    /// Claims whose outcome must be proven.
+    /// Claims for which the executor must still determine whether the write landed.
     unproven: Vec<JournalEntry>,
     /// Reports that the coordinator has not accepted yet.
     unreported: Vec<JournalEntry>,
     /// Claims of this cluster whose writes may still land, according to the ledger.
     unfenced: BTreeMap<EntryId, LedgerEntry>,
-    /// Finished entries that stay in the journal.
+    /// Finished claims that stay in the journal until a coordinator backup contains their result.
     retained: RetainedEntries,
     stop_report: Option<StopReport>,
 }
 
-/// The registration that allows the actuator to act.
+/// The actuator's current registration with the coordinator, without which it cannot claim permits.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 struct Registration {
     epoch: u64,
-    /// The restore epoch of the coordinator that issued `epoch`.
+    /// The coordinator's restore epoch at registration. It changes when the coordinator is restored
+    /// from a backup.
     restore_epoch: u64,
     /// The epoch of the last STOP whose fences were raised and reported.
     fenced_stop: u64,
@@ -110,7 +113,7 @@ struct PendingPermit {
     proposal: Proposal,
 }
 
-/// A claim that was sent.
+/// A claim request that was sent to the coordinator, kept so that it can be resent unchanged.
 #[derive(Clone, Debug)]
 struct SentClaim {
     journal: JournalEntry,
@@ -124,8 +127,8 @@ enum ClaimError {
     /// The cluster would refuse the action, or the action would change nothing.
     NotPossible(String),
     Later(PortError),
-    /// The outer lock is taken or was lost. The permit stays valid until it expires and does not
-    /// delay others.
+    /// Another client holds the outer (etcd or Redis) lock, or the actuator lost it. The permit
+    /// stays valid until it expires and does not delay others.
     Waiting,
 }
 
@@ -182,9 +185,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         &self.ports
     }
 
-    /// Runs one round: registers after a start, proves earlier claims, raises the fences of a STOP,
-    /// follows the ledger and carries out permits. `wait_ms` limits the wait for a change, in real
-    /// time.
+    /// Runs one round: registers if needed, determines whether the writes of earlier claims landed,
+    /// raises the fences of a STOP, reads ledger changes and carries out permits. `wait_ms` limits
+    /// the wait for a ledger change, in real time.
     ///
     /// # Errors
     /// Returns an error if the coordinator, the cluster, the audit log or the journal is
@@ -200,7 +203,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let epoch = self.ensure_registered(&status, clock).await?;
         self.locks.renew_all().await;
         self.send_pending_reports(epoch).await?;
-        // An unproven claim blocks its own scopes but no other work.
+        // A claim with an unknown outcome blocks only actions in its own scopes, so an error here
+        // does not end the step.
         let proven = self.prove_pending_claims(epoch, clock).await;
         self.upload_after_restore(&status, epoch).await?;
         // A failure to raise the fences delays no permit, because the coordinator issues no permits
@@ -221,8 +225,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         proven.and(recovered).and(fenced).and(acted)
     }
 
-    /// Returns the current epoch. Registers again if there is none, or if the coordinator was
-    /// restored since [M13].
+    /// Returns the actuator's epoch. Registers with the coordinator first if the actuator has not
+    /// registered yet, or if the coordinator has been restored from a backup since [M13].
     async fn ensure_registered(
         &mut self,
         status: &CoordinatorStatus,
@@ -258,8 +262,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     async fn follow_ledger(&mut self, wait_ms: u64) -> PortResult<()> {
         let page = self.ports.coordinator.watch(self.revision, wait_ms).await?;
         if page.compacted {
-            // The current ledger contains the result of all missed changes. Its permits are claimed
-            // when the ledger reports them as live.
+            // The coordinator has compacted the changes that the actuator missed, so read the whole
+            // ledger. Permits arrive only with the changes that are applied below.
             let ledger = self.ports.coordinator.entries(0).await?;
             self.locks
                 .release_all_but(
@@ -290,8 +294,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     }
 
     fn apply_entry(&mut self, entry: LedgerEntry, permit: Option<Permit>) {
-        // A second claim would replace the journal entry of the first, which proofs and restores
-        // need.
+        // Ignore a permit for an entry that is already claimed. A second claim would overwrite the
+        // first one's journal entry, which is needed to determine its outcome and to recover from a
+        // restore.
         if permit.is_some() && (self.is_tracked(&entry.id) || self.unfenced.contains_key(&entry.id))
         {
             return;

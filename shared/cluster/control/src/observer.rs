@@ -1,5 +1,5 @@
-//! The observer maintains the service graph, posts facts and grades actions. It is deterministic,
-//! read-only and uses no model.
+//! The observer maintains the service graph, reports the state of each service (its "facts") to the
+//! coordinator and grades actions. It is deterministic, read-only and uses no model.
 
 mod facts;
 mod first_scan;
@@ -38,23 +38,24 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct ObserverSettings {
     /// The cluster that the observer watches.
     pub cluster: ClusterName,
-    /// A part of the name of the observer's durable consumer.
+    /// The observer's name, which becomes part of the name of its durable consumer on the bus.
     pub name: String,
-    /// Event time between two posts of facts.
+    /// Event time between two reports of the cluster's state to the coordinator.
     pub facts_period_ms: i64,
     /// Event time between two publications of the service graph. An edge without calls is removed
     /// after twenty such intervals.
     pub graph_refresh_ms: i64,
     /// Event time between two updates of the baselines.
     pub tick_ms: i64,
-    /// How long an action is watched.
+    /// How long the observer monitors a service after an action, in ms.
     pub monitor_window_ms: i64,
     pub detection: DetectionSettings,
 }
 
-/// A standby observer takes over after the active one has missed this many posts of facts.
+/// A standby observer takes over after the active one has missed this many reports of the cluster's
+/// state.
 const MISSED_READINGS_BEFORE_TAKEOVER: i64 = 4;
-/// An edge is removed after this many refresh intervals without a call.
+/// An edge of the service graph is removed after this many refresh intervals without a call.
 const IDLE_REFRESHES_BEFORE_EDGE_EXPIRY: i64 = 20;
 /// The time between two checks for problems in the cluster's API.
 const PROBLEM_SCAN_INTERVAL_MS: i64 = 5_000;
@@ -62,7 +63,7 @@ const PROBLEM_SCAN_INTERVAL_MS: i64 = 5_000;
 const WORKLOAD_NAMES_INTERVAL_MS: i64 = 10_000;
 /// Agents cannot detect current problems from telemetry that is older than this.
 const TELEMETRY_AGE_MS_MAX: i64 = 120_000;
-/// The time between two readings of the cluster's metrics API.
+/// The time between two polls of the cluster's metrics API.
 const METRICS_API_INTERVAL_MS: i64 = 30_000;
 /// The metrics API is not used if telemetry has contained container metrics within this time.
 const CONTAINER_METRICS_AGE_MS_MAX: i64 = 600_000;
@@ -81,14 +82,14 @@ pub struct Observer<B, C, R> {
     active: Vec<Anomaly>,
     epoch: Option<u64>,
     /// Whether another observer has taken over. This observer stays on standby until the active one
-    /// stops posting facts.
+    /// stops reporting the cluster's state.
     is_standby: bool,
     seq: u64,
     revision: u64,
     has_read_ledger: bool,
     watches: BTreeMap<EntryId, (ServiceId, WatchedAction)>,
-    /// The watched actions that already have a good grade. The observer still looks for harm until
-    /// their window ends.
+    /// The watched actions that were already graded `Recovered` or `NoEffect`. The observer still
+    /// looks for harm until their monitoring window ends.
     settled: BTreeSet<EntryId>,
     /// Whether pods of the target were missing or not ready when the action was permitted.
     lacked_pods: BTreeMap<EntryId, Option<bool>>,
@@ -96,11 +97,12 @@ pub struct Observer<B, C, R> {
     pending_watches: Vec<LedgerEntry>,
     grades: Vec<(EntryId, Outcome)>,
     foreign_changes: ExternalChangeTracker,
-    /// The last facts that the coordinator accepted.
+    /// The last report of the cluster's state that the coordinator accepted.
     posted: Option<ClusterFacts>,
     published: ServicePublisher,
     revision_health: RevisionHealthTracker,
-    /// The targets of open and recent actions, with the time at which they were last open.
+    /// The target services of open and recent actions, each with the last time at which it had an
+    /// open action.
     targets: BTreeMap<ServiceId, Timestamp>,
     facts_at: Option<Timestamp>,
     graph_at: Option<Timestamp>,
@@ -110,7 +112,8 @@ pub struct Observer<B, C, R> {
     names: PublishedNames,
     names_at: Option<Timestamp>,
     usage_at: Option<Timestamp>,
-    /// The times of the newest signal from other senders, and of their newest container metric.
+    /// The times of the newest telemetry signal and of the newest container metric, excluding those
+    /// that this observer published.
     others_at: (Option<Timestamp>, Option<Timestamp>),
 }
 
@@ -157,8 +160,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
-    /// Runs one round: telemetry, graph, facts, grades. A standby observer only updates its
-    /// baselines until the facts of its cluster are outdated.
+    /// Runs one round: ingests telemetry, updates the service graph, reports the cluster's state
+    /// and grades actions. A standby observer only updates its baselines until the active one stops
+    /// reporting.
     ///
     /// # Errors
     /// Returns an error if a port is unavailable. The caller can call this again without loss.
@@ -170,8 +174,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             }
             None => self.register(now).await?,
         };
-        // The watch starts now and not at the beginning of the round that found the action, because
-        // that round may have taken long.
+        // Monitoring starts now and not at the beginning of the round that found the action,
+        // because that round may have taken long.
         for entry in std::mem::take(&mut self.pending_watches) {
             // For a change made through git, monitoring starts only once the change has reached the
             // cluster. The coordinator enforces a timeout for that.
@@ -257,7 +261,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 
     /// Returns whether this standby observer should take over, because the active one has missed
-    /// several readings.
+    /// several reports to the coordinator.
     async fn should_take_over(&self) -> PortResult<bool> {
         let ages_ms = self.coordinator.status().await?.facts_age_ms;
         Ok(ages_ms.get(&self.settings.cluster).is_none_or(|age_ms| {
@@ -342,7 +346,7 @@ fn to_json_bytes<T: serde::Serialize>(value: &T) -> Vec<u8> {
     serde_json::to_vec(value).expect("serialization cannot fail")
 }
 
-/// The current and the usual value.
+/// A metric's current value and its baseline, if they are known.
 type CurrentAndBaseline = Option<(f64, Option<f64>)>;
 
 /// Returns the latency (p95, in seconds) and the error ratio of a service.

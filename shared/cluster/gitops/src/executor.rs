@@ -167,7 +167,7 @@ impl GitOpsExecutor {
         let (action, Some(object)) = (work.action(), live.object) else {
             return Ok(None);
         };
-        // A renewal changes nothing that a manifest holds, so no sync reverts it.
+        // A certificate renewal changes no field of a manifest, so no sync reverts it.
         if action.kind() == RemediationKind::RenewCertificate {
             return Ok(None);
         }
@@ -193,7 +193,8 @@ impl GitOpsExecutor {
         Ok(is_defined.then(|| format!("the next sync of {}", location.mirror.display_name())))
     }
 
-    /// Prepares the work and checks it against what is known about the cluster.
+    /// Prepares the commit for an action or undo, and checks it against `live`, the target's state
+    /// in the cluster.
     pub(crate) async fn prepare_with_live_target(
         &self,
         work: &Work,
@@ -329,7 +330,8 @@ impl RemediationExecutor for GitOpsExecutor {
             };
             match raised {
                 Ok(()) => return Ok(EffectProof::Absence),
-                // The branch moved between the check and the fence. Check again.
+                // The branch moved before the fence commit was pushed, so search it for the claim's
+                // commit again.
                 Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(make_permission_error_retryable(error)),
             }
@@ -362,7 +364,7 @@ impl RemediationExecutor for GitOpsExecutor {
         Ok(Vec::new())
     }
 
-    /// Closes the pull request of the work and deletes its branch.
+    /// Closes the action's pull request and deletes its branch.
     async fn abandon(&self, work: &Work) -> PortResult<()> {
         let location = self.require_location(&work.action().service)?;
         let _guard = location.mirror.lock().await;
@@ -395,8 +397,8 @@ async fn ensure_deliverable(location: &ManifestLocation, at: &ObjectRef) -> Port
     }
 }
 
-/// Requests a sync once, in the background: the merge is the effect, and the controller may answer
-/// after the action's deadline.
+/// Asks Argo CD or Flux to sync, once and in the background. The action is complete once its commit
+/// is on the branch, and the controller may answer after the action's deadline.
 fn trigger_sync(location: &ManifestLocation, commit: &str, now: Timestamp) {
     let Some(controller) = location.controller.clone() else {
         return;
@@ -409,8 +411,8 @@ fn trigger_sync(location: &ManifestLocation, commit: &str, now: Timestamp) {
     });
 }
 
-/// Turns missing permissions into a temporary error, so that the proof or fence is retried. Giving
-/// up would leave open whether the write can still land.
+/// Turns a missing permission into a temporary error, so that the actuator retries `prove` or
+/// `fence`. Giving up would leave open whether the write can still land.
 fn make_permission_error_retryable(error: PortError) -> PortError {
     match error {
         PortError::Refused { what, why, .. } => PortError::Unavailable { what, why },

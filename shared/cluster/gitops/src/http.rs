@@ -33,7 +33,8 @@ pub(crate) struct JsonClient {
     credential: TokenHeader,
     what: &'static str,
     timeout: Duration,
-    /// The end of the last rate limit. GitHub bans clients that keep sending requests.
+    /// The client sends no requests before this time, when the rate limit ends. GitHub bans clients
+    /// that keep sending.
     paused_until: Arc<Mutex<Instant>>,
 }
 
@@ -247,7 +248,7 @@ impl JsonClient {
     }
 }
 
-/// Extracts the server's error message, shortened and without control characters. All supported
+/// Extracts the server's error message, truncated and without control characters. All supported
 /// servers return JSON with `message` or `error`.
 fn error_message(body: &[u8]) -> String {
     let json: Value = serde_json::from_slice(body).unwrap_or_default();

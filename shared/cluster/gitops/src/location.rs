@@ -1,4 +1,5 @@
-//! One folder of one branch: reads its fences and adds commits.
+//! Reads the fencing tokens of a configured manifest folder from its branch, and pushes commits to
+//! that branch.
 
 use crate::delivery::ControllerClient;
 use crate::forge::ForgeClient;
@@ -20,9 +21,9 @@ use std::time::Duration;
 
 /// Prefix of the branches that Picket creates for pull requests.
 pub(crate) const REQUEST_BRANCH_PREFIX: &str = "picket/";
-/// How often a fence is tried on a branch that keeps changing, before the attempt fails.
+/// The maximum number of attempts to push a fence commit to a branch that keeps moving.
 pub(crate) const FENCE_ATTEMPTS_MAX: usize = 5;
-/// Maximum number of commits with fences read at once.
+/// Maximum number of commits with fencing token trailers that one `git log` call reads.
 const FENCE_COMMITS_MAX: usize = 100_000;
 
 /// The fences by scope, and the commit up to which they were read.
@@ -32,7 +33,8 @@ struct CachedFences {
     tokens: BTreeMap<Scope, FencingToken>,
 }
 
-/// One entry of the GitOps settings with its clients.
+/// A configured manifest folder in a git branch, with the clients for its repository, forge and
+/// delivery controller.
 #[derive(Debug)]
 pub(crate) struct ManifestLocation {
     pub entry: GitOpsEntry,
@@ -188,7 +190,8 @@ impl ManifestLocation {
         Ok(commit)
     }
 
-    /// Raises fences on the current head until a read confirms them.
+    /// Pushes a fence commit onto the branch's head, and retries until a fetch shows the new
+    /// fencing tokens.
     pub(crate) async fn raise_fences(
         &self,
         wanted: &[(Scope, FencingToken)],
@@ -215,7 +218,8 @@ impl ManifestLocation {
                 )
                 .await
             {
-                // The next iteration checks the result.
+                // The next iteration fetches the branch again to see whether the fence commit
+                // landed.
                 Ok(_) | Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(error),
             }

@@ -1,4 +1,4 @@
-//! Proves the outcome of a claim [M1, M2, M4].
+//! Determines whether the commit of a claimed action landed on its branch [M1, M2, M4].
 //!
 //! A push succeeds only if the branch is at exactly the commit that was read. Therefore there are
 //! three cases: the claim's commit is the child of that commit on the branch; or the branch has
@@ -18,7 +18,7 @@ use picket_core::time::Timestamp;
 /// Maximum number of commits that are searched for the entry's id.
 const SEARCHED_COMMITS_MAX: usize = 100;
 
-/// The claim to prove.
+/// A claim whose commit may or may not have landed, with the data needed to search for it.
 pub(crate) struct ClaimToProve<'a> {
     pub entry: &'a EntryId,
     pub token: FencingToken,
@@ -41,7 +41,7 @@ pub(crate) enum BranchState {
     Unmoved,
     /// The branch has moved, and the claim's commit can no longer land.
     Superseded,
-    /// Neither effect nor absence can be proven.
+    /// The history does not show whether the claim's commit landed. The text says why.
     CannotTell(String),
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// The pause that GitHub asks for if a response names none.
 const DEFAULT_PAUSE: Duration = Duration::from_secs(60);
-/// GitHub's limits are per hour.
+/// The longest pause to accept from a server. GitHub's rate limits reset every hour.
 const PAUSE_MAX_S: i64 = 3600;
 
 /// Returns how long to wait before the next request, or `None` if the response is not a rate limit.
@@ -23,13 +23,14 @@ pub(crate) fn requested_pause(response: &Response) -> Option<Duration> {
     if response.header("x-ratelimit-remaining") == Some("0") {
         return Some(time_until_reset(response).unwrap_or(DEFAULT_PAUSE));
     }
-    // A secondary limit may have neither header.
+    // GitHub's secondary rate limits may set no header, so check the body's documentation link.
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let is_secondary = text_at(&body, "/documentation_url").contains("rate-limits");
     (response.status == 429 || is_secondary).then_some(DEFAULT_PAUSE)
 }
 
-/// Uses the server's clock, which may differ from this machine's.
+/// Returns the time until the rate limit resets, by the server's clock, which may differ from this
+/// machine's.
 fn time_until_reset(response: &Response) -> Option<Duration> {
     let reset_s: i64 = response.header("x-ratelimit-reset")?.parse().ok()?;
     let now = DateTimeParser::new()

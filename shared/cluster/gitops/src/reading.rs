@@ -26,7 +26,7 @@ struct FolderFiles {
     charts: Vec<String>,
 }
 
-/// Reads the branch at `head` for the work.
+/// Reads the files that an action or undo needs from the branch at `head`.
 pub(crate) async fn read_plan_input(
     location: &ManifestLocation,
     work: &Work,
@@ -225,7 +225,8 @@ async fn read_for_quarantine(
     reading.pods = PodSelector::from_workload(&manifest.object);
     let name = plan::file_name(&service.name);
     reading.path = manifest::join_path(manifest::folder_of(&file.path), &name);
-    // The policy's name contains the service's name, so the folder's files include it.
+    // `folder` has all files that mention the service's name, so it includes any existing policy,
+    // whose name contains the service's.
     let to_error = |why: String| refusal_error(&at, &why);
     reading.file = match manifest::find_manifest(&folder.manifests, plan::object_key(&at))
         .map_err(to_error)?

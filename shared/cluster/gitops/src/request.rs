@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// Number of digits of the work's digest in the branch's name.
+/// Number of hex digits of the action's digest in the name of its pull request branch.
 const BRANCH_DIGEST_DIGITS: usize = 16;
 
 /// Minimum interval between two polls of running checks. The actuator retries several times a
@@ -28,7 +28,7 @@ const CHECKS_POLL_INTERVAL_MS: i64 = 10_000;
 pub(crate) struct PendingChecks(Mutex<BTreeMap<String, (Timestamp, PortError)>>);
 
 impl PendingChecks {
-    /// Returns the cached error if the work's checks were pending less than
+    /// Returns the cached error if the checks of the action's pull request were pending less than
     /// [`CHECKS_POLL_INTERVAL_MS`] ago.
     pub(crate) fn ensure_recheck_due(&self, work: &Work, now: Timestamp) -> PortResult<()> {
         let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -44,12 +44,13 @@ impl PendingChecks {
     }
 }
 
-/// Returns the name of the work's request branch, without the common prefix.
+/// Returns the name of the action's pull request branch, without the `picket/` prefix.
 fn branch_name_of(work: &Work) -> String {
     work.digest().0.chars().take(BRANCH_DIGEST_DIGITS).collect()
 }
 
-/// Opens a pull request for the work if there is none, and returns it once its checks have passed.
+/// Opens a pull request for the action if there is none, and returns it once its checks have
+/// passed.
 ///
 /// # Errors
 /// `Unavailable` while checks are pending, `Refused` if one failed or a user closed the request.
@@ -108,8 +109,8 @@ fn pull_request_description(work: &Work) -> String {
     )
 }
 
-/// Returns the existing request branch if it contains exactly this work, based on
-/// an ancestor of the branch.
+/// Returns the existing pull request branch if it contains exactly this action's change, on top of
+/// an ancestor of `head`.
 async fn find_reusable_request_branch(
     location: &ManifestLocation,
     work: &Work,
@@ -121,7 +122,8 @@ async fn find_reusable_request_branch(
     let Some(commit) = mirror.request_branch_head(name).await? else {
         return Ok(None);
     };
-    // It was already merged, so this is a repetition of the same action.
+    // The branch was already merged, so this action repeats an earlier one and needs a new pull
+    // request.
     if mirror.is_ancestor(&commit, head).await? {
         return Ok(None);
     }
@@ -170,7 +172,7 @@ async fn restart_time_in_request(
     Ok(time.filter(|time| time.parse::<jiff::Timestamp>().is_ok()))
 }
 
-/// Creates or replaces the request branch, based on the head that was read.
+/// Creates or replaces the pull request's branch, on top of the head commit that was read.
 async fn push_request_branch(
     location: &ManifestLocation,
     work: &Work,
@@ -229,7 +231,7 @@ async fn push_request_branch(
     })
 }
 
-/// Closes the work's request if it is open, and deletes its branch.
+/// Closes the action's pull request if it is open, and deletes its branch.
 pub(crate) async fn abandon_pull_request(
     location: &ManifestLocation,
     forge: &ForgeClient,

@@ -16,7 +16,8 @@ use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// The route for each namespace of one cluster. Namespaces without an entry use the Kubernetes API.
+/// Whether each namespace of one cluster is changed through git always, or only as a fallback.
+/// Namespaces without an entry use the Kubernetes API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamespaceRoutes {
     by_namespace: BTreeMap<String, Route>,
@@ -79,7 +80,8 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
     /// Prepares a commit after checking the action's preconditions in the cluster. An autoscaler, a
     /// quota or a webhook can block or revert the change whether it comes from git or not.
     async fn prepare_through_git(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        // A dry run would treat Picket's policy from git as a foreign object.
+        // Skip the dry run for a quarantine: it would mistake a NetworkPolicy that Picket deployed
+        // through git for another client's.
         let before = if matches!(work.action().remediation, Remediation::Quarantine) {
             self.inspect(work).await?
         } else {
@@ -103,8 +105,8 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
         }
     }
 
-    /// Uses the Kubernetes API, unless permissions are missing or the object's owner would revert
-    /// the write.
+    /// Prepares a direct write to the Kubernetes API. Prepares a commit instead if permissions are
+    /// missing or the tool that deploys the object would revert the write.
     async fn prepare_with_git_fallback(&self, work: &Work) -> PortResult<TargetSnapshot> {
         let (before, why) = match self.direct.prepare(work).await {
             Err(error) if error.is_missing_permission() => {
@@ -213,7 +215,8 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for RoutingEx
         }
     }
 
-    /// Only git leaves something to clean up. The chosen route is not known here.
+    /// Cleans up in git if the namespace has a GitOps entry, because the chosen route is not known
+    /// here. A direct write leaves nothing to clean up.
     async fn abandon(&self, work: &Work) -> PortResult<()> {
         match self.routes.route_for_work(work) {
             Some(_) => self.git.abandon(work).await,

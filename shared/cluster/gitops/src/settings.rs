@@ -151,7 +151,7 @@ pub enum Route {
     Fallback,
 }
 
-/// A forge's API.
+/// Settings for the API of the forge (GitHub or GitLab) on which Picket opens pull requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ForgeSettings {
@@ -165,7 +165,8 @@ pub struct ForgeSettings {
     pub token_file: String,
     /// The CA to trust; empty for the system's.
     pub ca_file: String,
-    /// Whether a request's checks must pass before it is merged. At least one check must have run.
+    /// Whether a pull request's checks must pass before it is merged. At least one check must have
+    /// run.
     pub require_checks: bool,
 }
 

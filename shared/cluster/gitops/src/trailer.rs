@@ -1,5 +1,5 @@
 //! Builds and parses commit messages: a readable summary, followed by git trailers from which
-//! Picket proves an action's outcome (git-interpret-trailers).
+//! Picket later determines whether an action landed (git-interpret-trailers).
 
 use picket_core::ids::EntryId;
 use picket_core::outcome::ObjectRef;
@@ -57,7 +57,7 @@ pub(crate) fn format_target(at: &ObjectRef) -> String {
     to_single_line(&format!("{} {}/{}", at.kind, at.namespace, at.name))
 }
 
-/// Describes the work in one sentence.
+/// Describes an action or undo in one sentence.
 pub(crate) fn describe_work(work: &Work) -> String {
     let sentence = work.action().sentence();
     to_single_line(&match work {
@@ -198,7 +198,7 @@ mod tests {
         assert_eq!(
             parse_trailers("a subject\nPicket-Action-Id: act-1"),
             Trailers::default(),
-            "no paragraph of its own"
+            "trailers must be ignored unless they are in a separate paragraph"
         );
     }
 }

@@ -251,7 +251,8 @@ impl ApiObjects {
     }
 }
 
-/// Selects only warnings among events, because others do not indicate problems.
+/// Returns the field selector for lists and watches of a kind. For Events it selects only warnings,
+/// because other Events do not indicate problems.
 const fn field_selector(kind: Kind) -> &'static str {
     match kind {
         Kind::Event => "&fieldSelector=type%3DWarning",

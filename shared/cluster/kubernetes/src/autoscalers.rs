@@ -163,12 +163,12 @@ mod tests {
         assert_eq!(
             difference(&[pod("cart-2", "262144Ki")]),
             None,
-            "the same amount"
+            "an equal quantity in another notation must not count as a difference"
         );
         assert_eq!(
             difference(&[pod("cart-1", "16Mi")]),
             None,
-            "of an older template"
+            "pods of an older template must be ignored"
         );
         assert_eq!(
             difference(&[pod("cart-2", "16Mi")]).unwrap(),

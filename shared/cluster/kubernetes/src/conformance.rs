@@ -38,7 +38,7 @@ pub(super) trait TestCluster {
     fn spec_changes(&self, at: &ObjectRef) -> u64;
 }
 
-/// One action, in a separate cluster.
+/// A test cluster with one action for the shared executor test suite to apply to it.
 struct ActionFixture<W> {
     world: W,
     work: Work,
@@ -87,7 +87,8 @@ pub(super) async fn run_suite<
     make: impl Fn() -> F,
 ) {
     for remediation in sample_remediations() {
-        // Actions on other objects than the Deployment have only the cases below.
+        // The shared suite runs only for actions on the Deployment. The tests below cover the other
+        // actions too.
         if super::plan::target_object(work(remediation.clone()).action()) == deployment_ref() {
             picket_executor_conformance::run_suite(|| {
                 let (world, remediation) = (make(), remediation.clone());
@@ -358,7 +359,7 @@ async fn action_applies_once_with_its_stamp<W: TestCluster>(world: &W, remediati
     assert_eq!(
         world.read(&before.object).unwrap(),
         made,
-        "a second copy changes nothing"
+        "a duplicate of the write must not change the object"
     );
 }
 
@@ -391,7 +392,7 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
     assert_eq!(
         annotation(&made, ACTION_ID).as_deref(),
         Some("act-2"),
-        "an undo has its own stamp"
+        "an undo must annotate the object with its own action id"
     );
     match &target_in_snapshot(&before)["target"] {
         Value::Null => assert_eq!(
@@ -409,7 +410,7 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
     let twice = executor.prepare(&undo).await;
     assert!(
         matches!(twice, Err(PortError::Refused { .. })),
-        "the parent's stamp is gone: {twice:?}"
+        "a second undo of the same action must be refused: {twice:?}"
     );
 }
 

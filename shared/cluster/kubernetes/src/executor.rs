@@ -1,4 +1,5 @@
-//! Executes actions: prepare, one write, proof (docs/protocol.md: Write, Proof, Undo).
+//! Executes actions on Kubernetes objects: prepares a write, sends it once, and determines whether
+//! it landed (docs/protocol.md: Write, Proof, Undo).
 
 use super::objects::{Kind, VersionedStore, WriteMode};
 use super::patch::{FieldsByPointer, merge_patch, values_at, with_fields};
@@ -67,8 +68,8 @@ impl<O: VersionedStore> ObjectExecutor<O> {
         &self.allowed_namespaces
     }
 
-    /// Finds and reads the object that the work writes. The object is `None` if the action creates
-    /// it.
+    /// Finds and reads the object that an action or undo writes. The object is `None` if the action
+    /// creates it.
     async fn read_target(&self, work: &Work) -> PortResult<(ObjectRef, Option<Value>)> {
         let (at, remediation) = (
             plan::target_object(work.action()),
@@ -143,7 +144,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
         Ok(())
     }
 
-    /// Writes with one compare-and-set on the version in `reading`.
+    /// Writes the target only if its resource version still equals the one in `reading`.
     async fn write_if_unchanged(
         &self,
         at: &ObjectRef,
@@ -180,7 +181,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
 
 impl<O: VersionedStore> ObjectExecutor<O> {
     /// Reads the target and its related objects, and checks the preconditions. Returns the fields
-    /// that the work would set.
+    /// that the action or undo would set.
     async fn read_and_plan(
         &self,
         work: &Work,
@@ -202,7 +203,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             .map_err(refuse)?;
         if let Some(target) = &reading.target {
             let planned = with_fields(target, &fields).map_err(refuse)?;
-            // Unlike the preconditions, this also applies to an undo.
+            // Unlike the preconditions, the check for deleted volumes also applies to an undo.
             if stateful::deletes_volumes(target, &planned) {
                 return Err(refusal_error(
                     &at,
@@ -283,7 +284,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
     }
 }
 
-/// Returns whether the work creates its target if there is none.
+/// Returns whether the action creates its target object if it does not exist.
 fn may_create_target(work: &Work) -> bool {
     matches!(work, Work::Do { action } if action.remediation == Remediation::Quarantine)
 }
@@ -432,7 +433,8 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                 {
                     return effect_proof(entry, work, before, &reading, current, now);
                 }
-                // The second write of the renewal may still be on its way.
+                // The Certificate has this action's id, but the status write that starts the
+                // renewal may still be in flight.
                 once_fenced = EffectProof::Neither(format!(
                     "{} was annotated with the action's id, but no renewal has started",
                     display_name(at)

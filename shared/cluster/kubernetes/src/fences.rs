@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 
 /// The maximum number of attempts to fence an object that changes at the same time.
 pub(super) const FENCE_ATTEMPTS_MAX: usize = 10;
-/// A name for access reviews of permissions that cover a whole namespace.
+/// A placeholder object name for access reviews that ask about a whole namespace.
 const ACCESS_REVIEW_NAME: &str = "any";
 
 /// Raises the fence on the version that was read, and changes nothing else.
@@ -201,7 +201,7 @@ async fn verify_fence_is_enforced<O: VersionedStore>(
         });
     }
     // The server accepts a write without a token, so it enforces no tokens. Only the claim and the
-    // actuator's own check remain.
+    // actuator's own token check then protect against stale writes.
     tracing::warn!(
         namespace,
         "the API server enforces no fencing tokens: is deploy/kubernetes/admission.yaml installed?"
@@ -243,7 +243,7 @@ async fn raise_fence_until_confirmed<O: VersionedStore>(
             return Ok(());
         }
         match raise_fence_at_version(objects, at, current.as_ref(), fence).await {
-            // The next iteration reads the result.
+            // The next iteration reads the object again to see whether the fence is set.
             Ok(()) | Err(PortError::NotFound { .. }) => {}
             Err(PortError::Conflict { .. }) => objects.pause(attempt).await,
             Err(error) => return Err(error),
@@ -435,7 +435,7 @@ mod tests {
                 bound().fence_all(FencingToken(9)).await,
                 Err(PortError::Refused { .. })
             ),
-            "it may not list all"
+            "`fence_all` must be refused if the role cannot list all namespaces"
         );
         let executor = bound().limited_to_namespaces(vec!["shop".into()]);
         executor.fence_all(FencingToken(9)).await.unwrap();
@@ -487,7 +487,7 @@ mod tests {
             let answer = rights(kind, name).fence_all(FencingToken(9)).await;
             assert!(
                 matches!(&answer, Err(PortError::Refused { what, .. }) if what == "Namespace"),
-                "{answer:?}: {kind:?} may be written"
+                "a role that can write {kind:?} must need a namespace fence: {answer:?}"
             );
         }
     }

@@ -62,12 +62,12 @@ impl WatcherFixture {
         }
     }
 
-    /// Processes updates until the condition holds for the view.
+    /// Applies the watcher's updates to the inventory until it satisfies the condition.
     async fn wait_until(&mut self, what: &str, holds: impl Fn(&LiveInventory) -> bool) {
         let wait = async {
             while !holds(&self.view) {
                 self.view
-                    .apply_update(self.updates.recv().await.expect("the follower is running"));
+                    .apply_update(self.updates.recv().await.expect("the watcher is running"));
             }
         };
         tokio::time::timeout(Duration::from_secs(60), wait)
@@ -85,7 +85,7 @@ impl WatcherFixture {
     }
 }
 
-/// Returns the number of pods of the namespace `lab` in the view.
+/// Returns the number of pods of the namespace `lab` in the inventory.
 fn pod_count(view: &LiveInventory) -> usize {
     view.inventory
         .workloads()
@@ -182,7 +182,7 @@ async fn works_without_watch_permission() {
     let mut lab = WatcherFixture::new("reads", WATCH_DURATION, create_pods(3));
     lab.wait_until("pods are listed", |view| pod_count(view) == 3)
         .await;
-    lab.wait_until("the right that is missing is known", |view| {
+    lab.wait_until("Secrets are reported as forbidden", |view| {
         view.forbidden_kinds().contains(&Kind::Secret)
     })
     .await;

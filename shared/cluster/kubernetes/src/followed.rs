@@ -1,5 +1,5 @@
-//! Reads a cluster through watches, so the cost of a reading depends on the number of changes and
-//! not on the size of the cluster.
+//! Reads a cluster through watches, so the cost of a read depends on the number of changes and not
+//! on the size of the cluster.
 
 mod mirror;
 
@@ -25,9 +25,10 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-/// The duration of each watch on the kinds that facts are computed from. The end of a watch proves
-/// that no change was missed until then. Facts may be at most 10 s old at a claim, so this leaves
-/// time for the pause between two reads and for a leader election.
+/// The duration of each watch on the kinds that `ServiceFacts` are computed from. The end of a
+/// watch shows that no change was missed until then. The coordinator grants a claim only on data
+/// that is at most 10 s old, so this leaves time for the pause between two reads and for a leader
+/// election.
 const WATCH_DURATION: Duration = Duration::from_secs(4);
 /// The maximum number of queued updates. A page of a list is one update and takes several
 /// megabytes.
@@ -37,7 +38,7 @@ const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 
 const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns the kinds that the facts depend on.
+/// Returns the Kubernetes kinds that `ServiceFacts` are computed from.
 fn kinds_needed_for_facts() -> impl Iterator<Item = Kind> {
     NamespaceObjects::KINDS
         .into_iter()
@@ -45,8 +46,8 @@ fn kinds_needed_for_facts() -> impl Iterator<Item = Kind> {
 }
 
 impl KubernetesReader {
-    /// Returns the missing permissions for watches. Without them, the observer lists the whole
-    /// cluster at each reading.
+    /// Returns the missing permissions for watches. Without them, the observer must list the whole
+    /// cluster each time it reads it.
     ///
     /// # Errors
     /// Returns an error if the server does not answer.
@@ -66,7 +67,7 @@ pub struct WatchingReader {
     lists: KubernetesReader,
     mirror: Arc<Mutex<ClusterMirror>>,
     changed: watch::Receiver<()>,
-    /// The age in ms of the oldest information in the last reading.
+    /// The age in ms of the oldest watch data that the last `read` call used.
     unseen_ms: AtomicI64,
     problem_state: tokio::sync::Mutex<ProblemState>,
     _tasks: JoinSet<()>,
@@ -86,8 +87,8 @@ impl ChangeSink {
 struct ProblemState {
     listing: ProblemTracker,
     last_lines: LastLogLines,
-    /// Reads logs in the background. Requests for logs of an unreachable node last until their
-    /// timeout, and facts must not wait for them.
+    /// The background task that reads container logs. Requests for logs of an unreachable node last
+    /// until their timeout, and must not delay the reports to the coordinator.
     reading: Option<JoinHandle<LastLogLines>>,
 }
 
@@ -183,7 +184,8 @@ impl WatchingReader {
         )
     }
 
-    /// Waits until every kind for the facts was read once or is known to be inaccessible.
+    /// Waits until every kind that `ServiceFacts` need was listed once or is known to be
+    /// inaccessible.
     async fn wait_for_sync(&self) -> SyncState {
         let mut changed = self.changed.clone();
         let wait = async {
@@ -290,7 +292,8 @@ impl ClusterReader for WatchingReader {
     }
 
     async fn usage(&self) -> Vec<SignalBatch> {
-        // Many clusters have no metrics server, and facts must not wait for a slow one.
+        // Many clusters have no metrics server, and a slow one must not delay the reports to the
+        // coordinator.
         let Ok(Ok(usage)) =
             tokio::time::timeout(USAGE_TIMEOUT, self.lists.objects().read_pod_metrics()).await
         else {

@@ -47,8 +47,8 @@ pub(super) fn pod_resources(workload: &Value) -> ResourceAmounts {
     amounts.chain([("pods", 1.0)]).collect()
 }
 
-/// Returns the amount for a pod. Init containers run one after another, each beside the sidecars
-/// that were started before it.
+/// Returns a pod's effective request or limit for one resource. Init containers run one after
+/// another, each beside the sidecars that were started before it.
 fn pod_resource_amount(spec: &Value, part: &str, resource: &str) -> f64 {
     let (mut sidecars, mut most_at_start) = (0.0, 0.0f64);
     for container in items_under(spec, "initContainers") {
@@ -70,7 +70,8 @@ fn pod_resource_amount(spec: &Value, part: &str, resource: &str) -> f64 {
     (running + sidecars).max(most_at_start) + overhead
 }
 
-/// Returns the amount for a container. A missing request defaults to the limit.
+/// Returns a container's request or limit for one resource. A missing request defaults to the
+/// limit.
 fn container_resource_amount(container: &Value, part: &str, resource: &str) -> f64 {
     let declared = |part: &str| {
         quantity::parse_json_field(container.get("resources")?.get(part)?.get(resource)?)
@@ -102,7 +103,7 @@ mod tests {
         assert_eq!(
             of(vec![container_with_memory("migrate", 200, &init)]),
             310.0,
-            "it is over when the others start"
+            "a small init container must add nothing, because it ends before the others start"
         );
         assert_eq!(
             of(vec![container_with_memory("migrate", 700, &init)]),
@@ -126,7 +127,7 @@ mod tests {
                 container_with_memory("proxy", 200, &sidecar)
             ]),
             710.0,
-            "it ran before the sidecar"
+            "an init container must not be added to a sidecar that starts after it"
         );
     }
 }

@@ -88,13 +88,17 @@ mod tests {
             object["metadata"]["annotations"][FENCED_GENERATIONS] =
                 json!(next_fenced_generations(&at, &object).unwrap());
             object["metadata"]["generation"] = json!(generation);
-            assert_eq!(last_content_change(&object), Some(4), "fenced");
+            assert_eq!(
+                last_content_change(&object),
+                Some(4),
+                "a fence must not count as a content change"
+            );
         }
         object["metadata"]["generation"] = json!(7);
         assert_eq!(
             last_content_change(&object),
             Some(7),
-            "the annotation covers only earlier generations"
+            "a generation after the annotation's range must count as a content change"
         );
         assert_eq!(
             next_fenced_generations(&at, &object).as_deref(),
@@ -116,7 +120,7 @@ mod tests {
                 &json!({"metadata": {"generation": 1}})
             ),
             None,
-            "its annotations do not count"
+            "a NetworkPolicy needs no record, because a fence keeps its generation"
         );
     }
 }

@@ -294,7 +294,7 @@ mod tests {
             assert_eq!(
                 guard_for(&objects, &deployment("shop", name)).await,
                 Guard::Free,
-                "{name} of another namespace"
+                "a workload named {name} in another namespace must not be protected"
             );
         }
         objects.put(service("ops", "checker", &json!({"clusterIP": "None"})));

@@ -24,8 +24,9 @@ fn describe_action(work: &Work, entry: &EntryId) -> String {
     }
 }
 
-/// Returns the change cause for the revision that the work creates. Returns `None` if it creates no
-/// revision, because the controller would assign the cause to the current one.
+/// Returns the `kubernetes.io/change-cause` text for the revision that an action or undo creates.
+/// Returns `None` if it creates no revision, because the controller would assign the text to the
+/// current one.
 pub(super) fn change_cause(work: &Work, entry: &EntryId) -> Option<String> {
     let makes_revision = work.action().kind().replaces_pods();
     makes_revision.then(|| describe_action(work, entry))

@@ -41,8 +41,8 @@ impl InMemoryObjects {
     }
 
     fn lock(&self) -> MutexGuard<'_, StoreState> {
-        // The map is consistent between statements, so a panic of another holder does not damage
-        // it.
+        // Ignore poisoning: the map is consistent between statements, so a panic in another thread
+        // cannot corrupt it.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

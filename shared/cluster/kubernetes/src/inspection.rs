@@ -55,7 +55,7 @@ const EXCESSIVE_PERMISSIONS: [(&str, Kind); 5] = [
     ("delete", Kind::Secret),
     ("delete", Kind::Namespace),
 ];
-/// A namespace and name for access reviews of permissions on all objects.
+/// A placeholder namespace and object name for access reviews that ask about all objects.
 const ACCESS_REVIEW_NAME: &str = "default";
 
 impl<O: VersionedStore> ObjectExecutor<O> {

@@ -30,8 +30,7 @@ impl LastLogLines {
             .filter(|(workload, _)| !self.0.contains_key(workload))
             .take(LOGS_PER_UPDATE_MAX);
         let read = missing.map(|(workload, log)| async move {
-            // Many roles do not allow this. Without the lines, the rest of the report is
-            // sufficient.
+            // Many roles do not allow reading logs. The problem is then reported without log lines.
             let lines = objects
                 .last_log_lines(&log, LINES_PER_LOG)
                 .await

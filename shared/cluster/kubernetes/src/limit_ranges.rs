@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(
             with_defaults(&[], &workload(&json!({}))),
             workload(&json!({})),
-            "nothing to fill in"
+            "without a LimitRange, the workload must be unchanged"
         );
     }
 

@@ -221,7 +221,7 @@ impl Fixture {
         };
         tokio::time::timeout(ROLLOUT_TIMEOUT, done)
             .await
-            .expect("the rollout ends")
+            .expect("the rollout must finish before the timeout")
     }
 
     fn executor(&self) -> ObjectExecutor<ApiObjects> {
@@ -339,12 +339,16 @@ async fn fence_allows_later_actions(scene: &Fixture) {
         .prove(&"act-1".into(), FencingToken(4), &restart, &before, NOW)
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Absence, "a fence has changed nothing");
+    assert_eq!(
+        proof,
+        EffectProof::Absence,
+        "a fence must not be mistaken for a change of the workload"
+    );
     scene.execute_action("act-2", 6, &restart).await;
     executor.fence(&restart, FencingToken(7)).await.unwrap();
     assert!(
         !rollout::is_in_progress_by_other_client(&scene.workload().await),
-        "it is still picket's rollout"
+        "after a fence, the rollout must still be attributed to Picket"
     );
     let rolled_out = scene.wait_for_rollout().await;
     assert!(
@@ -371,7 +375,7 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     assert_eq!(
         (code, limit(&applied)),
         (200, json!("512Mi")),
-        "without force, after an act: {applied}"
+        "server-side apply must succeed without force after an action: {applied}"
     );
     scene.wait_for_rollout().await;
 
@@ -387,7 +391,7 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     assert_eq!(
         scene.apply("600Mi", false).await.0,
         200,
-        "without force, after an undo"
+        "server-side apply must succeed without force after an undo"
     );
     scene.wait_for_rollout().await;
 
@@ -430,7 +434,7 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     assert_eq!(code, 200, "{undone}");
     assert!(
         !rollout::is_started_by_picket(&undone),
-        "it has an old stamp"
+        "`kubectl rollout undo` must not be attributed to Picket"
     );
     scene.wait_for_rollout().await;
     scene
@@ -506,7 +510,10 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
         .executor()
         .prepare(&scene.work(Remediation::RolloutRestart))
         .await;
-    assert!(answer.is_ok(), "there is still room: {answer:?}");
+    assert!(
+        answer.is_ok(),
+        "the restart must be allowed while the namespace has room: {answer:?}"
+    );
     admin
         .patch(
             &at,

@@ -8,7 +8,8 @@ use picket_core::time::Timestamp;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// Objects by kind and name, reduced to the fields that facts need.
+/// The objects of one namespace by kind and name, reduced to the fields that `ServiceFacts` are
+/// computed from.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct NamespaceObjects {
     objects: BTreeMap<Kind, BTreeMap<String, Value>>,
@@ -17,7 +18,7 @@ pub(super) struct NamespaceObjects {
     pods: BTreeMap<String, PodSummary>,
 }
 
-/// The fields of a pod that facts need.
+/// The fields of a pod that `ServiceFacts` are computed from.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct PodSummary {
     pub name: Box<str>,
@@ -77,7 +78,7 @@ impl NamespaceObjects {
         Kind::ControllerRevision,
     ];
 
-    /// Returns whether the reader can compute the facts of Deployments without this kind. The roles
+    /// Returns whether the reader can report on Deployments without access to this kind. The roles
     /// of earlier releases do not grant access to these kinds.
     pub const fn is_optional(kind: Kind) -> bool {
         matches!(
@@ -157,8 +158,9 @@ impl NamespaceObjects {
     }
 }
 
-/// Copies a value without spare capacity. A stripped object keeps the room of its removed fields,
-/// and its remaining parts keep the allocator from releasing the memory of the whole list page.
+/// Copies a JSON value into new allocations of exactly the needed size. A stripped object otherwise
+/// keeps the capacity of its removed fields, and keeps the allocator from releasing the memory of
+/// the whole list page.
 fn compact_copy(value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
@@ -202,7 +204,8 @@ fn controller_ref(object: &Value) -> Option<ControllerRef<'_>> {
         })
 }
 
-/// Removes all fields that facts do not need, because a cluster has tens of thousands of objects.
+/// Removes all fields that `ServiceFacts` do not depend on, to save memory in clusters with tens of
+/// thousands of objects.
 fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
     let keep = |object: &mut Value, pointer: &str, wanted: &[&str]| {
         if let Some(Value::Object(fields)) = object.pointer_mut(pointer) {
@@ -280,7 +283,7 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
             .iter_mut()
             .for_each(|owner| keep(owner, "", &["kind", "name", "uid", "controller"]));
     }
-    // The resource version changes with every update of a status.
+    // Drop the resource version, so that an irrelevant status update does not count as a change.
     if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
         metadata.remove("resourceVersion");
         if !workload::WORKLOAD_KINDS.contains(&kind) {
@@ -290,8 +293,8 @@ fn strip_unneeded(kind: Kind, mut object: Value) -> Value {
     object
 }
 
-/// Returns the manager and the time of an entry that covers the replicas or the template, or `None`
-/// for other entries.
+/// Reduces a `managedFields` entry to its manager, its time and its ownership of the replicas and
+/// the pod template. Returns `None` if it owns neither.
 fn reduce_managed_fields(entry: &Value) -> Option<Value> {
     let owned = entry
         .pointer("/fieldsV1/f:spec")

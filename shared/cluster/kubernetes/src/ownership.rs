@@ -109,7 +109,7 @@ mod tests {
         assert_eq!(
             ownership_release_patch(&object(kept)),
             None,
-            "nothing is left to give up"
+            "no patch is needed if Picket owns only its own annotations"
         );
         assert_eq!(ownership_release_patch(&json!({"metadata": {}})), None);
     }

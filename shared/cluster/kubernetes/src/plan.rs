@@ -18,7 +18,7 @@ const RENEW_REQUESTED_ANNOTATION: &str = "picket.dev/renew-requested";
 /// Argo Rollouts restarts the pods that are older than this time, without a new release.
 const RESTART_AT_POINTER: &str = "/spec/restartAt";
 
-/// The verbs and kinds of all writes.
+/// The RBAC verb and kind of every write that an action can make.
 pub(super) const WRITE_PERMISSIONS: [(&str, Kind); 9] = [
     ("patch", Kind::Deployment),
     ("patch", Kind::HorizontalPodAutoscaler),
@@ -96,7 +96,8 @@ pub(super) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
     (managed == Some("false")).then_some("it is labelled picket.dev/managed=false")
 }
 
-/// Returns the fields that the work sets, without the stamp. `null` removes a field.
+/// Returns the fields that an action or undo sets, without the annotations for its id and fencing
+/// token. `null` removes a field.
 ///
 /// # Errors
 /// Returns a message if the object does not allow the work.
@@ -144,8 +145,8 @@ fn action_fields(
                 .pointer("/spec/replicas")
                 .and_then(Value::as_u64)
                 .unwrap_or(1);
-            // The limits were checked for an increase or a decrease. If the current number reverses
-            // the direction, this is a different action.
+            // The action was evaluated as scaling up or down. If the current replica count reverses
+            // that direction, it would be a different action.
             if (replicas > from) != (u64::from(*replicas) > existing) {
                 return Err(format!(
                     "it has {existing} replicas, but had {from} when the action was proposed"
@@ -252,8 +253,8 @@ fn action_fields(
     })
 }
 
-/// Returns the fields of an undo. The current object must still have the original action's stamp
-/// and every field that the action wrote [M5].
+/// Returns the fields that an undo restores. The object must still be annotated with the original
+/// action's id and have every value that the action wrote [M5].
 fn undo_fields(
     action: &Action,
     reading: &PlanInput,
@@ -427,7 +428,7 @@ mod tests {
         assert_eq!(
             fields["/spec/template/spec/initContainers/0/resources/limits/memory"],
             json!("1Gi"),
-            "a native sidecar"
+            "a native sidecar must be found among the init containers"
         );
         for limit_bytes in [0, 500, 1 << 20] {
             assert!(
@@ -474,7 +475,7 @@ mod tests {
                 from: 1
             })
             .is_err(),
-            "a scale-up would become a scale-down"
+            "a scale-up must not become a scale-down"
         );
     }
 
@@ -502,7 +503,7 @@ mod tests {
                 &before,
                 &json!({"metadata": {"uid": "other"}, "spec": {"a": 1}})
             ),
-            "created anew"
+            "a recreated object with another uid must count as changed"
         );
     }
 }

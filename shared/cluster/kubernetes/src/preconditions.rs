@@ -180,8 +180,8 @@ async fn capacity_violation<O: VersionedStore>(
     }
     let namespace = &action.service.namespace;
     let ranges = match list_related(objects, Kind::LimitRange, namespace).await {
-        // The limits are required only if the action changes resources. Other pods were accepted
-        // with the same resources before.
+        // Permission to list LimitRanges is required only if the action changes container
+        // resources. Otherwise the server has already accepted pods with the same resources.
         Err(PortError::Refused { .. }) if target_container_name(action).is_none() => Vec::new(),
         answer => answer?,
     };

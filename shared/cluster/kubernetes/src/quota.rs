@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(
             larger,
             BTreeMap::from([("limits.memory", gib), ("requests.memory", gib)]),
-            "a request that is not set is the limit"
+            "a missing request must default to the limit"
         );
         assert_eq!(
             additional_resources(&deployment(5, "512Mi"), &deployment(3, "512Mi")),
@@ -184,7 +184,7 @@ mod tests {
         assert_eq!(
             (of(3, Value::Null), of(4, Value::Null)),
             (Some(520.0), Some(32.0)),
-            "a quarter of three is none"
+            "three replicas must need an extra pod, because 25 % of 3 rounds down to 0"
         );
         assert_eq!(
             (
@@ -219,7 +219,7 @@ mod tests {
         assert!(full(json!({"memory": "8Gi"}), json!({"memory": "7500Mi"})).is_some());
         assert!(
             full(json!({"cpu": "8"}), json!({})).is_some(),
-            "not counted yet"
+            "a quota without a reported usage must count as used up"
         );
         assert_eq!(
             full(

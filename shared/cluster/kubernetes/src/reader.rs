@@ -26,7 +26,7 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The tier of a service without a `picket.dev/tier` label.
+/// The criticality tier of a service without a `picket.dev/tier` label.
 const DEFAULT_TIER: u8 = 2;
 
 /// Reads one cluster; read-only credentials are enough.
@@ -39,7 +39,8 @@ pub struct ObjectReader<O> {
     allowed_namespaces: Vec<String>,
 }
 
-/// The facts and readings of one service.
+/// A service with the state of its pods (`ServiceFacts`) and the settings of its workload
+/// (`Readings`).
 pub(super) type ServiceState = (ServiceId, ServiceFacts, Readings);
 
 /// Reads a real cluster.
@@ -317,7 +318,7 @@ fn labels_for_rules(workload: &Value) -> BTreeMap<String, String> {
     let mut own: Vec<_> = own
         .filter(|(key, _)| key != "tier" && key != "managed")
         .collect();
-    // If there are too many labels, keep the one that Picket itself evaluates.
+    // Sort the scale-to-zero label first, so that it is kept if there are too many labels.
     own.sort_by_key(|(key, _)| key != SCALE_TO_ZERO_LABEL);
     own.into_iter().take(LABELS_MAX).collect()
 }
@@ -363,8 +364,8 @@ fn autoscaler_of<'a>(
     })
 }
 
-/// Returns the readings that come from Kubernetes objects; usage, volumes and certificates come
-/// from telemetry. `sets` contains the workload's own revisions.
+/// Returns a workload's settings, such as replicas and container resources. Usage, volumes and
+/// certificates come from telemetry instead. `sets` contains the workload's own revisions.
 fn workload_readings(workload: &Value, sets: &[&Value]) -> Readings {
     let main = containers::main_container(workload);
     let resource = |pointer: &str| quantity::parse_json_field(main?.pointer(pointer)?);

@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(
             current_and_previous(&deployment, &sets[1..]),
             None,
-            "there is nothing else to go back to"
+            "there must be no previous revision if all earlier ones differ only by restarts"
         );
         let bare: Vec<Value> = (2..5)
             .map(
@@ -217,7 +217,7 @@ mod tests {
         assert_eq!(
             current_and_previous(&deployment, &bare.iter().collect::<Vec<_>>()),
             Some((4, 3)),
-            "templates were not kept"
+            "revisions without a stored template must count as different"
         );
     }
 }

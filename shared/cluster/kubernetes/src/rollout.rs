@@ -43,7 +43,8 @@ fn is_argo_busy(rollout: &Value) -> bool {
         || text_at(rollout, "/status/currentPodHash") != text_at(rollout, "/status/stableRS")
 }
 
-/// Returns whether Picket wrote the newest template. Its stamp then names the current generation.
+/// Returns whether Picket wrote the newest pod template, according to the
+/// `picket.dev/stamped-generation` annotation.
 pub(super) fn is_started_by_picket(workload: &Value) -> bool {
     let stamped = stamp::annotation_value(workload, stamp::STAMPED_GENERATION)
         .and_then(|generation| generation.parse().ok());
@@ -69,18 +70,18 @@ mod tests {
         let fenced = json!({ generation::FENCED_GENERATIONS: "4-5" });
         assert!(
             !is_in_progress(&deployment(5, 4, 3, fenced.clone())),
-            "the controller has not seen the fence, and need not"
+            "an unobserved generation that only a fence created must not count as a rollout"
         );
         assert!(
             is_in_progress_by_other_client(&deployment(5, 4, 3, json!({}))),
-            "another write may have changed the template"
+            "an unobserved generation from another client must count as its rollout"
         );
         assert!(is_in_progress_by_other_client(&deployment(5, 3, 3, fenced)));
         let ours = json!({ generation::FENCED_GENERATIONS: "4-5", stamp::STAMPED_GENERATION: "4" });
         assert!(is_started_by_picket(&deployment(5, 5, 1, ours.clone())));
         assert!(
             is_in_progress_by_other_client(&deployment(6, 6, 1, ours)),
-            "changed since"
+            "a generation after Picket's write must be attributed to another client"
         );
     }
 }

@@ -413,7 +413,8 @@ async fn write_succeeds_with_a_renewed_token_without_a_restart() {
     );
 
     std::fs::write(&file, "writes\n").unwrap();
-    // A file that has just changed may be incomplete, and is not read yet.
+    // Backdate the token file, because the client does not read a file that has just changed and
+    // may be incomplete.
     let a_minute_ago = SystemTime::now() - Duration::from_secs(60);
     file.as_file().set_modified(a_minute_ago).unwrap();
     executor.fence_all(FencingToken(9)).await.unwrap();

@@ -40,7 +40,7 @@ pub(super) fn annotation_value<'a>(object: &'a Value, key: &str) -> Option<&'a s
         .as_str()
 }
 
-/// Returns the token on an object.
+/// Returns the fencing token in an object's annotations.
 pub(super) fn fencing_token(object: &Value) -> Option<FencingToken> {
     annotation_value(object, FENCING_TOKEN)?
         .parse()
@@ -48,7 +48,7 @@ pub(super) fn fencing_token(object: &Value) -> Option<FencingToken> {
         .map(FencingToken)
 }
 
-/// Returns whether the object has this entry's stamp.
+/// Returns whether the object's action id annotation names this ledger entry.
 pub(super) fn is_stamped_by(object: &Value, entry: &EntryId) -> bool {
     annotation_value(object, ACTION_ID) == Some(entry.as_str())
 }
@@ -59,7 +59,8 @@ pub(super) fn rfc3339(at: Timestamp) -> Result<String, String> {
         .map_err(|e| format!("{at} is not a valid time: {e}"))
 }
 
-/// Returns the fields that stamp a write.
+/// Returns the annotations that mark a write as Picket's, including the action's id and fencing
+/// token.
 pub(super) fn stamp_fields(
     at: &ObjectRef,
     target: Option<&Value>,

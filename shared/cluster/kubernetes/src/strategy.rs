@@ -10,8 +10,8 @@ use serde_json::Value;
 /// The API server's default for `maxUnavailable` and `maxSurge`.
 const DEFAULT_SURGE_AND_UNAVAILABLE_PERCENT: u32 = 25;
 
-/// Returns the desired number of pods. The upper bound keeps a Deployment with an absurd number
-/// from blocking the reading of its cluster.
+/// Returns the desired number of pods, capped at `PODS_MAX` so that one huge replica count cannot
+/// block the observer's report on the whole cluster.
 pub(super) fn desired_replicas(workload: &Value) -> u32 {
     let desired = match workload::kind(workload) {
         Kind::DaemonSet => count_at(workload, "/status/desiredNumberScheduled").unwrap_or(0),
@@ -39,7 +39,8 @@ pub(super) fn max_unavailable(workload: &Value) -> Option<u32> {
     let (replicas, spec) = (desired_replicas(workload), &workload["spec"]);
     let rolling = &spec["updateStrategy"]["rollingUpdate"];
     let pods = match workload::kind(workload) {
-        // The field depends on a feature gate. Rounding up never underestimates.
+        // A StatefulSet's `maxUnavailable` depends on a feature gate. Round up, so that the result
+        // is never too low.
         Kind::StatefulSet => {
             PodsOrPercent::parse_or_default(&rolling["maxUnavailable"], PodsOrPercent::Pods(1))?
                 .rounded_up(replicas)

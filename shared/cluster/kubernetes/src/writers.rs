@@ -7,8 +7,9 @@ use super::{rollout, stamp};
 use picket_core::foreign::LastWrites;
 use serde_json::Value;
 
-/// Returns the last writes according to the server, corrected for Picket's own. Otherwise the
-/// previous owner of a field would appear to have changed it.
+/// Returns who last wrote the workload's replicas and template: Picket if it created the current
+/// generation, and otherwise `known`. `managedFields` never names Picket, because Picket gives up
+/// the ownership of its fields.
 pub(super) fn with_own_writes(workload: &Value, known: LastWrites) -> LastWrites {
     if !rollout::is_started_by_picket(workload) {
         return known;
@@ -60,7 +61,7 @@ mod tests {
         assert_eq!(
             with_own_writes(&deployment(5), known.clone()),
             known,
-            "changed since"
+            "a generation after Picket's write must not be attributed to Picket"
         );
     }
 

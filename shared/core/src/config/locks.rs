@@ -1,21 +1,23 @@
-//! Configuration of locks: the coordinator's leases, and an optional outer lock in etcd or Redis.
+//! Configuration of locks: the coordinator's leases, and an optional additional lock in etcd or
+//! Redis.
 
 use super::Span;
 use super::validate::ConfigProblem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Settings for leases and the optional outer lock.
+/// Settings for the coordinator's leases and the optional additional lock in etcd or Redis.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct DistributedLocks {
-    /// `raft` uses only the ledger's leases. `etcd` or `redis` adds an outer lock.
+    /// `raft` uses only the coordinator's leases. `etcd` or `redis` also takes a lock on that
+    /// server.
     pub provider: LockProvider,
-    /// Lifetime of a lease and of an outer lock, 1 to 3600 s.
+    /// Lifetime of a lease, and of a lock in etcd or Redis, 1 to 3600 s.
     pub ttl_seconds: u32,
-    /// Prefix of all outer lock keys, without a trailing slash.
+    /// Prefix of all lock keys in etcd or Redis, without a trailing slash.
     pub key_prefix: String,
-    /// Total timeout of one outer lock call, across all servers that it tries.
+    /// Total timeout of one call to etcd or Redis, across all servers that it tries.
     pub call_timeout: Span,
     /// Connection to etcd.
     pub etcd: EtcdServers,
@@ -40,11 +42,11 @@ impl Default for DistributedLocks {
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LockProvider {
-    /// Only the ledger's leases.
+    /// Only the coordinator's leases.
     Raft,
-    /// The ledger's leases and an etcd lock.
+    /// The coordinator's leases and an etcd lock.
     Etcd,
-    /// The ledger's leases and a Redis lock.
+    /// The coordinator's leases and a Redis lock.
     Redis,
 }
 
@@ -304,7 +306,7 @@ mod tests {
         assert_eq!(
             with(|l| l.redis.access.password_file = "p".into()),
             Vec::<String>::new(),
-            "Redis knows passwords without an account"
+            "a Redis password must be valid without a user name"
         );
         assert_eq!(
             with(|l| l.redis.access.client_key_file = "k".into()),

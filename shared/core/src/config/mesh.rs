@@ -1,4 +1,4 @@
-//! Addresses and credentials of the mesh's components.
+//! Addresses and credentials of Picket's components.
 
 use super::Span;
 use crate::ids::AgentKind;
@@ -28,9 +28,9 @@ pub struct Mesh {
     /// Hosts (`NAME:PORT`) that the dashboard accepts in addition to loopback, such as a published
     /// container port. The dashboard has no sign-in.
     pub dashboard_hosts: Vec<String>,
-    /// URL that receives pages by HTTP POST. If empty, pages are only logged.
+    /// URL that receives on-call pages by HTTP POST. If empty, pages are only logged.
     pub page_url: String,
-    /// Interval between checks of the baselines.
+    /// How often the agents compare telemetry with its baselines.
     pub look_interval: Span,
     /// The agents that are expected to run. A listed agent that sends no reports is shown as
     /// unhealthy.

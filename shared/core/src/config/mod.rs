@@ -1,5 +1,4 @@
-//! The configuration as a typed tree. The keys of the reference configuration keep their names, and
-//! Picket adds its own. Unknown keys are refused.
+//! The types of the configuration file. Unknown keys are rejected.
 
 mod collector;
 mod duration;
@@ -54,11 +53,11 @@ section! {
         orchestration: Orchestration = Orchestration::default(),
         /// The telemetry gateway.
         gateway: Gateway = Gateway::default(),
-        /// Timeouts and lifetimes of permits, evidence and facts.
+        /// Timeouts, and how long permits, evidence and observed cluster state stay valid.
         timing: Timing = Timing::default(),
         /// Where decisions and incidents are kept, and for how long.
         store: StoreSettings = StoreSettings::default(),
-        /// Addresses and credentials of the mesh's components.
+        /// Addresses and credentials of Picket's components.
         mesh: Mesh = Mesh::default(),
     }
 }
@@ -96,7 +95,7 @@ section! {
     Detection {
         /// Time constant of the fast baseline.
         baseline_window: Span = Span::from_s(15 * 60),
-        /// Distance from the baseline that counts as a breach, in standard deviations.
+        /// Distance from the baseline at which a value counts as anomalous, in standard deviations.
         anomaly_threshold_sigma: f64 = 3.0,
         /// Share of normal points that the Isolation Forest flags, 0..0.5.
         isolation_forest_contamination: f64 = 0.05,
@@ -123,14 +122,14 @@ section! {
     Diagnostics {
         /// The reasoner: `evidence` (built in), `anthropic` or `openai`.
         llm_provider: ReasonerProvider = ReasonerProvider::Evidence,
-        /// The provider's model. If the provider does not serve it, Picket names those that it
-        /// serves and diagnoses without it.
+        /// The name of the model. If the provider does not offer it, Picket lists the available
+        /// models and diagnoses without one.
         model: String = String::new(),
         /// Retrieval of runbooks and post-mortems.
         rag: Rag = Rag::default(),
         /// Validation of diagnoses.
         validation: Validation = Validation::default(),
-        /// Model endpoints and spending caps.
+        /// Endpoints and spending limits of language models.
         models: Models = Models::default(),
     }
 }
@@ -190,8 +189,8 @@ pub enum Compression {
 section! {
     /// Validation of diagnoses.
     Validation {
-        /// A second model that answers independently of the first. If empty, only the structural
-        /// checks run.
+        /// A second model that answers independently of the first. If empty, a diagnosis is only
+        /// checked against the service graph and the evidence.
         second_opinion_model: String = String::new(),
         /// Provider of the second model. By default, names that start with `claude` use Anthropic's
         /// API and all others an OpenAI-compatible one.
@@ -216,7 +215,7 @@ section! {
 section! {
     /// Disruption limits.
     Policies {
-        /// Share of a fleet that may be disrupted at once, above 0 and at most 0.25.
+        /// Share of a cluster's pods that may be disrupted at once, above 0 and at most 0.25.
         max_fleet_restart_ratio: f64 = 0.10,
         /// Minimum number of minutes between two actions of the same kind on one service.
         cooldown_window_minutes: u32 = 5,
@@ -255,20 +254,21 @@ pub enum GitOps {
 section! {
     /// Autonomy, approvals and locks.
     Orchestration {
-        /// Promotion of agents to higher phases.
+        /// Promotion of agents to higher autonomy phases.
         phased_rollout: PhasedRollout = PhasedRollout::default(),
         /// Chat, paging and approvals.
         chatops: ChatOps = ChatOps::default(),
-        /// Leases and the optional outer lock.
+        /// The coordinator's leases and the optional additional lock in etcd or Redis.
         distributed_locks: DistributedLocks = DistributedLocks::default(),
     }
 }
 
 section! {
-    /// Promotion of agents to higher phases.
+    /// Promotion of agents to higher autonomy phases.
     PhasedRollout {
-        /// Upper limit on the phase of all agents: `observe`, `assist` or `autonomous`. Agents keep
-        /// the phase that they have earned. The dashboard applies a new value when it starts.
+        /// Highest autonomy phase in which any agent may act: `observe`, `assist` or `autonomous`.
+        /// It does not change the phase that an agent has earned. The dashboard applies a new value
+        /// when it starts.
         #[serde(skip_serializing_if = "Option::is_none")]
         current_phase: Option<Phase> = None,
         /// Accuracy required for a promotion, 0..1.
@@ -309,11 +309,11 @@ section! {
         keep_decisions: Span = Span::from_s(400 * 86_400),
         /// How long incidents are kept after their last change, 1d to 3650d.
         keep_incidents: Span = Span::from_s(90 * 86_400),
-        /// How long measures in steps of one minute are kept, 1d to 3650d.
+        /// How long metric summaries at a resolution of one minute are kept, 1d to 3650d.
         keep_measures_1m: Span = Span::from_s(86_400),
-        /// How long measures in steps of ten minutes are kept, 1d to 3650d.
+        /// How long metric summaries at a resolution of ten minutes are kept, 1d to 3650d.
         keep_measures_10m: Span = Span::from_s(7 * 86_400),
-        /// How long measures in steps of one hour are kept, 1d to 3650d.
+        /// How long metric summaries at a resolution of one hour are kept, 1d to 3650d.
         keep_measures_60m: Span = Span::from_s(35 * 86_400),
         /// How long the copy of the audit records is kept, 1d to 3650d.
         keep_audit: Span = Span::from_s(400 * 86_400),
@@ -349,7 +349,7 @@ impl Config {
         }
     }
 
-    /// Returns the conditions for a promotion.
+    /// Returns the requirements for promoting an agent to a higher autonomy phase.
     #[must_use]
     pub fn gate_rule(&self) -> GateRule {
         let rollout = &self.orchestration.phased_rollout;

@@ -111,7 +111,7 @@ pub fn provider_of(model: &str) -> ReasonerProvider {
 /// Maximum duration of the diagnosis of one incident, including two calls.
 const DEADLINE_MAX_MS: i64 = 30_000;
 const DEADLINE_MIN_MS: i64 = 1_000;
-/// A cap above this is refused, because it is probably a typing error.
+/// A higher spending limit is rejected, because it is probably a typing error.
 const SPENDING_CAP_MAX_USD: f64 = 10_000.0;
 
 impl Models {

@@ -5,31 +5,32 @@ use super::validate::ConfigProblem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Timeouts and lifetimes of permits, evidence and facts, measured on the coordinator's clock.
+/// Timeouts, and how long permits, evidence and observed cluster state stay valid. All are measured
+/// on the coordinator's clock.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Timing {
-    /// Time within which a permit must be claimed.
+    /// Time within which the actuator must claim a permit, or the permit expires.
     pub permit_ttl: Span,
-    /// Time within which a claimed action must be reported.
+    /// Time within which the actuator must report the result of an action that it has claimed.
     pub act_deadline: Span,
-    /// Maximum age of the evidence when an action is claimed.
+    /// Maximum age of a diagnosis's evidence when the actuator claims the action.
     pub evidence_ttl: Span,
     /// How long an action waits for approval.
     pub approval_ttl: Span,
     /// Time within which the agent must refresh its evidence after an approval.
     pub refresh_ttl: Span,
-    /// Maximum age of the facts when an action is claimed.
+    /// Maximum age of the observer's cluster snapshot when the actuator claims an action.
     pub facts_ttl: Span,
     /// How long a cluster must be observed without interruption before Picket acts on it.
     pub warmup: Span,
     /// How long a proposal may wait in the queue for a lease.
     pub queue_ttl: Span,
-    /// How long a merged change may take to be synced.
+    /// How long the GitOps controller may take to sync a merged change to the cluster.
     pub sync_ttl: Span,
-    /// How often the observer posts facts.
+    /// How often the observer sends a cluster snapshot to the coordinator.
     pub facts_period: Span,
-    /// Timeout of one write (w).
+    /// Timeout of one write by the actuator (w).
     pub write_timeout: Span,
     /// Largest jump of the replicated clock at a leader change (ε).
     pub clock_jump: Span,
@@ -37,7 +38,7 @@ pub struct Timing {
     pub clock_drift: f64,
     /// Expected duration of a leader election.
     pub election: Span,
-    /// Longest delay of a message.
+    /// Longest network delay that is assumed for a message between components.
     pub message_delay: Span,
     /// Longest interval between two backups of the coordinator (`picket backup`).
     pub backup_period: Span,
@@ -71,7 +72,8 @@ impl Default for Timing {
 
 impl Timing {
     /// Returns how long after first sending a claim the actuator may still start a write. Such a
-    /// write finishes before `act_deadline`, even if clocks drift and the replicated clock jumps.
+    /// write finishes before `act_deadline`, even if clocks drift and the coordinator's clock jumps
+    /// at a leader change.
     #[must_use]
     pub fn actuator_deadline_ms(&self) -> i64 {
         let rho = self.clock_drift;
@@ -81,9 +83,9 @@ impl Timing {
         (room / (1.0 + rho)).floor() as i64
     }
 
-    /// Checks the rules between the durations. `lease_ttl_ms` comes from
-    /// `distributed_locks.ttl_seconds`. `outer_lock_ms` is the time that taking an outer lock may
-    /// need (0 without one).
+    /// Checks that the durations are consistent with each other. `lease_ttl_ms` comes from
+    /// `distributed_locks.ttl_seconds`. `outer_lock_ms` is the time needed to acquire the etcd or
+    /// Redis lock, or 0 if there is none.
     pub(super) fn check(
         &self,
         lease_ttl_ms: i64,
@@ -156,7 +158,8 @@ impl Timing {
                 self.facts_ttl
             ),
         );
-        // One backup may fail, and the action may have been claimed just before the previous one.
+        // The journal must cover two backup periods, because one backup may fail, plus the duration
+        // of an action that was claimed just before the last good backup.
         let journal_min = 2 * self.backup_period.ms() + self.act_deadline.ms();
         must(
             self.journal_age.ms() >= journal_min,

@@ -274,7 +274,7 @@ mod tests {
             assert_eq!(
                 invalid_keys(&config) == ["detection.idle_window"],
                 refused,
-                "{days} days"
+                "wrong validation result for an idle window of {days} days"
             );
         }
     }
@@ -331,13 +331,13 @@ mod tests {
         assert_eq!(
             invalid_keys(&config),
             Vec::<String>::new(),
-            "enough without an outer lock"
+            "this permit TTL must be valid without an etcd or Redis lock"
         );
         config.orchestration.distributed_locks.provider = LockProvider::Etcd;
         assert_eq!(
             invalid_keys(&config),
             ["timing.permit_ttl"],
-            "acquiring an outer lock uses part of the permit's TTL"
+            "the permit TTL must also cover the time to acquire the etcd or Redis lock"
         );
     }
 }

@@ -251,7 +251,7 @@ fn respects_pod_disruption_budget() {
                 Wording::Current
             )
             .is_empty(),
-            "{free:?} asks no budget"
+            "a PodDisruptionBudget must not block {free:?}"
         );
     }
 }
@@ -282,7 +282,7 @@ fn a_rollout_costs_what_its_strategy_takes_down() {
         assert_eq!(
             cost(RolloutCost::Strategy, &restart),
             by_strategy,
-            "{ready} ready, {kept_ready:?} kept"
+            "wrong cost with {ready} ready pods, of which {kept_ready:?} stay ready"
         );
         assert_eq!(cost(RolloutCost::Quarter, &restart), 2);
         assert_eq!(
@@ -330,11 +330,11 @@ fn blast_radius_does_not_apply_if_enough_pods_stay_ready() {
         assert_eq!(
             reaches(ready, kept, &action, RolloutCost::Strategy),
             is_refused,
-            "{ready} ready, {kept:?} kept: {action:?}"
+            "wrong result for {action:?} with {ready} ready pods, of which {kept:?} stay ready"
         );
         assert!(
             reaches(ready, kept, &action, RolloutCost::Quarter),
-            "nodes of older releases decide so: {action:?}"
+            "the rules of older releases must refuse {action:?}"
         );
     }
 }

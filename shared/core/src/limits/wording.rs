@@ -1,14 +1,17 @@
-//! Messages of the coordinator whose text depends on the rule level.
+//! Messages of the coordinator whose text depends on the version of the state machine's rules (the
+//! rule level).
 //!
 //! Refusals and notes are part of the replicated state. A log must replay to the same bytes in
-//! every version, so a text cannot change once its rule level is released.
+//! every release, so a text cannot change once its rule level is released.
 
-/// Selects the text of a message. Each message is a method of this type.
+/// Chooses between the legacy and the current text of the coordinator's messages, so that an old
+/// Raft log replays to the same state. Each message is a method of this type.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Wording {
-    /// Rule levels 1 to 4.
+    /// The texts of versions 1 to 4 of the state machine's rules.
     Legacy,
-    /// Rule level 5 and later, and all uses outside the replicated state.
+    /// The texts of version 5 and later of the state machine's rules. Code outside the replicated
+    /// state always uses these.
     Current,
 }
 

@@ -57,8 +57,8 @@ pub struct Readings {
     /// share one).
     #[serde(default)]
     pub pools_full: Option<(u32, u32, Option<String>)>,
-    /// The time of the last report about the requests that the service handles, and the usual time
-    /// between two reports in ms. Later requests are not known yet.
+    /// When the service's request metrics were last reported, and the usual time between two
+    /// reports in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests_reported: Option<(Timestamp, i64)>,
 }

@@ -2,11 +2,13 @@
 
 use picket_core::time::Timestamp;
 
-/// Heartbeats closer together than this are duplicates from a pair of servers.
+/// Heartbeat alerts that arrive closer together than this are duplicates from replicated Prometheus
+/// servers.
 const HEARTBEAT_INTERVAL_MIN_MS: i64 = 30_000;
 /// Number of missed heartbeats that are tolerated.
 const MISSED_HEARTBEATS_MAX: i64 = 3;
-/// Minimum timeout, long enough for a restart of the sender.
+/// Minimum time after which a heartbeat alert counts as missing. It allows for a restart of the
+/// sender.
 const TIMEOUT_MIN_MS: i64 = 5 * 60_000;
 /// Timeout while the interval is unknown. Alertmanager is often configured to repeat alerts every
 /// twelve hours.
@@ -76,7 +78,7 @@ mod tests {
         assert_eq!(
             heartbeat.missing_since(minutes(600)),
             None,
-            "it may come twice a day"
+            "a heartbeat with an unknown interval must not count as missing after ten hours"
         );
         for m in [5, 10, 15] {
             heartbeat.record_arrival(minutes(m));
@@ -88,10 +90,14 @@ mod tests {
             Some(minutes(15).plus_ms(2_000))
         );
         heartbeat.record_arrival(minutes(600));
-        assert_eq!(heartbeat.missing_since(minutes(601)), None, "it is back");
+        assert_eq!(
+            heartbeat.missing_since(minutes(601)),
+            None,
+            "a heartbeat that arrives again must no longer count as missing"
+        );
         assert!(
             heartbeat.missing_since(minutes(640)).is_some(),
-            "ten hours of silence are not usual now"
+            "one long outage must not become the usual heartbeat interval"
         );
         heartbeat.record_arrival(minutes(641));
         heartbeat.mark_resolved(minutes(642));

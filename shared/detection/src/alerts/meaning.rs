@@ -114,7 +114,7 @@ pub(super) fn symptom_of(name: &str, is_about_node: bool) -> Symptom {
         .find(|(_, names)| names.iter().any(is_named))
         .map_or(Symptom::AlertFiring, |(symptom, _)| *symptom);
     match found {
-        // The node's exporter does not answer.
+        // A missing replica on a node means that the node's exporter does not answer.
         Symptom::ReplicasUnavailable if is_about_node => Symptom::NodeUnavailable,
         Symptom::NodeUnavailable if !is_about_node => Symptom::ReplicasUnavailable,
         found => found,

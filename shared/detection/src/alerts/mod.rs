@@ -20,7 +20,8 @@ use picket_core::signal::{LogRecord, Resource, Signal};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// Maximum number of firing alerts, of resolved alerts and of heartbeats, each.
+/// Limit that applies separately to the numbers of firing alerts, resolved alerts and heartbeat
+/// alerts.
 const ALERTS_MAX: usize = 10_000;
 /// Alertmanager repeats a firing alert every few hours. An alert that is not repeated for this long
 /// counts as resolved.
@@ -55,7 +56,7 @@ struct FiringAlert {
 }
 
 impl FiringAlert {
-    /// Returns false for risks that a failed node does not explain.
+    /// Returns false for alerts about disks and certificates, which a node failure does not cause.
     const fn can_result_from_node_failure(&self) -> bool {
         !matches!(
             self.symptom,

@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Pods that became unavailable within this time of a node failure are attributed to it. Rules wait
 /// up to 15 minutes before they fire.
 const FAILURE_WINDOW_MS: i64 = 30 * 60_000;
-/// Like `FAILURE_WINDOW_MS`, for warnings from unknown rules.
+/// A warning from an unknown alert rule is attributed to a node failure if it began within this
+/// time of it.
 const UNKNOWN_WARNING_WINDOW_MS: i64 = 10 * 60_000;
 
 /// A node that is not ready.

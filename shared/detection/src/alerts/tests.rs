@@ -188,7 +188,7 @@ fn alert_opens_and_resolves_one_incident() {
     assert_eq!(
         bench.ids.len(),
         1,
-        "sent again and again it is the same incident"
+        "repeated notifications of an alert must belong to one incident"
     );
     bench.send_resolved(std::slice::from_ref(&alert));
     let events = bench.run_for_seconds(60);
@@ -206,7 +206,11 @@ fn alert_opens_and_resolves_one_incident() {
         ..alert
     }]);
     bench.run_for_seconds(10);
-    assert_eq!(bench.open_incidents().len(), 1, "it fires anew");
+    assert_eq!(
+        bench.open_incidents().len(),
+        1,
+        "an alert that fires again must open an incident"
+    );
 }
 
 #[test]
@@ -290,7 +294,7 @@ fn groups_alerts_by_workload() {
     assert_eq!(
         bench.open_incidents()[0].symptoms(),
         [Symptom::AlertFiring],
-        "what is resolved is no evidence any more"
+        "resolved alerts must be removed from the incident's symptoms"
     );
     assert_eq!(bench.ids.len(), 1);
 }
@@ -373,7 +377,7 @@ fn node_failure_is_one_incident() {
         bench.run_for_seconds(30);
         let [incident] = &bench.open_incidents()[..] else {
             panic!(
-                "late: {late}, {:?}",
+                "expected one incident (node alert delayed: {late}), got {:?}",
                 bench
                     .open_incidents()
                     .iter()
@@ -387,7 +391,7 @@ fn node_failure_is_one_incident() {
                 incident.services.len()
             ),
             ("east//Node/worker-3", 36),
-            "late: {late}"
+            "the incident must be attributed to the node (node alert delayed: {late})"
         );
         assert_eq!(
             (incident.severity, incident.fingerprint.as_str()),
@@ -397,13 +401,24 @@ fn node_failure_is_one_incident() {
         // The node recovers first, and the workloads follow.
         bench.send_resolved(&alerts[..1]);
         bench.run_for_seconds(120);
-        assert_eq!(bench.open_incidents().len(), 1, "late: {late}");
+        assert_eq!(
+            bench.open_incidents().len(),
+            1,
+            "one incident must stay open after the node recovers (node alert delayed: {late})"
+        );
         bench.send_resolved(&alerts[1..20]);
         bench.run_for_seconds(120);
-        assert_eq!(bench.open_incidents().len(), 1, "late: {late}");
+        assert_eq!(
+            bench.open_incidents().len(),
+            1,
+            "one incident must stay open while some alerts fire (node alert delayed: {late})"
+        );
         bench.send_resolved(&alerts);
         bench.run_for_seconds(60);
-        assert!(bench.open_incidents().is_empty(), "late: {late}");
+        assert!(
+            bench.open_incidents().is_empty(),
+            "the incident must be resolved with its last alert (node alert delayed: {late})"
+        );
     }
 }
 

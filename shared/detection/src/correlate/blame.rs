@@ -21,7 +21,7 @@ const TIMEOUT_LATENCY_FACTOR: f64 = 3.0;
 /// If a caller waits longer than this multiple of the latency that the callee measures, the delay
 /// arises between them.
 const EXCESS_LATENCY_FACTOR: f64 = 3.0;
-/// Maximum number of calls that are followed.
+/// Maximum number of hops from caller to callee in the search for a root cause.
 const CALLS_FOLLOWED_MAX: usize = 32;
 
 /// The anomalies of one service. `own` is true if one of them cannot be caused by a callee.
@@ -63,7 +63,7 @@ impl<'a> RootCauseFinder<'a> {
         {
             let entry = by_service.entry(&anomaly.service).or_default();
             entry.anomalies.push(anomaly);
-            // The onset is that of the measured anomalies. An alert rule waits before it fires, and
+            // Alerts do not count for the onset, because an alert rule waits before it fires, and
             // may have been firing for days.
             if anomaly.alert_level().is_none() {
                 entry.onset = Some(entry.onset.map_or(anomaly.onset, |o| o.min(anomaly.onset)));

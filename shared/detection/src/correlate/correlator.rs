@@ -17,9 +17,10 @@ use tracked::{TrackedIncident, anomaly_key, incident_fingerprint, root_symptom};
 
 /// A cause may be detected this much later than its effect, because detection evaluates windows.
 const CAUSE_DETECTION_LAG_MS: i64 = 30_000;
-/// Longest reporting interval to which the timeouts adapt.
+/// Incident timeouts grow with the services' reporting interval, up to an interval of this length.
 const REPORTING_INTERVAL_MAX_MS: i64 = 600_000;
-/// Maximum time to wait for a callee's own report.
+/// Maximum time to wait for a callee's own metrics before opening an incident for its callers'
+/// anomalies.
 const CALLEE_REPORT_WAIT_MAX_MS: i64 = 120_000;
 /// Resolved incidents remembered for reopening.
 const RESOLVED_INCIDENTS_KEPT_MAX: usize = 200;
@@ -136,7 +137,7 @@ impl Correlator {
     }
 
     /// Extends the timeouts to suit the interval at which services report their requests
-    /// ([`crate::Detector::interval_ms`]).
+    /// ([`crate::Detector::median_request_report_interval_ms`]).
     pub fn set_reporting_interval(&mut self, interval_ms: i64) {
         let interval_ms = interval_ms.clamp(0, REPORTING_INTERVAL_MAX_MS);
         let (configured, settings) = (&self.configured, &mut self.settings);
@@ -318,7 +319,8 @@ impl Correlator {
         let cause = self.open.iter_mut().find(|o| {
             o.subject.is_none()
                 && o.incident.services.contains(root)
-                // Only direct and indirect callers can be affected.
+                // A recovering service can still affect only itself and its direct and indirect
+                // callers.
                 && (root == &o.incident.service || graph.dependants(&o.incident.service).contains_key(root))
                 && seen.since_ms(o.root_seen) < settings.quiet_ms
                 && anomaly.onset <= o.root_seen.plus_ms(settings.settle_ms)
@@ -369,7 +371,8 @@ impl Correlator {
             let young =
                 is_node || now.since_ms(open.incident.opened_at) <= self.settings.dedup_window_ms;
             if !young {
-                // An old incident keeps its root and its anomalies.
+                // An incident older than the deduplication window keeps its root cause service and
+                // its anomalies.
                 for root in roots
                     .iter_mut()
                     .filter(|(from, _)| **from == service)
@@ -509,8 +512,8 @@ impl Correlator {
         now.since_ms(since) < self.settings.settle_ms || !is_current
     }
 
-    /// Adds each context anomaly to the incident of its service, or else to the nearest one within
-    /// `group_hops`. Context never opens an incident or keeps one open.
+    /// Adds each anomaly that only provides context to the incident of its service, or else to the
+    /// nearest one within `group_hops`. Such an anomaly never opens an incident or keeps one open.
     fn attach_context_anomalies(
         &mut self,
         anomalies: &[Anomaly],
@@ -560,7 +563,7 @@ impl Correlator {
         }
     }
 
-    /// Resolves quiet incidents and removes old resolved ones.
+    /// Resolves incidents that have had no anomaly for `quiet_ms`, and forgets old resolved ones.
     fn resolve_quiet_incidents(
         &mut self,
         graph: &ServiceGraph,

@@ -1,5 +1,5 @@
-//! Makes a failed node the root of its workloads' incidents, even if those workloads call each
-//! other.
+//! Makes a failed node the root cause of its workloads' incidents, even if those workloads call
+//! each other.
 
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::ServiceId;
@@ -9,8 +9,8 @@ pub(super) fn is_node(id: &ServiceId) -> bool {
     id.kind() == Some("Node")
 }
 
-/// Makes each node the root of the workloads whose alerts name it. A node identified by its address
-/// points to the same node by name.
+/// Makes each failed node the root cause of the workloads whose alerts name it. If a node is known
+/// both by IP address and by name, the name is used.
 pub(super) fn assign_node_roots(anomalies: &[Anomaly], roots: &mut BTreeMap<ServiceId, ServiceId>) {
     let taken_down = || {
         anomalies

@@ -165,7 +165,7 @@ fn a_fault_downstream_is_one_incident_rooted_at_the_callee() {
     assert_eq!(
         (incident.onset, incident.opened_at, incident.severity),
         (at_second(0), at_second(10), Severity::Two),
-        "four services"
+        "an incident that degrades four services must have severity 2"
     );
     assert_eq!(incident.fingerprint, "east/shop/db|latency_high");
     assert!(
@@ -246,7 +246,7 @@ fn one_caller_implicates_unmonitored_callee() {
         bench.ingest_as_seen_at(0, complaints);
         assert!(
             bench.open_incidents().is_empty(),
-            "the callee may still report"
+            "no incident must open while the callee's own metrics may still arrive"
         );
         bench.ingest_as_seen_at(5, complaints);
         bench
@@ -262,7 +262,7 @@ fn one_caller_implicates_unmonitored_callee() {
     assert_eq!(
         named(&["cart", "db"], &[slow_calls_anomaly("cart", "db", 0)]),
         ["cart"],
-        "db reports normal latency, so the network is slow"
+        "a callee that reports normal latency must not be blamed for slow calls"
     );
     assert_eq!(
         named(
@@ -273,7 +273,7 @@ fn one_caller_implicates_unmonitored_callee() {
             ]
         ),
         ["web"],
-        "what both have in common"
+        "the caller must be blamed if its calls to two callees are slow"
     );
     let outside = Anomaly {
         peer: Some(ServiceId::new("east", "", "api.partner.example")),
@@ -403,7 +403,7 @@ fn handles_cycles_and_other_clusters() {
             .map(|i| i.service.name.as_str())
             .collect::<Vec<_>>(),
         ["b"],
-        "who showed it first"
+        "in a call cycle, the service with the earliest anomaly must be blamed"
     );
 }
 
@@ -414,14 +414,17 @@ fn stale_dependency_anomaly_opens_nothing() {
     for s in [5, 10, 15] {
         assert!(
             bench.ingest(s, std::slice::from_ref(&complaint)).is_empty(),
-            "last seen at 0, told at {s}"
+            "an anomaly last seen at 0 s must not open an incident at {s} s"
         );
     }
     bench.ingest_as_seen_at(20, std::slice::from_ref(&complaint));
-    assert_eq!(bench.open_incidents().len(), 1, "it is back");
+    assert_eq!(
+        bench.open_incidents().len(),
+        1,
+        "an anomaly that is seen again must open an incident"
+    );
 }
 
-/// Returns the anomaly of an alert.
 fn alert_anomaly(service: &str, symptom: Symptom, name: &str, onset_s: i64) -> Anomaly {
     Anomaly {
         detector: DetectorKind::Alert,
@@ -439,7 +442,8 @@ fn alert_joins_incident_of_cause() {
         anomaly("cart", Symptom::LatencyHigh, 0),
     ];
     bench.ingest_as_seen_at(10, &measured);
-    // The rule fires after five minutes, which becomes its onset.
+    // The alert rule fires after five minutes, so the alert's onset is that much later than the
+    // fault's.
     let alerts = [
         alert_anomaly("cart", Symptom::AlertFiring, "CartSlow", 300),
         alert_anomaly("cart", Symptom::CpuHigh, "CPUThrottlingHigh", 300),
@@ -494,7 +498,7 @@ fn sustained_cpu_saturation_opens_incident() {
     for s in [5, 60, 300, 595] {
         assert!(
             bench.ingest_as_seen_at(s, &busy).is_empty(),
-            "load comes and goes: {s} s"
+            "high CPU use for only {s} s must not open an incident"
         );
     }
     assert!(

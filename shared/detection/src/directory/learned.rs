@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 const NAMES_MAX: usize = 20_000;
 /// Maximum number of workloads per name.
 const WORKLOADS_PER_NAME_MAX: usize = 8;
-/// A workload loses a name if another workload has used it this much more recently.
+/// A service name stops referring to a workload once another workload has used it this much more
+/// recently.
 const NAME_EXPIRY_MS: i64 = 3_600_000;
 
 /// For each name, the workloads that used it and when they last did.

@@ -91,8 +91,8 @@ pub(super) fn workload_from_pod_name(
     }
 }
 
-/// Returns the DeploymentConfig that may own a pod named `NAME-NUMBER-xxxxx`, which [`of_pod`]
-/// cannot distinguish from a pod of the DaemonSet `NAME-NUMBER`.
+/// Returns the DeploymentConfig that may own a pod named `NAME-NUMBER-xxxxx`, which
+/// [`workload_from_pod_name`] cannot distinguish from a pod of the DaemonSet `NAME-NUMBER`.
 pub(super) fn as_deployment_config(guessed: &ServiceId) -> Option<ServiceId> {
     let (name, number) = guessed.workload_name().rsplit_once('-')?;
     (guessed.kind() == Some("DaemonSet") && is_all_digits(number)).then(|| {

@@ -86,7 +86,8 @@ fn event_object_resource(log: &LogRecord) -> Option<Resource> {
     Some(about)
 }
 
-/// Returns the resource of a program that a connector identifies only by its service name.
+/// Returns the resource of a program that an OpenTelemetry Collector connector identifies only by
+/// its service name.
 fn resource_with_name(sent: &Resource, name: &str) -> Resource {
     let service = ServiceId {
         name: name.to_owned(),

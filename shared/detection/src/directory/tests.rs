@@ -132,7 +132,7 @@ fn shared_name_resolves_to_no_workload() {
     assert_eq!(
         resolve(&sent_resource(service_id("", "db"), None, &[])),
         Err(UnattributedReason::SharedName),
-        "one in each of two namespaces"
+        "a name that exists in two namespaces must be ambiguous"
     );
     assert_eq!(
         resolve(&sent_resource(service_id("", ""), Some("db-0"), &[])),
@@ -145,7 +145,7 @@ fn shared_name_resolves_to_no_workload() {
     assert_eq!(
         resolve(&sent_resource(service_id("team-a", "postgres"), None, &[])),
         Ok(service_id("shop", "StatefulSet/db")),
-        "no namespace of this cluster"
+        "a name in an unknown namespace must be looked up in all namespaces"
     );
 }
 
@@ -223,7 +223,7 @@ fn learns_service_name_from_pod() {
     assert_eq!(
         directory.resolve(&logs),
         Ok(service_id("shop", "cart")),
-        "the other has not used it for an hour"
+        "a workload must lose a service name that it has not used for an hour"
     );
 }
 
@@ -245,7 +245,7 @@ fn forgets_names_of_changed_or_removed_workloads() {
     assert_eq!(
         directory.resolve(&sent_resource(service_id("shop", "backend"), None, &[])),
         Ok(service_id("shop", "cart")),
-        "no longer shared"
+        "an alias must resolve once only one workload has it"
     );
     directory.update(WorkloadNames {
         workload: service_id("shop", "cart"),

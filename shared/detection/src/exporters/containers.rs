@@ -35,7 +35,7 @@ type ContainerKey = (String, String, String);
 #[derive(Clone, Debug, Default)]
 struct Container {
     restarts: Option<f64>,
-    /// The latest restart, held back until its reason arrives.
+    /// The latest restart count, which is not emitted until the termination reason arrives.
     unexplained: Option<MetricPoint>,
     /// Time of the last sample with a termination reason, and whether that reason was `OOMKilled`.
     ended: Option<(Timestamp, bool)>,

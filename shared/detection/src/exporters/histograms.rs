@@ -53,8 +53,8 @@ struct HistogramFamilyState {
 pub(super) struct RequestHistogramBuilder {
     families: BTreeMap<PodFamilyKey, HistogramFamilyState>,
     series: usize,
-    /// The family that reports the requests that a pod serves or sends, and the time of its last
-    /// histogram.
+    /// The metric family that is used for the requests that a pod serves or sends, and the time of
+    /// its last histogram.
     preferred: BTreeMap<(String, String, &'static str), (usize, Timestamp)>,
     pub left_out: u64,
 }

@@ -40,8 +40,8 @@ pub struct PrometheusSampleConverter {
 }
 
 impl PrometheusSampleConverter {
-    /// Returns the points that this signal completes. Returns `None` if the signal is not a
-    /// Prometheus sample and needs no conversion.
+    /// Returns the metric points for which this signal was the last missing sample. Returns `None`
+    /// if the signal is not a Prometheus sample and needs no conversion.
     pub fn convert_signal(&mut self, signal: &Signal) -> Option<Vec<MetricPoint>> {
         let Signal::Metric(point) = signal else {
             return None;

@@ -22,7 +22,7 @@ const IGNORED_MOUNTS: [&str; 5] = [
 ];
 const READ_ONLY_FILESYSTEMS: [&str; 3] = ["squashfs", "iso9660", "erofs"];
 
-/// Meaning of an object series.
+/// Meaning of a Prometheus series about a workload, volume, node, database, queue or SLO.
 #[derive(Copy, Clone, Debug)]
 pub(super) enum ObjectSeriesKind {
     /// Number of pods of a workload. The fields are the label with the workload's name, the
@@ -53,7 +53,7 @@ pub(super) enum ObjectSeriesKind {
     Total,
 }
 
-/// Latest Pyrra values of one objective.
+/// The latest values that Pyrra reported for one service level objective.
 #[derive(Copy, Clone, Debug, Default)]
 struct PyrraObjectiveValues {
     target: Option<f64>,
@@ -248,7 +248,8 @@ impl ObjectMetricConverter {
     }
 }
 
-/// Returns a resource that is used only if a workload or a Service with this name is known.
+/// Returns a resource with this service name, marked so that the detector ignores it unless a
+/// workload or Service of that name is known.
 fn named_resource(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource {
     let mut resource = sample.resource(namespace, None);
     name.clone_into(&mut resource.service.name);

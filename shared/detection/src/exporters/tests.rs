@@ -265,7 +265,7 @@ fn restart_includes_reason_in_either_order() {
     ]);
     assert_eq!(
         without[1], "60 k8s.container.restarts shop/cart-1 cart 5",
-        "no reason came with it"
+        "a restart must be emitted at the next scrape even if its reason is missing"
     );
 }
 

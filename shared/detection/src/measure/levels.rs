@@ -196,7 +196,7 @@ mod tests {
         }
         assert!(
             is_error_line("INFO so it says", 17) && !is_error_line("ERROR so it says", 9),
-            "a severity that was sent counts"
+            "the record's severity must take precedence over the level in its text"
         );
     }
 }

@@ -1,6 +1,7 @@
-//! Maps the names, units and attributes of all emitters to a short list of measures.
+//! Maps the metric names, units and attributes of all supported telemetry sources to a short list
+//! of quantities ([`Measure`]).
 //!
-//! Later steps of detection use only these measures. The names come from the emitters'
+//! Later steps of detection use only these quantities. The names come from the sources'
 //! documentation and from recordings.
 
 mod calls;
@@ -23,7 +24,7 @@ pub(crate) use spans::{SpanCall, span_call};
 
 use picket_core::signal::{MetricPoint, MetricValue};
 
-/// What a point measures.
+/// The quantity that a metric point measures, whatever name its sender uses for it.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Measure {
     /// CPU that a container uses, in cores.
@@ -89,7 +90,7 @@ pub enum Measure {
 }
 
 impl Measure {
-    /// Returns true if the measure adds detail to an incident but does not indicate a fault by
+    /// Returns true if this quantity adds detail to an incident but does not indicate a fault by
     /// itself.
     #[must_use]
     pub const fn is_supporting_detail(self) -> bool {
@@ -107,7 +108,7 @@ impl Measure {
     }
 }
 
-/// A value of a measure, in its unit.
+/// The value of a recognised metric, converted to the standard unit of its quantity.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub struct MeasureReading<'a> {
     pub measure: Measure,
@@ -124,11 +125,11 @@ pub struct MeasureReading<'a> {
 pub enum MetricMeaning<'a> {
     /// Calls that were served or sent.
     Calls(CallMetric<'a>),
-    /// A value of a measure.
+    /// The value of a known quantity, such as memory use.
     Reading(MeasureReading<'a>),
-    /// Another metric of the same emitter provides better information.
+    /// The metric is ignored, because another one from the same sender provides better information.
     Redundant,
-    /// The emitter is not known.
+    /// The metric is not recognised.
     Unknown,
 }
 
@@ -186,7 +187,7 @@ fn first_attribute<'a>(point: &'a MetricPoint, keys: &[&str]) -> Option<&'a str>
     keys.iter().find_map(of).filter(|text| !text.is_empty())
 }
 
-/// Returns the factor that converts `unit` to the unit of the measure.
+/// Returns the factor that converts `unit` to the standard unit of `measure`.
 fn unit_factor(unit: &str, measure: Measure) -> f64 {
     let is_time = matches!(
         measure,

@@ -1,4 +1,4 @@
-//! Measures of queues, from the Collector's receivers for Kafka and RabbitMQ, Kafka's own
+//! Recognises queue metrics from the Collector's receivers for Kafka and RabbitMQ, Kafka's own
 //! consumers, and Prometheus exporters.
 
 use super::{Measure as M, MetricMapping, first_attribute};
@@ -15,7 +15,8 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
         {
             first_attribute(point, &["rabbitmq.queue.name"])
         }
-        // The sum over the partitions is used instead.
+        // Ignore the values of single partitions and message states, because another metric reports
+        // the queue length.
         "kafka.consumer_group.lag" | "rabbitmq.message.current" => {
             return Some(MetricMapping::Redundant);
         }

@@ -1,4 +1,4 @@
-//! Measures of the Java, Go, .NET, Node.js and Python runtimes.
+//! Recognises metrics of the Java, Go, .NET, Node.js and Python runtimes.
 
 use super::{Measure as M, MetricMapping, first_attribute};
 use picket_core::signal::MetricPoint;

@@ -1,4 +1,4 @@
-//! Measures of databases, from their Prometheus exporters.
+//! Recognises database metrics from Prometheus exporters.
 
 use super::{Measure as M, MetricMapping, first_attribute};
 use picket_core::signal::MetricPoint;

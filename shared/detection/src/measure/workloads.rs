@@ -1,4 +1,4 @@
-//! Measures of workloads, volumes, node disks, certificates and objectives.
+//! Recognises metrics of workloads, volumes, node disks, certificates and service level objectives.
 
 use super::{Measure as M, MetricMapping, first_attribute};
 use picket_core::signal::MetricPoint;
@@ -64,8 +64,8 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
             ))
         }
         _ => {
-            // Missing pods are taken from the Deployment. The observer reads the state of
-            // autoscalers and Jobs.
+            // Ignore the remaining controller metrics. The replica counts above show missing pods,
+            // and the observer reads the state of autoscalers and Jobs.
             let others = [
                 "k8s.deployment.",
                 "k8s.replicaset.",

@@ -23,8 +23,8 @@ impl Series {
             return;
         };
         seasons.resume_from(earlier);
-        // Clear a current breach if the restored profile shows that the deviation is usual at this
-        // time.
+        // Clear a current anomaly if the restored seasonal profile shows that the deviation is
+        // usual at this time.
         let last = self.history.back().zip(self.baseline.expected());
         if last.is_some_and(|((at, value), usual)| {
             seasons.expects_deviation(*at, self.kind.to_baseline_scale(*value) - usual)

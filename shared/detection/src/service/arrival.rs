@@ -57,7 +57,8 @@ impl TelemetryTiming {
         path.newest = path.newest.max(Some(at));
     }
 
-    /// Closes the window and returns the smaller of the two delays.
+    /// Ends the current window and returns the delay of metrics or of other signals, whichever is
+    /// smaller.
     pub fn close_window(&mut self, now: Timestamp) -> Option<i64> {
         self.metrics.close_window(now);
         self.others.close_window(now);
@@ -72,9 +73,9 @@ impl TelemetryTiming {
             .min()
     }
 
-    /// Estimates clock offset and delay. `usual_ms` is the cluster's median of [`Self::close_window`]. The
-    /// delay that all services share is attributed to transport, and the rest to this service's
-    /// clock. Differences of up to one interval are noise.
+    /// Estimates clock offset and delay. `usual_ms` is the cluster's median of
+    /// [`Self::close_window`]. The delay that all services share is attributed to transport, and
+    /// the rest to this service's clock. Differences of up to one interval are noise.
     pub fn estimate_offset_and_delay(&mut self, usual_ms: i64, interval_ms: i64) {
         let Some(least) = self.shortest_delay_ms() else {
             return;

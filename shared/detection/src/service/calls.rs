@@ -7,9 +7,10 @@ use crate::measure::CallMetricSource;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Earlier windows are added to a sample until it has this many calls.
+/// If a window has fewer calls than this, earlier windows are included when its latency and error
+/// ratio are computed.
 const CALLS_PER_SAMPLE_MIN: f64 = 30.0;
-/// At most this many windows make one sample.
+/// Maximum number of windows that are combined to compute one latency and error ratio.
 const WINDOWS_PER_SAMPLE_MAX: usize = 6;
 /// Number of windows kept for the failure trend: six minutes at one window per 5 s.
 const TREND_WINDOWS_MAX: usize = 72;
@@ -17,12 +18,14 @@ const TREND_WINDOWS_MAX: usize = 72;
 /// at least `PEAK_LOOKBACK_REPORTS_MIN` reports.
 const PEAK_LOOKBACK_MS: i64 = 180_000;
 const PEAK_LOOKBACK_REPORTS_MIN: i64 = 6;
-/// A preferred source is replaced after this long without a report.
+/// If the most accurate source of call metrics sends nothing for this long, a less accurate one is
+/// used.
 const SOURCE_TIMEOUT_MS: i64 = 600_000;
 /// Ratio between adjacent bucket bounds for the durations of single calls.
 const BUCKET_GROWTH_FACTOR: f64 = 1.05;
 
-/// Calls in the open window and in recent windows, which fill up small samples.
+/// Counts the calls in the current window. Keeps recent windows too, which are included if the
+/// current one has too few calls.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CallAggregator {
     open: WindowCallCounts,
@@ -191,14 +194,15 @@ mod tests {
         let fewer = errors_relative_to_peak_after(300, &[0.3, 0.22, 0.16, 0.12]).unwrap();
         let steady = errors_relative_to_peak_after(300, &[0.3; 6]).unwrap();
         assert!(fewer < 0.55 && steady > 0.8, "{fewer} {steady}");
-        // The last two reports are hardly lower than the two before.
+        // The failures decline slowly, so the last two reports are only slightly lower than the two
+        // before.
         let slowly =
             errors_relative_to_peak_after(3000, &[0.30, 0.26, 0.23, 0.20, 0.17, 0.15]).unwrap();
         assert!(slowly < 0.6, "{slowly}");
         let few_calls = errors_relative_to_peak_after(5, &[0.2; 4]).unwrap();
         assert!(
             few_calls < 0.5,
-            "few calls do not prove that failures last: {few_calls}"
+            "the ratio must be reduced if there are few calls, but is {few_calls}"
         );
         assert_eq!(
             CallAggregator::default().errors_relative_to_peak(Timestamp(0), 60_000),

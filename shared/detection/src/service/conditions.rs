@@ -16,23 +16,23 @@ use std::collections::BTreeSet;
 const DIRECT_ANOMALY_SCORE: f64 = 10.0;
 /// Share of the memory limit above which usage is high, regardless of the baseline.
 const HIGH_MEMORY_SHARE: f64 = 0.9;
-/// Share of the memory limit below which growth is ignored.
+/// Growing memory use is not forecast while it is below this share of the memory limit.
 const FORECAST_MEMORY_SHARE_MIN: f64 = 0.7;
 /// Share of the CPU limit above which usage is high, regardless of the baseline.
 const HIGH_CPU_SHARE: f64 = 0.9;
 /// Share of connections in use above which a pool is full.
 pub(super) const FULL_POOL_SHARE: f64 = 0.95;
-/// A volume with a smaller free share is always reported.
+/// A volume is always reported if less than this share of it is free.
 const DISK_FREE_SHARE_MIN: f64 = 0.05;
-/// A volume with a smaller free share is reported if the share is falling.
+/// A volume is reported if less than this share of it is free and the free space is shrinking.
 const LOW_DISK_FREE_SHARE: f64 = 0.10;
 /// The horizon of a memory forecast covers at least this many reports.
 const FORECAST_HORIZON_REPORTS_MIN: i64 = 3;
 /// Minimum growth for a memory forecast, as a share of the limit.
 const MEMORY_GROWTH_SHARE_MIN: f64 = 0.02;
-/// Minimum fall for a disk forecast, as a share of the capacity.
+/// Minimum decrease of free space for a disk forecast, as a share of the capacity.
 const DISK_FREE_DROP_SHARE_MIN: f64 = 0.01;
-/// The kubelet evicts pods when less of a node's disk is free.
+/// The kubelet evicts pods when less than this share of a node's disk is free.
 const NODE_DISK_FREE_SHARE_MIN: f64 = 0.10;
 /// A pod is blamed for a full node disk only if it uses at least this share.
 const NODE_DISK_BLAME_SHARE: f64 = 0.10;
@@ -47,10 +47,10 @@ struct ConditionEvaluation {
     expected: f64,
     direction: Direction,
     needed: u32,
-    /// Start of the condition, if that is earlier than its first breach.
+    /// When the condition began, if that is earlier than its first detection.
     began: Option<Timestamp>,
-    /// Time of the newest reading, so that no reading counts twice. `None` if the condition is
-    /// evaluated at every tick.
+    /// Time of the newest measurement, so that no measurement counts twice. `None` if the condition
+    /// is evaluated at every tick.
     read: Option<Timestamp>,
 }
 
@@ -89,7 +89,7 @@ impl ServiceState {
                 let onset = c
                     .began
                     .map_or(gate.onset(), |began| began.min(gate.onset()));
-                // A reading stays valid until the next one.
+                // A condition that a measurement meets stays current until the next measurement.
                 let last_seen = if c.met && c.read.is_some() {
                     now
                 } else {
@@ -194,8 +194,8 @@ impl ServiceState {
         conditions
     }
 
-    /// Memory near its limit is only context. Memory that grows towards the limit is reported as a
-    /// forecast, which can open an incident.
+    /// Evaluates a container's memory use. Use near the limit only adds context to an incident, but
+    /// use that is forecast to reach the limit can open one.
     fn memory_condition(
         &self,
         series: &Series,
@@ -227,7 +227,8 @@ impl ServiceState {
                 .baseline_value_if_known()
                 .unwrap_or(HIGH_MEMORY_SHARE),
             direction: Direction::Up,
-            // A significant trend already spans more points than `persistence` requires.
+            // A significant trend already spans many points, so it needs fewer consecutive windows
+            // to be reported.
             needed: if will_end {
                 settings.persistence.min(2)
             } else {
@@ -286,7 +287,7 @@ impl ServiceState {
         now: Timestamp,
         settings: &DetectionSettings,
     ) -> Vec<ConditionEvaluation> {
-        // Volumes and certificates are scraped less often than pods, so their readings stay valid
+        // Volumes and certificates are scraped less often than pods, so their values stay valid
         // longer.
         let (stale_ms, stamped) = (
             settings.stale_after_ms().max(300_000),
@@ -319,8 +320,8 @@ impl ServiceState {
                 value: available,
                 expected: capacity,
                 direction: Direction::Down,
-                // A significant trend already spans more points than `persistence` requires, and
-                // exceeds the noise.
+                // A significant trend already spans many points and exceeds the noise, so it needs
+                // fewer consecutive windows to be reported.
                 needed: if falling.is_some() {
                     1
                 } else {

@@ -4,7 +4,7 @@ use super::latest::{LatestGaugeValue, UsageShare};
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-/// Number of memory readings checked for an OOM kill: the last ones before a restart and the first
+/// Number of memory samples checked for an OOM kill: the last ones before a restart and the first
 /// after it.
 const OOM_CHECK_READING_COUNT: usize = 4;
 /// A restart without a reason counts as an OOM kill if usage reached this share of the limit.

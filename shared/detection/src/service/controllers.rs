@@ -321,7 +321,7 @@ mod tests {
         assert_eq!(
             classify_event("shop", reads, &[image]),
             SecurityEventClass::Unknown,
-            "an image can be borrowed"
+            "the image alone must not identify a controller"
         );
         assert_eq!(
             classify_event(
@@ -334,7 +334,7 @@ mod tests {
         assert_eq!(
             classify_event("cert-manager", "Launch Privileged Container", &[image]),
             SecurityEventClass::Unusual,
-            "cert-manager needs no privileges"
+            "a privileged container must be unusual for cert-manager"
         );
     }
 

@@ -20,7 +20,7 @@ const NAME_MAX_CHARS: usize = 200;
 /// Maximum anomaly score, equal to that of direct signals.
 const SCORE_MAX: f64 = 10.0;
 
-/// The open window, detector and current anomaly of one gauge.
+/// The current aggregation window, detector and active anomaly of an application-specific gauge.
 #[derive(Clone, Debug)]
 pub(super) struct UnrecognisedGauge {
     sum: f64,
@@ -108,7 +108,8 @@ impl UnrecognisedGauge {
             .replace(now)
             .map_or(0, |before| now.since_ms(before));
         if seen.is_alert() && is_record {
-            // Scores of 1/2, 2/3 and 4/5 mean 1, 2 and 4 times the threshold.
+            // Convert the score back to a multiple of the alert threshold: 1/2, 2/3 and 4/5 mean 1,
+            // 2 and 4 times.
             let times = seen.score / (1.0 - seen.score);
             let until = now.plus_ms(settings.event_hold_ms.max(gap_ms.saturating_mul(2)));
             self.reported = Some(GaugeAnomaly {
@@ -216,7 +217,7 @@ mod tests {
             }
             assert!(
                 reported <= 12,
-                "{reported} records of {series} series in three times the time"
+                "too many false alarms for {series} series: {reported}"
             );
         }
     }
@@ -229,7 +230,7 @@ mod tests {
         assert!(!records.add_novelty(Timestamp(2_000), 4.0));
         assert!(
             records.add_novelty(Timestamp(2_001 + NoveltyRecords::RECORD_WINDOW_MS), 2.0),
-            "the greater one is too old, 4.0 as well"
+            "a lower score must be reported once the higher ones have expired"
         );
     }
 }

@@ -72,7 +72,7 @@ impl UsageShare {
         })
     }
 
-    /// Combines two shares, keeping the higher value and the newer reading time.
+    /// Combines two usage shares, keeping the higher value and the newer measurement time.
     pub(super) fn merge_keeping_highest(self, other: Self) -> Self {
         Self {
             value: self.value.max(other.value),
@@ -80,7 +80,8 @@ impl UsageShare {
         }
     }
 
-    /// Combines two shares, keeping the newer reading time and the shorter interval.
+    /// Combines two usage shares, keeping the newer measurement time and the shorter reporting
+    /// interval.
     pub(super) fn merge_timing(self, other: Self) -> Self {
         Self {
             value: self.value,

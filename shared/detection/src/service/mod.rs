@@ -1,4 +1,5 @@
-//! The state of one service: its pods, open window, series and conditions.
+//! The detector's state for one service: its pods, current aggregation window, series and
+//! conditions.
 
 mod alerts;
 mod arrival;
@@ -52,7 +53,7 @@ struct Volume {
     cadence: ReportingInterval,
 }
 
-/// Recent occurrences of an event, retained for `hold_ms`.
+/// Recent occurrences of an event such as a restart. They are reported as an anomaly for `hold_ms`.
 #[derive(Clone, Debug)]
 struct RecentEvent {
     first: Timestamp,
@@ -102,7 +103,7 @@ pub(crate) struct ServiceState {
     traced: TracedCalls,
     /// Shortest interval of the rates that arrived since the rate series was last updated.
     pending_rate_interval_ms: Option<i64>,
-    /// Time of the newest reading in each CPU and memory series.
+    /// Time of the newest measurement in each CPU and memory series.
     read: BTreeMap<String, Timestamp>,
     desired: LatestGaugeValue,
     desired_changed: Option<Timestamp>,
@@ -119,8 +120,8 @@ pub(crate) struct ServiceState {
     gauges: BTreeMap<String, gauges::UnrecognisedGauge>,
     /// Counters of the time for which language runtimes paused the program, by series.
     pauses: BTreeMap<String, PerProcessCounters>,
-    /// For each condition: its count of consecutive breaches, the time of the last evaluated
-    /// reading, and the kind of detector that last found the condition met.
+    /// For each condition: the number of consecutive windows in which it was met, the time of the
+    /// last evaluated measurement, and the kind of detector that last found it met.
     gates: BTreeMap<(Symptom, Option<String>), (BreachCounter, Timestamp, DetectorKind)>,
     joint: MultivariateDetector,
     long: UsageHistory,
@@ -191,8 +192,8 @@ impl ServiceState {
         &mut self.arrival
     }
 
-    /// Returns the pods that still report. A pod that misses a report which its siblings made
-    /// counts as gone.
+    /// Returns the pods that still report. A pod counts as gone if it misses a report that the
+    /// service's other pods made.
     fn live_pods(&self, settings: &DetectionSettings) -> impl Iterator<Item = &Pod> {
         let newest = self
             .pods

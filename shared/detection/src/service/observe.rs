@@ -361,7 +361,8 @@ impl ServiceState {
                 },
             );
         };
-        // By default, collectors do not report the reason. Then the last memory readings decide.
+        // By default, collectors do not report the termination reason. The last memory samples then
+        // show whether it was an OOM kill.
         if reason == Some("OOMKilled") || (reason.is_none() && was_full) {
             record_event(Symptom::OomKilled, "k8s.container.restarts (OOMKilled)");
         }
@@ -526,7 +527,7 @@ struct EventOccurrence<'a> {
     count: u64,
     pod: Option<String>,
     series: &'a str,
-    /// Time in ms for which the event counts as present.
+    /// How long the event is reported as an anomaly, in ms.
     hold_ms: i64,
 }
 

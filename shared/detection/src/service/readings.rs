@@ -1,4 +1,5 @@
-//! Provides the latest readings of a service, from which the values of remedies are computed.
+//! Provides the latest measurements of a service, from which the parameters of actions are
+//! computed.
 
 use super::conditions::FULL_POOL_SHARE;
 use super::container::Container;
@@ -146,7 +147,7 @@ impl ServiceState {
         }
     }
 
-    /// Returns when the requests that the service serves were last reported, by our clock, and the
+    /// Returns when the service's incoming requests were last reported, on the local clock, and the
     /// usual time between two reports in ms.
     pub fn last_request_report(&self) -> Option<(Timestamp, i64)> {
         let series = self.series_by_key(SeriesKey::Latency)?;

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// assumed to have none.
 const CALL_METRICS_WAIT_MS: i64 = 60_000;
 /// A new counter is assumed to have been zero at the previous report of the same metric, if that
-/// report is recent. This is the lower bound on the age that still counts as recent.
+/// report is recent. A report always counts as recent for at least this long.
 const SIBLING_REPORT_VALID_MIN_MS: i64 = 30_000;
 
 /// Calls derived from spans.
@@ -25,7 +25,8 @@ pub(super) struct TracedCalls {
 }
 
 impl TracedCalls {
-    /// Returns true once the wait for metrics is over.
+    /// Returns true once the service has sent spans for long enough to conclude that it has no call
+    /// metrics.
     pub(super) fn is_metrics_wait_over(&self, now: Timestamp) -> bool {
         self.since
             .is_some_and(|since| now.since_ms(since) >= CALL_METRICS_WAIT_MS)

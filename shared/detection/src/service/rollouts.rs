@@ -1,4 +1,5 @@
-//! Detects rollouts from the pods of a service, because by default no emitter reports them.
+//! Detects rollouts from the pods of a service, because by default no telemetry source reports
+//! them.
 
 use super::ServiceState;
 use crate::changes::{ChangeLog, log_attribute};

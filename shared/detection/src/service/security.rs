@@ -60,7 +60,8 @@ fn event_severity(event: &SecurityEvent) -> Option<Level> {
     match classify_security_event(event) {
         SecurityEventClass::Unknown => Some(level),
         SecurityEventClass::Expected if level <= Level::Warning => None,
-        // Leave this to an operator, because isolating the controller may harm the whole cluster.
+        // Report only a warning and leave the decision to an operator, because isolating the
+        // controller may harm the whole cluster.
         SecurityEventClass::Expected => Some(Level::Warning),
         SecurityEventClass::Unusual if level < Level::Critical => Some(level.min(Level::Warning)),
         SecurityEventClass::Unusual => Some(level),

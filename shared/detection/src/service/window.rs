@@ -64,8 +64,8 @@ fn with_container_name(series: &str, container: &str) -> String {
     }
 }
 
-/// By container name: the highest share across pods, the mean share, and the timing of the
-/// readings.
+/// By container name: the highest usage across pods and the mean usage, both as shares of the
+/// limit, and when they were measured.
 type UsageSharesByContainer = BTreeMap<String, (f64, f64, UsageShare)>;
 
 impl ServiceState {
@@ -215,8 +215,8 @@ impl ServiceState {
         self.pending_rate_interval_ms = None;
         let interval_s = every_ms.max(settings.interval_ms) as f64 / 1_000.0;
         let usual = series.map_or(0.0, Series::baseline_value);
-        // Base the sampling noise on at least the usual count, so that a drop in traffic does not
-        // hide itself.
+        // Estimate the sampling noise from at least the usual number of requests. Otherwise a drop
+        // in traffic would widen the tolerance and go undetected.
         self.add_series_point(
             now,
             SeriesKey::Rate,

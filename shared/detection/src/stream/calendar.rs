@@ -9,7 +9,7 @@ use picket_core::time::Timestamp;
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
-/// Minimum weight of the newest occurrence of an hour or a weekday.
+/// Minimum weight of the latest day in the learned mean for an hour of the day.
 const NEWEST_HOUR_WEIGHT_MIN: f64 = 0.1;
 const NEWEST_DAY_WEIGHT_MIN: f64 = 0.25;
 /// Converts a profile's reduction of the prediction error into its weight. A profile that reduces
@@ -43,7 +43,8 @@ impl<const N: usize> CycleProfile<N> {
         }
     }
 
-    /// Closes the open slot and updates its mean if `at` lies in another slot.
+    /// If `at` lies in another hour or day than the current slot, adds that slot's values to its
+    /// learned mean and moves on.
     fn advance_slot(&mut self, at: Timestamp) {
         let now = at.0.div_euclid(self.length_ms);
         if let Some(open) = self
@@ -200,7 +201,7 @@ mod tests {
         let seasonal = residuals(20, noise);
         assert!(
             mean_magnitude(&seasonal) < 1.1 * mean_magnitude(&left),
-            "{} against {}",
+            "seasonal profiles must not increase the error on noise: {} with, {} without",
             mean_magnitude(&seasonal),
             mean_magnitude(&left)
         );

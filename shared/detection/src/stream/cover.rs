@@ -134,7 +134,7 @@ mod tests {
         assert!(cover.add_and_score_point([40.0]) == 0.0);
         assert!(
             cover.add_and_score_point([20.0]) > 5.0,
-            "a gap between visited places is new as well"
+            "a value far from the earlier ones must be novel even if it lies between them"
         );
     }
 
@@ -150,7 +150,7 @@ mod tests {
             let again = cover.add_and_score_point([f64::from(i.wrapping_mul(2_654_435_761) >> 8)]);
             assert!(
                 again < 5.0 * cover.radius(),
-                "{again} at radius {}",
+                "a repeated value has a novelty of {again}, too high for a radius of {}",
                 cover.radius()
             );
         }

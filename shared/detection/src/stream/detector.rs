@@ -9,8 +9,8 @@ use super::scale::RobustMeanDeviation;
 use super::sliding::SlidingMax;
 use picket_core::time::Timestamp;
 
-/// Values are clamped to this many mean absolute deviations, so that the levels can recover from an
-/// outlier.
+/// Values are clamped to this many mean absolute deviations, so that the moving averages can
+/// recover from an outlier.
 const DEVIATIONS_MAX: f64 = 1e4;
 /// Values are clamped to this, to prevent overflow while the deviation of a series is still zero.
 const VALUE_MAX: f64 = 1e150;
@@ -169,7 +169,8 @@ pub struct StreamDetector {
     gate: AlertGate,
     warm_up: u64,
     seen: u64,
-    /// Values are taken relative to the first one: a large offset must not cost precision.
+    /// The first value. It is subtracted from all values, so that a large offset does not reduce
+    /// floating-point precision.
     origin: Option<f64>,
 }
 

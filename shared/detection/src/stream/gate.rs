@@ -4,8 +4,8 @@
 use super::profile::{StreamProfile, WINDOW_MAX};
 use super::sliding::SlidingMax;
 
-/// Raises an alert if a novelty exceeds the threshold and the recent maximum, unless an alert was
-/// just raised.
+/// Raises an alert if a novelty score exceeds both the threshold and the recent maximum, unless an
+/// alert was just raised.
 #[derive(Clone, Debug)]
 pub(crate) struct AlertGate {
     bar: f64,
@@ -39,7 +39,7 @@ impl AlertGate {
         self.recent.heap_bytes()
     }
 
-    /// Records a novelty. If it raises an alert, returns its ratio to the threshold.
+    /// Records a novelty score. If it raises an alert, returns its ratio to the threshold.
     pub fn record_novelty(&mut self, novelty: f64) -> Option<f64> {
         self.recent_alerts *= self.keep;
         self.silent_for = self.silent_for.map(|n| n + 1);
@@ -81,11 +81,11 @@ mod tests {
         assert_eq!(gate.record_novelty(2.0), Some(2.0));
         assert!(
             (0..9).all(|i| gate.record_novelty(3.0 + f64::from(i)).is_none()),
-            "refractory"
+            "no alert must be raised right after another one"
         );
         assert!(
             gate.record_novelty(10.0).is_none(),
-            "not above the recent maximum"
+            "a score below the recent maximum must raise no alert"
         );
         assert!(gate.record_novelty(50.0).is_some());
     }
@@ -101,7 +101,7 @@ mod tests {
         assert!(gate.threshold() < 1.01 * rested);
         assert!(
             gate.record_novelty(1.0).is_none(),
-            "at the bar is not above it"
+            "a score equal to the threshold must raise no alert"
         );
         assert!(gate.record_novelty(1.1).is_some());
     }

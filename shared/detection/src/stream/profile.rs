@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The longest window that a profile may ask for, in observations.
+/// Upper limit on the window lengths in the streaming detector's parameters, in observations.
 pub(crate) const WINDOW_MAX: usize = 10_000;
 
 /// The parameters of a [`super::StreamDetector`]. Lengths are counted in observations, so that one
@@ -34,7 +34,7 @@ pub struct StreamProfile {
     /// Distance from earlier values that raises an alert if there was no recent alert, in mean
     /// absolute deviations.
     pub bar: f64,
-    /// Share of `bar` by which each recent alert raises the threshold.
+    /// Each recent alert raises the alert threshold by this share of its base value, `bar`.
     pub fatigue: f64,
     /// Time constant with which the threshold falls back to `bar` after an alert.
     pub fatigue_memory: f64,

@@ -159,7 +159,7 @@ fn ignores_non_finite_values() {
         .collect();
     assert!(
         after.iter().all(|s| s.novelty.is_finite()) && after[2_500 - 1_003].is_alert(),
-        "it recovers"
+        "the detector must still find a spike after extreme values"
     );
 }
 

@@ -172,7 +172,11 @@ fn the_container_that_was_killed_for_memory_is_named() {
             .filter(|a| a.symptom == Symptom::OomKilled)
             .map(|a| a.object.as_deref())
             .collect();
-        assert_eq!(killed, [Some("istio-proxy")], "its reason is {reason:?}");
+        assert_eq!(
+            killed,
+            [Some("istio-proxy")],
+            "the OOM-killed container must be named (termination reason: {reason:?})"
+        );
         assert!(
             found
                 .iter()
@@ -224,7 +228,7 @@ fn repeated_restarts_are_a_crash_loop() {
     assert_eq!(
         (first(Symptom::Restarts), first(Symptom::CrashLoop)),
         (Some(2), Some(6)),
-        "the third restart"
+        "a crash loop must be reported at the third restart"
     );
 }
 

@@ -33,7 +33,7 @@ fn only_new_oom_kills_count() {
     detector.observe(&restart_count_signal(7.0, 0, "OOMKilled"));
     assert!(
         detector.tick(at_step(0)).is_empty(),
-        "seven kills, but when?"
+        "OOM kills from before the first report must not be reported"
     );
     for step in 1..5 {
         detector.observe(&restart_count_signal(7.0, step, "OOMKilled"));
@@ -61,7 +61,7 @@ fn only_new_oom_kills_count() {
     detector.observe(&restart_count_signal(0.0, 7, ""));
     assert!(
         detector.tick(at_step(20)).is_empty(),
-        "held for half a minute, then over; a counter that falls is no kill"
+        "the OOM kill must expire, and a counter reset must not count as a new one"
     );
 }
 
@@ -109,7 +109,7 @@ fn detects_crash_loops_and_missing_replicas() {
     assert_eq!(
         first_short,
         Some(8),
-        "twenty seconds of patience from step 4"
+        "missing replicas must be reported 20 s after step 4"
     );
     detector.observe(&gauge(
         "cart",
@@ -135,7 +135,7 @@ fn detects_crash_loops_and_missing_replicas() {
     ));
     assert!(
         !symptoms(&detector.tick(at_step(15))).contains(&Symptom::ReplicasUnavailable),
-        "it is being scaled up"
+        "replicas that are missing during a scale-up must not be reported"
     );
 }
 
@@ -236,7 +236,7 @@ fn forecasts_growing_memory_before_it_reaches_limit() {
     assert!(memory < 0.8, "{memory}");
     assert!(
         (said_ms - rising_ms).abs() <= 15_000,
-        "it has risen for {rising_ms} ms, not for {said_ms}"
+        "memory has risen for {rising_ms} ms, but the anomaly reports {said_ms} ms"
     );
 }
 
@@ -396,9 +396,9 @@ fn a_pod_that_misses_a_report_of_its_siblings_no_longer_counts() {
     assert_eq!(
         readings.pools_full,
         Some((1, 3, Some("node-p1".into()))),
-        "one pod of three, on one node"
+        "one of three pods must have a full pool, and its node must be named"
     );
-    // The full pod is replaced, so its last reading no longer counts.
+    // The pod with the full pool is replaced, so its last report no longer counts.
     for step in 7..11 {
         for pod in ["p0", "p2", "p3"] {
             report_pool(&mut detector, pod, step, 2.0);

@@ -114,7 +114,7 @@ fn anomaly_keeps_onset_and_updates_last_seen_until_it_clears() {
         let one = raised
             .iter()
             .find(|a| a.symptom == Symptom::LatencyHigh)
-            .expect("it lasts");
+            .expect("the anomaly must be reported while the fault lasts");
         assert_eq!(
             (one.onset, one.last_seen, one.direction),
             (began, bench.now(), Direction::Up)
@@ -131,7 +131,7 @@ fn anomaly_keeps_onset_and_updates_last_seen_until_it_clears() {
     bench.run_interval(ServiceBehaviour::default());
     assert!(
         bench.run_interval(ServiceBehaviour::default()).is_empty(),
-        "the baseline did not learn the fault"
+        "the anomaly must clear when the fault ends"
     );
 }
 
@@ -154,7 +154,7 @@ fn lasting_change_becomes_new_baseline() {
     let over = (0..200).position(|_| bench.run_interval(busier).is_empty());
     assert!(
         over.is_some_and(|n| n > 20),
-        "accepted after {over:?} windows"
+        "the baseline must adapt after more than 20 windows, but took {over:?}"
     );
 }
 
@@ -184,8 +184,8 @@ fn a_constant_series_that_changes_is_seen() {
     );
 }
 
-/// A briefly full queue sheds a few requests. A small but lasting error ratio must still be
-/// reported.
+/// A briefly full queue rejects a few requests, which is not an anomaly. A small but lasting error
+/// ratio must still be reported.
 #[test]
 fn small_error_ratio_is_reported_only_if_it_lasts() {
     let many = ServiceBehaviour {
@@ -244,7 +244,7 @@ fn slow_and_failing_dependencies_name_the_callee() {
         let one = symptoms
             .iter()
             .find(|a| a.symptom == symptom)
-            .expect("seen by the caller");
+            .expect("the caller must report the symptom of its dependency");
         assert_eq!(
             (&one.service, one.peer.as_ref()),
             (&service_id_for("cart"), Some(&service_id_for("db")))
@@ -275,13 +275,13 @@ fn resets_and_gaps_are_no_anomaly() {
         bench.emitter.restart(at);
         for _ in 0..6 {
             let raised = bench.run_interval(ServiceBehaviour::default());
-            assert!(raised.is_empty(), "after a reset: {raised:?}");
+            assert!(raised.is_empty(), "a counter reset raised {raised:?}");
         }
         // Send nothing for 90 seconds, then continue normally.
         bench.step += 18;
         for _ in 0..6 {
             let raised = bench.run_interval(ServiceBehaviour::default());
-            assert!(raised.is_empty(), "after a gap: {raised:?}");
+            assert!(raised.is_empty(), "a gap in the reports raised {raised:?}");
         }
     }
 }

@@ -40,8 +40,11 @@ fn reports_then_accepts_new_level() {
     let (first, anomaly) = reported
         .iter()
         .find(|(step, _)| *step >= 600)
-        .expect("it is four times as high as ever");
-    assert!(*first < 612, "told at {first}");
+        .expect("a fourfold level shift must be reported");
+    assert!(
+        *first < 612,
+        "the level shift was reported too late, at step {first}"
+    );
     assert_eq!(anomaly.direction, Direction::Up);
     assert!(
         anomaly.value > 300.0 && (anomaly.expected - 100.0).abs() < 40.0,
@@ -50,7 +53,7 @@ fn reports_then_accepts_new_level() {
     assert!(anomaly.object.as_deref() == Some("queue.depth") && anomaly.score >= 3.0);
     assert!(
         reported.iter().all(|(step, _)| *step < 640),
-        "the new level is accepted: {:?}",
+        "the new level must become normal, but is still reported: {:?}",
         reported.last()
     );
 }
@@ -81,6 +84,10 @@ fn many_volatile_gauges_raise_few_anomalies() {
         reported += now.difference(&before).count();
         before = now;
     }
-    // 60 gauges with 7 jumps each; two hours of which the first minutes are a cold start.
-    assert!(reported <= 10, "{reported} of more than 400 jumps");
+    // The 60 gauges have 7 level shifts each in two hours, and only a few of them should be
+    // reported.
+    assert!(
+        reported <= 10,
+        "too many of the 400 level shifts were reported: {reported}"
+    );
 }

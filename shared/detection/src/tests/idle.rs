@@ -86,17 +86,21 @@ const BOTH_PODS: [PodReport<'static>; 2] = [("a", -500, 7), ("b", -500, 0)];
 fn only_measured_time_counts() {
     let mut cart = WatchedService::new(2);
     assert_eq!(cart.report_for_minutes(101, &BOTH_PODS), Some(100));
-    assert_eq!(cart.report_for_minutes(8, &[]), None, "the gateway is away");
+    assert_eq!(
+        cart.report_for_minutes(8, &[]),
+        None,
+        "idle time must not be measured while no reports arrive"
+    );
     assert_eq!(
         cart.report_for_minutes(11, &BOTH_PODS),
         Some(110),
-        "nine minutes lie between its reports"
+        "a gap of nine minutes must pause the idle time"
     );
     assert_eq!(cart.report_for_minutes(30, &[]), None);
     assert_eq!(
         cart.report_for_minutes(11, &BOTH_PODS),
         Some(10),
-        "half an hour may have held anything"
+        "a gap of half an hour must reset the idle time"
     );
 }
 
@@ -142,30 +146,30 @@ fn handles_replaced_and_scaled_pods() {
     assert_eq!(
         cart.report_for_minutes(20, &[BOTH_PODS[0], ("c", 101, 0)]),
         Some(119),
-        "one was replaced"
+        "replacing a pod must not reset the idle time"
     );
     cart.replicas = 1;
     assert_eq!(
         cart.report_for_minutes(20, &[("c", 101, 0)]),
         Some(139),
-        "one was scaled down"
+        "scaling down must not reset the idle time"
     );
     cart.replicas = 0;
     assert_eq!(
         cart.report_for_minutes(5, &[]),
         None,
-        "no pod, no measurement"
+        "idle time must not be measured without pods"
     );
     cart.replicas = 2;
     assert_eq!(
         cart.report_for_minutes(5, &[("d", 146, 0)]),
         None,
-        "the other one has not reported"
+        "idle time must not be measured until all pods report"
     );
     assert_eq!(
         cart.report_for_minutes(10, &[("d", 146, 0), ("e", 151, 2)]),
         Some(9),
-        "it was called at once"
+        "requests to a new pod must reset the idle time"
     );
 }
 
@@ -176,12 +180,12 @@ fn handles_counter_resets() {
     assert_eq!(
         cart.report_for_minutes(20, &[("a", 101, 0)]),
         Some(120),
-        "a new process without requests"
+        "a new process without requests must not reset the idle time"
     );
     assert_eq!(
         cart.report_for_minutes(20, &[("a", 121, 3)]),
         Some(19),
-        "a new process with requests"
+        "a new process with requests must reset the idle time"
     );
     let restarts = |count: f64| {
         gauge(
@@ -198,7 +202,7 @@ fn handles_counter_resets() {
     assert_eq!(
         cart.report_for_minutes(10, &[("a", 141, 0)]),
         Some(9),
-        "it may have died of a request that it could not report"
+        "a container restart must reset the idle time, because requests may be unreported"
     );
 }
 
@@ -260,7 +264,7 @@ fn skips_time_of_lost_delta() {
     assert_eq!(
         report(12, 11),
         Some(10),
-        "the difference of the eleventh minute is lost"
+        "the minute whose delta was lost must not count as idle"
     );
 }
 
@@ -291,7 +295,7 @@ fn stored_idle_time_continues_where_telemetry_confirms_it() {
     assert_eq!(
         restored_idle_service(501).report_for_minutes(21, &BOTH_PODS),
         Some(20),
-        "two minutes were not measured"
+        "the stored idle time must be discarded after two minutes without telemetry"
     );
 }
 

@@ -110,7 +110,7 @@ fn detects_fault_in_three_reports_at_any_interval() {
                     .concat();
                 assert!(
                     reported.is_empty(),
-                    "report {report} every {every_s} s: {:?}",
+                    "false alarm at report {report} (interval {every_s} s): {:?}",
                     reported[0]
                 );
             }
@@ -118,13 +118,13 @@ fn detects_fault_in_three_reports_at_any_interval() {
                 (1..=10).find(|_| has_symptom(&paced.send_report(shape).concat(), symptom));
             assert!(
                 reports.is_some_and(|n| n <= 3),
-                "{symptom:?} every {every_s} s: {reports:?}"
+                "{symptom:?} took {reports:?} reports to detect (interval {every_s} s)"
             );
             for _ in 0..5 {
                 for (tick, reported) in paced.send_report(shape).into_iter().enumerate() {
                     let one = reported.iter().find(|a| a.symptom == symptom);
                     let one = one.unwrap_or_else(|| {
-                        panic!("{symptom:?} every {every_s} s is gone at tick {tick}")
+                        panic!("{symptom:?} cleared early, at tick {tick} (interval {every_s} s)")
                     });
                     assert!(one.last_seen.since_ms(one.onset) > 0);
                 }
@@ -135,7 +135,7 @@ fn detects_fault_in_three_reports_at_any_interval() {
                     &paced.send_report(ServiceBehaviour::default()).concat(),
                     symptom
                 ),
-                "{symptom:?} every {every_s} s is not over"
+                "{symptom:?} did not clear after the fault (interval {every_s} s)"
             );
         }
     }
@@ -153,16 +153,16 @@ fn report_is_valid_until_next_is_due() {
     let one = last
         .iter()
         .find(|a| a.symptom == Symptom::LatencyHigh)
-        .expect("it lasts");
+        .expect("the anomaly must be reported while the fault lasts");
     assert_eq!(
         one.last_seen,
         paced.now.plus_ms(-TICK_MS),
-        "an outage does not pass because its next report is not there yet"
+        "the anomaly must stay current until the next report is due"
     );
     let silent = paced.detector.tick(paced.now.plus_ms(120_000));
     assert!(
         !has_symptom(&silent, Symptom::LatencyHigh),
-        "it has stopped reporting"
+        "the anomaly must clear once the service stops reporting"
     );
 }
 
@@ -181,7 +181,7 @@ fn steady_services_are_quiet_at_any_interval() {
                 reported
                     .iter()
                     .all(|symptom| *symptom == Symptom::JointlyUnusual),
-                "report {report} every {every_s} s: {reported:?}"
+                "false alarm at report {report} (interval {every_s} s): {reported:?}"
             );
         }
     }
@@ -199,7 +199,8 @@ fn schedule_of(signal: &Signal) -> usize {
 #[test]
 fn mixed_intervals_do_not_interfere() {
     const SYMPTOMS: [Symptom; 3] = [Symptom::CpuHigh, Symptom::LatencyHigh, Symptom::MemoryHigh];
-    // Every 10 s, every 60 s and, from the middle on, every 120 instead of every 300 s.
+    // The three groups of metrics are reported every 10 s, every 60 s and every 300 s. Halfway
+    // through, the last group switches to every 120 s.
     let is_due = |part: usize, second: i64| match part {
         0 => second % 10 == 0,
         1 => second % 60 == 0,
@@ -243,9 +244,12 @@ fn mixed_intervals_do_not_interfere() {
             assert_eq!(
                 has_symptom(&together, symptom),
                 apart,
-                "{symptom:?} at {second} s"
+                "other metrics changed the detection of {symptom:?} at {second} s"
             );
-            assert!(!apart || second >= 18_000, "{symptom:?} at {second} s");
+            assert!(
+                !apart || second >= 18_000,
+                "{symptom:?} was reported at {second} s, before the fault"
+            );
             reported[part] += usize::from(apart);
         }
     }
@@ -281,6 +285,10 @@ fn repeated_late_and_disordered_batches_change_nothing() {
             fouled.detector.observe(signal);
         }
         before = batch;
-        assert_eq!(fouled.tick_until_next_report(), reported, "report {report}");
+        assert_eq!(
+            fouled.tick_until_next_report(),
+            reported,
+            "repeated, late or reordered batches changed the result of report {report}"
+        );
     }
 }

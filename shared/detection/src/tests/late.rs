@@ -131,15 +131,17 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
         let found = (0..20).find_map(|_| {
             find_anomaly(&cluster.run_interval(slow, &[]), Symptom::LatencyHigh).cloned()
         });
-        let found = found.unwrap_or_else(|| panic!("late {late_ms}, ahead {ahead_ms}: not found"));
+        let found = found.unwrap_or_else(|| {
+            panic!("fault not detected (delay {late_ms} ms, clock offset {ahead_ms} ms)")
+        });
         let off_ms = found.onset.since_ms(began);
         assert!(
             off_ms.abs() <= INTERVAL_MS,
-            "late {late_ms}, ahead {ahead_ms}: dated {off_ms} ms off"
+            "onset is off by {off_ms} ms (delay {late_ms} ms, clock offset {ahead_ms} ms)"
         );
         assert!(
             cluster.now().since_ms(began) <= late_ms + 4 * INTERVAL_MS,
-            "late {late_ms}, ahead {ahead_ms}: found late"
+            "fault detected too late (delay {late_ms} ms, clock offset {ahead_ms} ms)"
         );
         assert_eq!(
             cluster
@@ -194,10 +196,11 @@ fn kill_is_retained_until_metrics_arrive() {
     let killed = cluster.now().plus_ms(INTERVAL_MS);
     let kill = kubernetes_event("cart", "OOMKilling", killed, &[]);
     let reported = cluster.run_interval(ServiceBehaviour::default(), std::slice::from_ref(&kill));
-    let one = find_anomaly(&reported, Symptom::OomKilled).expect("told at once");
+    let one = find_anomaly(&reported, Symptom::OomKilled)
+        .expect("the OOM kill must be reported immediately");
     assert!(
         one.onset.since_ms(killed).abs() <= INTERVAL_MS,
-        "dated {} ms off",
+        "the onset is off by {} ms",
         one.onset.since_ms(killed)
     );
     let held = (1..40)
@@ -210,5 +213,8 @@ fn kill_is_retained_until_metrics_arrive() {
         })
         .count() as i64
         * INTERVAL_MS;
-    assert!((80_000..=100_000).contains(&held), "held for {held} ms");
+    assert!(
+        (80_000..=100_000).contains(&held),
+        "the OOM kill must be reported for 80 to 100 s, not {held} ms"
+    );
 }

@@ -26,8 +26,8 @@ fn count_anomalies_of_steady_service(
 
 #[test]
 fn steady_services_raise_no_user_facing_anomaly_for_hours() {
-    // Lognormal latencies, Poisson arrivals and failures, Gaussian gauges: busy, small and shaky
-    // services.
+    // Covers a busy, a small and a noisy service, with lognormal latencies, Poisson arrivals and
+    // failures, and Gaussian gauges.
     let shapes = [
         ServiceBehaviour::default(),
         ServiceBehaviour {
@@ -62,11 +62,11 @@ fn steady_services_raise_no_user_facing_anomaly_for_hours() {
                 .sum();
             assert_eq!(
                 wrong, 0,
-                "shape {i}, seed {seed}: {raised:?} in 2000 windows"
+                "false alarms in 2000 windows (service {i}, seed {seed}): {raised:?}"
             );
             assert!(
                 raised.get(&Symptom::JointlyUnusual).is_none_or(|n| *n < 20),
-                "shape {i}, seed {seed}: {raised:?}"
+                "too many multivariate anomalies (service {i}, seed {seed}): {raised:?}"
             );
         }
     }

@@ -54,32 +54,32 @@ fn a_pod_of_another_template_is_a_rollout() {
     assert_eq!(
         detected_rollout_seconds(&[(old, 0..700), (new, 600..1_000), (same, 1_000..2_000)]),
         [600, 1_000],
-        "and back"
+        "a return to the old template must count as a second rollout"
     );
     assert_eq!(
         detected_rollout_seconds(&[(old, 0..600), (same, 600..2_000)]),
         NO_ROLLOUTS,
-        "a pod that was moved"
+        "a new pod with the same template must not count as a rollout"
     );
     assert_eq!(
         detected_rollout_seconds(&[(old, 0..600), (same, 900..2_000)]),
         NO_ROLLOUTS,
-        "an outage"
+        "pods that return after an outage must not count as a rollout"
     );
     assert_eq!(
         detected_rollout_seconds(&[(old, 0..2_000), (new, 20..2_000)]),
         NO_ROLLOUTS,
-        "both were there before Picket was"
+        "templates that existed when detection started must not count as a rollout"
     );
     assert_eq!(
         detected_rollout_seconds(&[(old, 0..2_000), (new, 600..2_000), (same, 900..2_000)]),
         [600],
-        "two revisions side by side"
+        "two revisions that run side by side must count as one rollout"
     );
     assert_eq!(
         detected_rollout_seconds(&[("cart-0", 0..600), ("cart-1", 600..2_000)]),
         NO_ROLLOUTS,
-        "names of StatefulSets say nothing"
+        "StatefulSet pod names contain no template hash, so they must show no rollout"
     );
 }
 
@@ -128,8 +128,9 @@ fn detects_rollout_from_replica_set_event() {
     assert_eq!(rollouts, [at_second(410)]);
 }
 
-/// Simulates a `StatefulSet` with four replicas, of which `ready` are ready during `short`. Its pods
-/// are replaced in turn at the given seconds. Returns when missing replicas were first reported.
+/// Simulates a `StatefulSet` with four replicas, of which `ready` are ready during `short`. Its
+/// pods are replaced in turn at the given seconds. Returns when missing replicas were first
+/// reported.
 fn first_replica_shortage_second(
     replaced: &[i64],
     short: std::ops::Range<i64>,
@@ -174,17 +175,17 @@ fn reports_shortage_that_no_healthy_update_explains() {
     assert_eq!(
         first_replica_shortage_second(&[], short(), 3.0),
         Some(320),
-        "no update"
+        "without a rolling update, missing replicas must be reported after 20 s"
     );
     assert_eq!(
         first_replica_shortage_second(&[300], short(), 3.0),
         Some(420),
-        "stuck"
+        "a stuck update must be reported once its new pod should have started"
     );
     assert_eq!(
         first_replica_shortage_second(&[300], short(), 1.0),
         Some(320),
-        "mostly down"
+        "a rolling update must not excuse the loss of most replicas"
     );
     let endless: Vec<_> = short().step_by(60).collect();
     assert_eq!(

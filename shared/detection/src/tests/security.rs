@@ -31,7 +31,7 @@ fn security_score_depends_on_priority_and_workload() {
     assert_eq!(
         graded("Warning", reads, "", ""),
         Some(4.0),
-        "too low for an action without approval"
+        "a warning must score too low for an action without approval"
     );
     assert_eq!(
         graded(
@@ -59,7 +59,7 @@ fn security_score_depends_on_priority_and_workload() {
     assert_eq!(
         graded("Warning", reads, "", "velero/velero"),
         None,
-        "it backs secrets up"
+        "a warning about Velero reading secrets must be ignored"
     );
     assert_eq!(graded("Critical", reads, "", "velero/velero"), Some(4.0));
     assert_eq!(
@@ -74,6 +74,6 @@ fn security_score_depends_on_priority_and_workload() {
     assert_eq!(
         graded("Warning", reads, "", "evil/velero"),
         Some(4.0),
-        "a name alone proves nothing"
+        "an image from another organisation must not be treated as Velero"
     );
 }

@@ -84,7 +84,8 @@ pub fn find_certificate_problems(
         })
 }
 
-/// Follows the newest request of a certificate to its Order and Challenge.
+/// Describes the issuance steps that have not succeeded, following the certificate's newest
+/// CertificateRequest to its Order and Challenge.
 fn describe_unfinished_issuance_steps(
     inventory: &Inventory,
     (namespace, name): &NamespacedName,

@@ -10,12 +10,12 @@ use crate::workload::WorkloadObjects;
 use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 
-/// An older failure is not a current problem.
+/// A Job that failed longer ago than this is no longer reported as a problem.
 const FAILURE_AGE_MAX_MS: i64 = 24 * 60 * 60_000;
 /// A Job that is still retrying is reported once it has failed this many times.
 const FAILURES_TO_REPORT_RETRYING_JOB: u32 = 2;
 
-/// Returns the problem of a Job. For a CronJob, its newest Job decides.
+/// Returns the problem of a Job. For a CronJob, only its newest Job is checked.
 pub fn find_job_problem(
     workload: &ProblemSubject,
     group: &WorkloadObjects<'_>,

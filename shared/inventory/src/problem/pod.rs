@@ -9,7 +9,7 @@ use picket_core::time::Timestamp;
 /// Grace period for an unscheduled pod. It is short because the scheduler retries immediately. An
 /// autoscaler may add a node, but that takes minutes, so the problem is reported meanwhile.
 const SCHEDULING_GRACE_MS: i64 = 10_000;
-/// Time to attach volumes and to set up the network.
+/// Grace period for a pod to attach its volumes and set up its network.
 const POD_SETUP_GRACE_MS: i64 = 2 * 60_000;
 /// Time until a pod that has lost its readiness counts as a problem.
 const LOST_READINESS_GRACE_MS: i64 = 10_000;
@@ -18,14 +18,15 @@ const STARTUP_GRACE_MS: i64 = 60_000;
 /// Time for a pod to become ready if enough others are available, because a slow start then does no
 /// harm.
 const STARTUP_GRACE_WITH_ENOUGH_PODS_MS: i64 = 5 * 60_000;
-/// A crash within this time is recent. Kubernetes waits up to five minutes between restarts, and a
-/// container may run for a while before it ends.
+/// A crash counts as recent for this long. Kubernetes waits up to five minutes between restarts,
+/// and a container may run for a while before it crashes again.
 const RECENT_CRASH_AGE_MAX_MS: i64 = 10 * 60_000;
 /// Number of restarts that counts as a crash loop.
 const CRASH_LOOP_RESTARTS_MIN: u32 = 3;
-/// Failures older than this are ignored.
+/// Pod failures older than this are not reported.
 const FAILURE_AGE_MAX_MS: i64 = 60 * 60_000;
-/// Additional time after the grace period in which a deleted pod must end.
+/// A deleted pod is reported as stuck once it has outlived its termination grace period by this
+/// long.
 const TERMINATION_OVERDUE_MS: i64 = 5 * 60_000;
 
 /// The problem of one pod.

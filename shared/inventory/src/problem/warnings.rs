@@ -5,7 +5,7 @@ use crate::record::Event;
 use picket_core::time::Timestamp;
 use std::collections::HashMap;
 
-/// Older events say nothing about the current state. The API server keeps events for the same time.
+/// Events older than this are ignored. The API server keeps events for the same time by default.
 const EVENT_AGE_MAX_MS: i64 = 60 * 60 * 1000;
 
 /// The recent events of one cluster.

@@ -12,7 +12,7 @@ use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 
-/// A controller normally creates missing pods within seconds.
+/// Grace period before missing pods are reported. A controller normally creates them in seconds.
 const POD_CREATION_GRACE_MS: i64 = 60_000;
 
 /// Returns the problem of a workload that should keep running.
@@ -315,7 +315,6 @@ fn suggest_next_step(workload: &ProblemSubject, finding: &PodProblem<'_>) -> Str
     }
 }
 
-/// Capitalises the first letter.
 pub fn capitalise_first_letter(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map_or_else(String::new, |first| {

@@ -7,7 +7,7 @@ use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// A controller whose pods run until they are replaced.
+/// A controller of long-running pods: a Deployment, StatefulSet, DaemonSet or Argo Rollout.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Controller {
     /// Desired number of pods.

@@ -120,7 +120,7 @@ impl Record for EndpointSlice {
 #[derive(Clone, Debug, PartialEq)]
 pub struct VolumeClaim {
     pub created: Timestamp,
-    /// `Pending`, `Bound`, `Lost`.
+    /// The claim's `status.phase`: `Pending`, `Bound` or `Lost`.
     pub phase: String,
     pub storage_class: String,
 }

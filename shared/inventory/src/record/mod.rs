@@ -25,7 +25,7 @@ use serde_json::Value;
 pub trait Record {
     fn read(object: &Value) -> Self;
 
-    /// Returns true if the object is worth keeping.
+    /// Returns true if the inventory should store this object.
     fn is_kept(_object: &Value) -> bool {
         true
     }
@@ -39,7 +39,8 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// Returns the owner that controls the object. Other owners only delay its deletion.
+    /// Returns the owner reference that is marked as the controller. Other owner references only
+    /// affect garbage collection.
     fn read(object: &Value) -> Option<Self> {
         let owner = array_at(object, "/metadata/ownerReferences")
             .iter()

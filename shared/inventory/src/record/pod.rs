@@ -19,7 +19,7 @@ pub struct Pod {
     /// Empty until the pod is scheduled.
     pub node: String,
     pub phase: String,
-    /// For example `Evicted`.
+    /// The pod's `status.reason`, for example `Evicted`.
     pub reason: String,
     pub message: String,
     pub scheduled: Condition,
@@ -33,10 +33,11 @@ pub struct Pod {
     pub revision: String,
     /// The pod's own addresses. A pod that uses its node's network has none.
     pub ips: Vec<String>,
-    /// Names of its programs: the values of labels that name an application, and the service names
-    /// that its containers give to an OpenTelemetry SDK.
+    /// The names by which telemetry may refer to the pod: the values of its application labels, and
+    /// the OpenTelemetry service names of its containers.
     pub applications: Vec<String>,
-    /// Empty if the pod's controller has the same sources in its template, to save memory.
+    /// The ConfigMaps and Secrets that the pod reads. To save memory, it is empty if the
+    /// controller's template has the same ones.
     pub config: ConfigSources,
 }
 
@@ -51,9 +52,9 @@ pub struct Container {
     pub state: ContainerState,
     /// How the previous run ended.
     pub last: Option<Terminated>,
-    /// As written in the manifest.
+    /// The memory limit as written in the manifest, such as `256Mi`.
     pub memory_limit: String,
-    /// Without the prefix of the container runtime; empty before the first start.
+    /// The container id without the runtime's prefix; empty before the first start.
     pub id: String,
 }
 

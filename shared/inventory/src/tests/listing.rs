@@ -34,7 +34,7 @@ fn marks_preexisting_problems() {
         before,
         [("new".to_owned(), false), ("old".to_owned(), true)]
     );
-    // A container that keeps crashing looks healthy for a moment.
+    // A crash-looping container looks healthy for a moment after each restart.
     cluster.add_deployment("new", &[running_pod_status("new")]);
     listing.update(cluster.problems(), NOW.plus_ms(20_000));
     assert_eq!(listing.current_problems().len(), 2);

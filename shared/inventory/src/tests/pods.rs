@@ -140,7 +140,11 @@ fn unschedulable_pod_reports_scheduler_message() {
     );
     let mut cluster = TestCluster::new();
     cluster.add_deployment("cart", &[condition(3)]);
-    assert_eq!(cluster.problems(), [], "the scheduler may still find one");
+    assert_eq!(
+        cluster.problems(),
+        [],
+        "a pod must not be reported during its scheduling grace period"
+    );
 }
 
 #[test]
@@ -163,11 +167,11 @@ fn startup_has_longer_grace_than_lost_readiness() {
     };
     assert!(
         !is_listed(pod(30, 31)) && is_listed(pod(90, 91)),
-        "never ready"
+        "a pod that was never ready must be reported only after the startup grace period"
     );
     assert!(
         !is_listed(pod(3600, 5)) && is_listed(pod(3600, 15)),
-        "ready before"
+        "a pod that lost its readiness must be reported after the shorter grace period"
     );
 }
 

@@ -1,4 +1,4 @@
-//! Jobs that take part in releases.
+//! Tests the recognition of Jobs that are release hooks or migrations.
 
 use super::cluster::{TestCluster, seconds_ago_rfc3339};
 use crate::Kind;

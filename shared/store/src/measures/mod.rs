@@ -1,7 +1,7 @@
-//! The series of the services, summarised in steps of 1, 10 and 60 minutes.
+//! Stores the metrics of each service, summarised over intervals of 1, 10 and 60 minutes.
 //!
 //! Rows are ordered by time first. Writes then append to the only index, and roll-ups and pruning
-//! read ranges of it. A query for one series looks up each of its steps.
+//! read ranges of it. A query for one series looks up each of its intervals.
 
 mod roll_up;
 mod summary;
@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 const DAY_MS: i64 = 86_400_000;
-/// Maximum number of steps per query.
+/// Maximum number of intervals that one query returns for a metric series.
 pub const INTERVALS_PER_QUERY_MAX: i64 = 1_500;
 
 /// The resolution of stored metrics: the length of the interval that one [`Measure`] covers.
@@ -41,7 +41,7 @@ impl MeasureInterval {
         self as i64 * 60_000
     }
 
-    /// Returns the start of the step that contains `at`.
+    /// Returns the start of the interval that contains `at`.
     #[must_use]
     pub const fn interval_start(self, at: Timestamp) -> Timestamp {
         at.plus_ms(-at.0.rem_euclid(self.ms()))
@@ -69,13 +69,13 @@ impl MeasureInterval {
 pub struct Measure {
     pub service: ServiceId,
     pub series: String,
-    /// Start of the step.
+    /// Start of the interval.
     pub at: Timestamp,
     pub summary: ValueSummary,
 }
 
 impl Measure {
-    /// Returns why this is not a valid one-minute measure, or `None` if it is valid.
+    /// Returns why this is not a valid one-minute summary, or `None` if it is valid.
     #[must_use]
     pub fn validation_error(&self) -> Option<&'static str> {
         if self.service.to_string().len() + self.series.len() > KEY_BYTES_MAX {
@@ -90,7 +90,8 @@ impl Measure {
     }
 }
 
-/// Selects up to [`INTERVALS_PER_QUERY_MAX`] steps of one series, from the one that contains `from`.
+/// Selects the summaries of one metric series for up to [`INTERVALS_PER_QUERY_MAX`] intervals,
+/// starting with the one that contains `from`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MeasureQuery {
     pub service: ServiceId,
@@ -107,7 +108,7 @@ fn series_id(service: &ServiceId, series: &str) -> i64 {
     i64::from_str_radix(&hex[..15], 16).expect("a digest is hexadecimal")
 }
 
-/// Converts one-minute measures to table rows.
+/// Converts one-minute metric summaries to table rows.
 pub fn measure_rows(measures: &[Measure]) -> Vec<TableRows> {
     let (mut series, mut summaries) = (BTreeMap::new(), Vec::new());
     for measure in measures {
@@ -133,7 +134,8 @@ pub fn measure_rows(measures: &[Measure]) -> Vec<TableRows> {
     rows
 }
 
-/// Returns the rows of summaries, and those that mark the longer steps around them as stale.
+/// Returns the table rows for `summaries`, plus rows that mark the enclosing longer intervals as
+/// due for another roll-up.
 fn step_rows(
     step: MeasureInterval,
     summaries: &[(Timestamp, i64, &ValueSummary)],
@@ -166,7 +168,7 @@ fn step_rows(
     ]
 }
 
-/// Reads a whole row of a table of measures.
+/// Parses a row with all columns of a metric summary table.
 fn summary_from_row(row: &[Cell]) -> PortResult<ValueSummary> {
     Ok(ValueSummary {
         count: row[2].number()?.try_into().map_err(damaged_store_error)?,

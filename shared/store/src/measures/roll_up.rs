@@ -1,5 +1,6 @@
-//! Aggregates one-minute measures into ten-minute steps, and those into hours. A step is always
-//! recomputed from the shorter ones, so late measures are included and repeated ones count once.
+//! Aggregates one-minute metric summaries into ten-minute intervals, and those into hours. An
+//! interval is always recomputed from the shorter ones, so late summaries are included and
+//! duplicates count once.
 
 use super::{MeasureInterval, ValueSummary, step_rows, summary_from_row};
 use crate::backend::SqlBackend;
@@ -16,7 +17,8 @@ const SELECT_OLDEST_STALE_STEP: &str = "
 const DELETE_STALE_MARK: &str =
     "DELETE FROM stale_steps WHERE minutes = $1 AND at = $2 AND write_id = $3";
 
-/// Recomputes the steps that are marked as stale and have ended by `until`.
+/// Recomputes the ten-minute and hourly summaries that are marked as stale and whose intervals have
+/// ended by `until`.
 pub async fn roll_up(store: &impl SqlBackend, until: Timestamp) -> PortResult<()> {
     for (shorter, step) in [
         (MeasureInterval::Minute, MeasureInterval::TenMinutes),

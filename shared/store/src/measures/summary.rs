@@ -1,10 +1,12 @@
 //! Count, sum, extremes and quantiles of values, in a form that can be merged.
 //!
-//! The sketch is DDSketch (Masson, Rim, Lee 2019) with sparse buckets: a minute has a dozen values.
+//! The sketch is DDSketch (Masson, Rim, Lee 2019) with sparse buckets, because a one-minute summary
+//! has only about a dozen values.
 
 use serde::{Deserialize, Serialize};
 
-/// Ratio of the bounds of a bucket. A quantile is within 2 % of the true one.
+/// The upper bound of a bucket divided by its lower bound. It keeps estimated quantiles within 2 %
+/// of the true value.
 const BUCKET_GROWTH_FACTOR: f64 = 1.04;
 /// All values below this one share a bucket.
 const SMALLEST_BUCKETED_VALUE: f64 = 1e-9;
@@ -19,7 +21,8 @@ pub struct ValueSummary {
     pub sum: f64,
     pub min: f64,
     pub max: f64,
-    /// Buckets in ascending order with their counts. Bucket `i` ends at `1.04^i`.
+    /// Pairs of bucket index and count, in ascending order. The upper bound of bucket `i` is
+    /// `1.04^i`.
     pub(super) sketch: Vec<(i16, u32)>,
 }
 
@@ -31,7 +34,8 @@ fn bucket_index(value: f64) -> i16 {
 }
 
 impl ValueSummary {
-    /// Summarises the values from 0 to 1e30. Returns `None` if there are none.
+    /// Summarises the values that are between 0 and 1e30, and ignores the others. Returns `None` if
+    /// no value is in that range.
     pub fn from_values(values: impl IntoIterator<Item = f64>) -> Option<Self> {
         let mut summary = Self {
             count: 0,

@@ -16,7 +16,8 @@ use picket_diagnosis::team::TeamPassage;
 
 /// Maximum number of records per answer.
 const RECORDS_PER_PAGE_MAX: u32 = 200;
-/// Lower than the limit for other records, because baselines are large and compress poorly.
+/// Maximum number of services per page of baselines. It is lower than the limit for other records,
+/// because baselines are large and compress poorly.
 const BASELINES_PER_PAGE: u32 = 25;
 
 impl<S: Store> StoreOwner<S> {
@@ -73,7 +74,8 @@ impl<S: Store> StoreOwner<S> {
             Question::Measures { query } => Answer::Measures {
                 measures: measures::read_measures(store, query).await?,
             },
-            // Baselines and audit records need no journal, because their senders keep them.
+            // Baselines and audit records bypass the journal, because their senders keep them and
+            // retry after an error.
             Question::PutBaselines { agent, services } => {
                 baselines::put_baselines(store, *agent, services).await?;
                 Answer::Accepted
@@ -145,7 +147,8 @@ impl<S: Store> StoreOwner<S> {
     }
 
     async fn put_audit(&self, mut records: Vec<RedactedAuditRecord>) -> PortResult<Answer> {
-        // An actuator sends its whole log again after each start.
+        // Drops records that are past their retention, because an actuator sends its whole log
+        // again after each start.
         let oldest = self.now_minus_ms(self.retention.audit_ms);
         records.retain(|copy| copy.record.entry.at >= oldest);
         audit::put_records(&self.store, &records).await?;
@@ -190,8 +193,8 @@ impl<S: Store> StoreOwner<S> {
         Ok(Answer::Document { document })
     }
 
-    /// Confirms a document. Every client of the bus can send this request, so only the signature
-    /// identifies the user.
+    /// Records a user's confirmation of a runbook's remedies. Every client of the bus can send this
+    /// request, so only the signature identifies the user.
     async fn confirm_document(
         &self,
         confirmation: &RunbookConfirmation,

@@ -1,5 +1,5 @@
-//! The owner of the store. It writes batches, buffers them while the database is unavailable, and
-//! answers queries.
+//! The only component that accesses the database. It writes batches, buffers them while the
+//! database is unavailable, and answers queries from other processes.
 
 mod answers;
 
@@ -15,8 +15,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::OwnedMutexGuard;
 
-/// How long to wait after the end of an interval before rolling it up, so that its measures have
-/// arrived.
+/// How long the roll-up waits after an interval has ended, so that its last one-minute summaries
+/// can arrive.
 const MEASURES_DELAY_MS: i64 = 60_000;
 
 /// Writes batches to the store, or to the journal while the store is unavailable.
@@ -35,17 +35,18 @@ pub struct StoreOwner<S> {
     trouble: Mutex<Option<String>>,
 }
 
-/// Status of the store and of its owner.
+/// Status of the database and of the process that writes to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerStatus {
     pub place: String,
-    /// Current time of the owner's clock. The clock of a demo differs from the users' clocks.
+    /// Current time in the process that writes to the database. In a demo it differs from the wall
+    /// clock.
     pub now: Timestamp,
-    /// Schema version that the owner requires.
+    /// Schema version that the running Picket release requires.
     pub schema_newest: i64,
     pub keep_decisions_ms: i64,
     pub keep_incidents_ms: i64,
-    /// Retention of the 1-minute, 10-minute and 60-minute measures.
+    /// Retention of the 1-minute, 10-minute and 60-minute metric summaries.
     #[serde(default)]
     pub keep_measures_ms: [i64; 3],
     #[serde(default)]
@@ -103,7 +104,7 @@ impl<S: Store> StoreOwner<S> {
                 return Ok(());
             }
         }
-        // Measures may fill only half of the journal, which leaves room for decisions and
+        // Metric summaries may fill only half of the journal, which leaves room for decisions and
         // incidents.
         if !batch.measures.is_empty() && journal.pending_bytes() > self.journal_bytes_max / 2 {
             return Err(PortError::Full {
@@ -123,7 +124,8 @@ impl<S: Store> StoreOwner<S> {
     pub async fn flush_journal(&self) -> PortResult<()> {
         let _only_caller = self.catching_up.lock().await;
         let journal = || Arc::clone(&self.journal).lock_owned();
-        // The journal is not locked during the write, so it takes batches while the database hangs.
+        // The journal is unlocked during the database write, so that new batches can be appended
+        // even if the database hangs.
         while let Some((batch, bytes)) = self
             .with_journal(journal().await, Journal::peek_oldest)
             .await?
@@ -145,7 +147,8 @@ impl<S: Store> StoreOwner<S> {
         self.store.prune(&self.retention, (self.clock)()).await
     }
 
-    /// Aggregates measures into the ten-minute and hourly steps that have ended.
+    /// Aggregates one-minute metric summaries into the ten-minute and hourly intervals that have
+    /// ended.
     ///
     /// # Errors
     /// Returns an error if the store does not answer.

@@ -23,7 +23,8 @@ pub async fn write_rows(client: &mut Client, tables: Vec<TableRows>) -> Result<(
         // Writers that lock rows in the same order cannot deadlock.
         let key = ..table.keys;
         rows.sort_by(|a, b| a[key].partial_cmp(&b[key]).unwrap_or(Ordering::Equal));
-        // One statement cannot change a row twice.
+        // The bulk path needs unique keys, because PostgreSQL rejects an upsert that changes the
+        // same row twice.
         let is_bulk = rows.len() >= COPY_ROWS_MIN && rows.is_sorted_by(|a, b| a[key] < b[key]);
         if is_bulk
             && transaction
@@ -48,8 +49,8 @@ pub async fn write_rows(client: &mut Client, tables: Vec<TableRows>) -> Result<(
     transaction.commit().await
 }
 
-/// Copies rows to a temporary table and returns its name. `COPY` cannot skip rows that a table
-/// already has. The last column, `place`, numbers the rows.
+/// Copies rows to a temporary table and returns its name. A temporary table is needed because
+/// `COPY` cannot skip rows that the target already has. The last column, `place`, numbers the rows.
 async fn copy_to_temp_table(
     transaction: &Transaction<'_>,
     table: &Table,

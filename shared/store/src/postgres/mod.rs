@@ -1,5 +1,5 @@
-//! The PostgreSQL implementation of the store, for a mesh whose components have no disk, or for a
-//! team that queries the data with its own tools.
+//! The PostgreSQL implementation of the store, for installations without a persistent disk, or for
+//! a team that queries the data with its own tools.
 
 mod bulk;
 mod cells;
@@ -62,7 +62,7 @@ pub struct PostgresStore {
     /// Separate connection for queries, so that writes do not wait for them.
     reader: ConnectionSlot,
     vector_index: VectorIndex,
-    /// True after the first attempt to use the extensions, even if it failed.
+    /// True once the store has tried to set up pgvector and TimescaleDB, even if that failed.
     is_prepared: Arc<AtomicBool>,
 }
 

@@ -16,10 +16,10 @@ const ROLE_QUERY: &str = "SELECT quote_ident(rolname), rolname = current_user FR
                     WHERE rolname::TEXT = $1";
 
 impl PostgresStore {
-    /// Grants access to all tables, including those that this role adds by later migrations.
+    /// Grants `role` access to all tables, including those that later migrations create.
     ///
     /// # Errors
-    /// Returns `Refused` if the role does not exist or is the connection's own.
+    /// Returns `Refused` if the role does not exist or is the one that this connection uses.
     pub async fn grant(&self, role: &str, access: RolePrivileges) -> PortResult<()> {
         let refuse = |why| Err(PortError::refused(format!("the role `{role}`"), why));
         let failed = |error| self.port_error(&error);

@@ -1,5 +1,5 @@
-//! Keeps measures in hypertables, if the database has the extension `timescaledb`. Only functions
-//! of its Apache edition are used.
+//! Keeps metric summaries in hypertables, if the database has the extension `timescaledb`. Only
+//! functions of its Apache edition are used.
 
 use super::extension_schema;
 use crate::measures::MeasureInterval;
@@ -7,14 +7,15 @@ use crate::tables::Table;
 use tokio_postgres::{Client, Error};
 
 const EXTENSION: &str = "timescaledb";
-/// A chunk covers six hours of one-minute measures, or fifteen days of hourly ones.
+/// Number of intervals per TimescaleDB chunk: six hours of one-minute summaries, or fifteen days of
+/// hourly ones.
 const STEPS_PER_CHUNK: i64 = 360;
 /// Returns whether this role may drop the table's chunks, or no row if it is not a hypertable.
 const HYPERTABLE_QUERY: &str = "
     SELECT pg_has_role(owner, 'USAGE') FROM timescaledb_information.hypertables
     WHERE hypertable_schema = 'picket' AND hypertable_name = $1";
 
-/// Turns the tables of measures into hypertables.
+/// Converts the metric summary tables to hypertables.
 pub async fn create_hypertables(client: &Client) -> Result<(), Error> {
     let Some(schema) = extension_schema(client, EXTENSION).await? else {
         return Ok(());

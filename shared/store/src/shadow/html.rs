@@ -37,7 +37,7 @@ pub fn render_shadow_html(acts: &[ShadowedAction], period: &str) -> String {
     format!("{page}<h2>Entries</h2>\n<table>\n<tr>{TABLE_HEADER_HTML}\n{rows}</table>\n")
 }
 
-/// Ids alone are not unique: a new group of coordinators restarts its counter.
+/// The anchor includes the time, because a recreated coordinator cluster reuses entry ids.
 fn row_anchor(id: &EntryId, at: Timestamp) -> String {
     format!("{}-{}", escaped(id.as_str()), at.0)
 }

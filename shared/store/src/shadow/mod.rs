@@ -38,7 +38,8 @@ pub struct ShadowedAction {
     /// diagnosis.
     pub evidence: Option<Vec<WeightedEvidence>>,
     pub instead: ActualOutcome,
-    /// Whether the agent was right, judged by a manual change or else by the incident's grade.
+    /// Whether the agent was right: true if a user made the same change manually, false if a
+    /// different one. Without a manual change, a user's review of the diagnosis decides.
     pub was_right: Option<bool>,
     /// Time from the agent's decision until a user made the same change manually.
     pub sooner_ms: Option<i64>,
@@ -187,7 +188,7 @@ pub fn render_shadow_csv(acts: &[ShadowedAction]) -> String {
 }
 
 fn quote_csv_cell(cell: &str) -> String {
-    // Spreadsheets would run such a text as a formula.
+    // Spreadsheets would evaluate text that starts with one of these characters as a formula.
     if cell.starts_with(['=', '+', '-', '@']) && cell.parse::<f64>().is_err() {
         return quote_csv_cell(&format!("'{cell}"));
     }

@@ -20,13 +20,14 @@ pub struct AgentSummary {
     pub other: u64,
     /// Number of actions for which no manual change was observed.
     pub not_known: u64,
-    /// Share of the judged incidents in which the agent was right.
+    /// Share of incidents in which the agent was right, among those where that is known.
     pub precision: Option<Statistic>,
     /// The 95 % Wilson score interval of the precision.
     pub precision_interval: Option<(f64, f64)>,
     /// How much earlier the agent would have made the changes that users made manually.
     pub time_saved_s: Option<Statistic>,
-    /// Sum of the newest estimate for each workload, without actions that were judged wrong.
+    /// Sum of the newest estimated saving for each workload, excluding actions where the agent is
+    /// known to be wrong.
     pub monthly_saving_usd: Option<Statistic>,
 }
 
@@ -44,7 +45,8 @@ pub struct EntryContribution {
     pub value: f64,
 }
 
-/// Sums the known values. Of the actions with the same key, only the first counts.
+/// Sums the values that `term` returns. If several actions have the same key, only the first
+/// counts.
 fn sum_first_per_key<'a, K: Ord>(
     acts: &[&'a ShadowedAction],
     term: impl Fn(&'a ShadowedAction) -> Option<(K, f64)>,
@@ -168,7 +170,7 @@ mod tests {
     fn savings_exclude_repeated_and_wrong_actions() {
         let act = |n| ShadowedAction {
             was_right: Some(n < 8),
-            // The first two were followed by the same change, in minute 11.
+            // For the first two actions, a user made the same change manually in minute 11.
             sooner_ms: [660_000, 600_000, 300_000].get(n as usize).copied(),
             monthly_saving_usd: Some(n as f64),
             ..ShadowedAction::from_decision(sample_stored_decision(n))

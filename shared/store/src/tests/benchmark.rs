@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 const NOW: Timestamp = Timestamp(FIRST_RECORD_MS + DAY_MS);
 const QUERY_REPETITIONS: u64 = 100;
-/// A message on the bus holds about this many measures.
+/// One bus message holds about this many metric summaries.
 const MEASURES_PER_BATCH: usize = 4_000;
 const DECISIONS_PER_BATCH: u64 = 1_000;
 const SERVICE_COUNT: u64 = 1_000;
@@ -44,7 +44,8 @@ fn numbered_service(n: u64) -> ServiceId {
     ServiceId::new("east", "shop", &format!("service-{n}"))
 }
 
-/// Returns sixty words, few of them frequent, and an embedding near one of 500 topics.
+/// Returns a runbook passage of sixty words with a skewed word frequency, and an embedding near one
+/// of 500 cluster centres.
 fn generate_passage(n: u64) -> TeamPassage {
     let words = seeded_numbers(n)
         .take(60)
@@ -99,7 +100,8 @@ impl Benchmark {
         }
     }
 
-    /// `work` returns the time that the store took, without that of generating records.
+    /// Prints the write rate and the growth of the database. `work` writes the records and returns
+    /// the time spent in the store.
     async fn report_ingest_rate(
         &self,
         count: u64,
@@ -129,7 +131,7 @@ impl Benchmark {
         total
     }
 
-    /// `question` makes a question from a random number.
+    /// Prints the latency of a kind of query. `question` builds each query from a random number.
     async fn report_query_latency(&self, what: &str, question: impl Fn(u64) -> Question) {
         let mut times = Vec::new();
         for n in seeded_numbers(0).take(QUERY_REPETITIONS as usize) {

@@ -60,8 +60,8 @@ impl WriterProcess {
         Self { child, output }
     }
 
-    /// Waits for the next accepted batch, and returns the number below which all decisions were
-    /// accepted.
+    /// Waits until the child has written its next batch. Returns the number of the first decision
+    /// after that batch.
     fn next_accepted(&mut self) -> Option<i64> {
         self.output
             .by_ref()
@@ -128,7 +128,9 @@ async fn two_processes_write_at_once(place: &str) {
 async fn accepted_batches_survive_kill(place: &str) {
     let mut writer = WriterProcess::start(place, 0..1_000_000);
     for _ in 0..5 {
-        writer.next_accepted().expect("the writer accepts more");
+        writer
+            .next_accepted()
+            .expect("the writer should accept another batch");
     }
     writer.child.kill().unwrap();
     writer.child.wait().unwrap();
@@ -139,7 +141,7 @@ async fn accepted_batches_survive_kill(place: &str) {
     let count = stored.len() as i64;
     assert!(
         count >= accepted,
-        "{accepted} decisions were accepted, and {count} are there"
+        "{accepted} decisions were accepted, but only {count} are stored"
     );
     // The store contains only whole batches.
     assert_eq!((count % BATCH_SIZE, stored), (0, (0..count).collect()));
@@ -161,7 +163,7 @@ async fn newer_states_replace_older_ones(place: &str) {
         stored.iter().map(|k| k.decision.state).collect::<Vec<_>>(),
         [EntryState::Settled]
     );
-    // A new group of coordinators restarts the numbers of its entries.
+    // A recreated coordinator cluster reuses entry ids.
     let mut again = sample_entry(0);
     again.history[0].0 = Timestamp(FIRST_RECORD_MS + 30_000);
     store.write(&Batch::from_entries(&[again])).await.unwrap();

@@ -16,7 +16,7 @@ const QUEUE_RUNBOOK: &str =
     "# Queue\n\n## QueueStuck\nDrain the letters by hand.\n\n## Contacts\nCall Ann.\n";
 const ORDERS_RUNBOOK: &str = "# OrdersCrashLooping\nRoll back with `kubectl rollout undo`.\n";
 
-/// Returns a vector of the indexed dimension that points along one axis.
+/// Returns an embedding of the size that pgvector indexes, with only one non-zero component.
 fn unit_vector(number: usize) -> QuantisedVector {
     let mut vector = vec![0.01; 384];
     vector[number] = 1.0;
@@ -158,7 +158,8 @@ pub async fn search_returns_most_similar_passages(place: &str) {
     assert_eq!(near, ["many/20", "many/40"]);
     assert!(found.len() <= 16);
 
-    // A store that has searched before finds what another process has replaced since.
+    // A store that has cached embeddings must find a runbook that another process has replaced
+    // since.
     store.find_passages("", Some(&asked)).await.unwrap();
     let (mut document, passages) = sample_document("many/59", "# New\nText.\n", Some(383));
     document.added_at = Timestamp(FIRST_RECORD_MS + 1);
@@ -233,7 +234,7 @@ async fn confirmation_lasts_until_supported_actions_change() {
     );
     let put = async |text: &str| {
         let (document, passages) = sample_document("shop/orders", text, None);
-        // The owner must ignore this field.
+        // The store must ignore a `confirmed_by` that the client sets.
         let document = TeamDocument {
             confirmed_by: Some("mallory".into()),
             ..document

@@ -19,10 +19,12 @@ const LOCATION_VARIABLE: &str = "PICKET_STORE_TEST_PLACE";
 /// The environment variable that sets the length of the network outage in seconds. If it is set,
 /// connections hang instead of closing.
 const OUTAGE_SECONDS_VARIABLE: &str = "PICKET_STORE_CUT_OFF_S";
-/// Measures per batch: enough for `COPY`.
+/// Metric summaries per batch. There are enough to make the PostgreSQL store write them with
+/// `COPY`.
 const SERIES_PER_BATCH: i64 = 70;
 
-/// Writes batch `n`, a decision and the measures of minute `n`, for each line `n` of its input.
+/// The child process of the fault tests. For each number `n` on stdin, it writes a batch with one
+/// decision and the metric summaries of minute `n`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "the fault tests start it as a process"]
 async fn owner_process() {
@@ -94,8 +96,8 @@ fn journal_has_batches(folder: &Path) -> bool {
     folder.join("journal").metadata().unwrap().len() > 0
 }
 
-/// Starts a new owner, and checks that the store has the batches before `accepted`. It may also
-/// have the one that was being written.
+/// Opens the store again, flushes the journal, and checks that all batches numbered below
+/// `accepted` are stored. The batch that was being written may be stored too.
 async fn assert_accepted_batches_stored(place: &str, folder: &Path, accepted: i64) {
     let owner = new_owner(open_store(place), &folder.join("journal"));
     owner.flush_journal().await.unwrap();
@@ -106,7 +108,7 @@ async fn assert_accepted_batches_stored(place: &str, folder: &Path, accepted: i6
     let stored = times.len() as i64;
     assert!(
         (accepted..=accepted + 1).contains(&stored),
-        "{stored} of {accepted}"
+        "{accepted} batches were accepted, but {stored} are stored"
     );
     let expected: Vec<_> = (0..stored)
         .map(|n| Cell::Number(FIRST_RECORD_MS + n * 60_000))
@@ -123,12 +125,13 @@ async fn assert_accepted_batches_stored(place: &str, folder: &Path, accepted: i6
     }
 }
 
-/// Kills a busy owner five times, each time at another point of a write.
+/// Kills the writing process five times, each time at a different point of a write, and checks that
+/// no accepted batch is lost.
 async fn survives_kills(place: &str, folder: &Path, mut server: Option<PostgresServer>) {
     let mut accepted = 0;
     for round in 0..5 {
         let mut owner = OwnerProcess::start(place, folder, "unlimited");
-        // A sender repeats the batch whose answer it may have missed.
+        // Resends the last accepted batch, as a sender would after a lost response.
         owner.send((accepted - 1).max(0)..1_000);
         owner.next_accepted_batch().unwrap();
         let started = Instant::now();
@@ -214,7 +217,9 @@ async fn cut_off_from_postgresql() {
 
 /// Writes until neither the database nor the journal has room. Returns the refused batch.
 fn write_until_refused(owner: &mut OwnerProcess) -> i64 {
-    let refused = (0..1_000).find(|n| !owner.write(*n)).expect("room ends");
+    let refused = (0..1_000)
+        .find(|n| !owner.write(*n))
+        .expect("a write should fail once the disk is full");
     assert!(refused > 0 && owner.child.try_wait().unwrap().is_none());
     refused
 }

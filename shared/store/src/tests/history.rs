@@ -1,4 +1,5 @@
-//! The conformance tests for measures, baselines, grades, audit records and earlier incidents.
+//! The conformance tests for metric summaries, baselines, reviews of diagnoses, audit records and
+//! recurring incidents.
 
 use super::records::{
     FIRST_RECORD_MS, cart_service, decision_batch, sample_entry, sample_incident, sample_measure,
@@ -50,8 +51,8 @@ async fn assert_accepted(owner: &StoreOwner<impl Store>, question: Question) {
     assert_eq!(owner.answer(&question).await, Answer::Accepted);
 }
 
-/// Writes two hours of measures without the minutes 10 to 19, the current minute, and records of
-/// the other kinds that this file tests.
+/// Writes metric summaries for two hours, with a gap at minutes 10 to 19, and for the current
+/// minute. Also writes the other kinds of records that this file tests.
 pub async fn write_history_records(owner: &StoreOwner<impl Store>) {
     let minutes = (0..10).chain(20..120).chain([1_440]);
     let measures = minutes
@@ -102,7 +103,7 @@ async fn roll_up_counts_each_minute_once(owner: &Owner) {
             "{step:?}"
         );
     }
-    // Sends a late measure 100 times in one batch, and a partial measure for a minute that is
+    // Sends a late summary 100 times in one batch, and an incomplete summary for a minute that is
     // already stored.
     let mut measures = vec![sample_measure("rate", 15, &[0.5, 15.0]); 100];
     measures.push(sample_measure("rate", 3, &[999.0]));
@@ -165,7 +166,7 @@ async fn decisions_include_incident_grades(owner: &Owner) {
         after: None,
     };
     let Answer::ShadowedActs { acts, .. } = owner.answer(&question).await else {
-        panic!("no report")
+        panic!("expected a list of shadowed actions")
     };
     assert_eq!((acts[0].was_right, acts[1].was_right), (None, Some(false)));
 }
@@ -212,8 +213,8 @@ async fn earlier_incidents_are_counted(owner: &Owner) {
         owner.answer(&question).await,
         Answer::SeenBefore { seen: None }
     );
-    // The numbers are start minutes, and each incident lasts ten minutes. So 105 continues 100, and
-    // 495 belongs to the current problem.
+    // The numbers are start minutes, and each incident lasts ten minutes. The incidents at 100 and
+    // 105 overlap and count once, and the one at 495 overlaps the current one at 500.
     let mut records = [0, 100, 105, 200, 300, 495, 500].map(at);
     records[0].incident.fingerprint = "east/shop/cart|latency_high".into();
     owner.write(Batch::from_incidents(&records)).await.unwrap();
@@ -225,7 +226,7 @@ async fn earlier_incidents_are_counted(owner: &Owner) {
     }
     owner.write(Batch::from_entries(&entries)).await.unwrap();
     let Answer::SeenBefore { seen: Some(seen) } = owner.answer(&question).await else {
-        panic!("not seen before")
+        panic!("expected earlier incidents to be found")
     };
     assert_eq!(
         seen.to_string(),

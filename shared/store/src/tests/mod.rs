@@ -45,7 +45,7 @@ const fn uniform_retention(ms: i64) -> Retention {
     }
 }
 
-/// Returns an owner whose clock is fixed at one day after the first record.
+/// Returns a [`StoreOwner`] whose clock is fixed at one day after the first record.
 fn new_owner<S: crate::Store>(store: S, journal: &Path) -> StoreOwner<S> {
     StoreOwner::new(
         store,

@@ -1,5 +1,5 @@
-//! Tests of the owner and the follower, with a fake ledger, a fake bus, and a database that stops
-//! and restarts.
+//! Tests the copying of records into the store, with a fake ledger, a fake bus, and a database that
+//! stops and restarts.
 
 use super::records::{FIRST_RECORD_MS, sample_entry, sample_incident};
 use super::server::PostgresServer;
@@ -18,7 +18,7 @@ use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
-/// A ledger that no longer has its older changes.
+/// A ledger that has compacted its changes before revision `changes_from`.
 struct FakeLedger {
     entries: Vec<LedgerEntry>,
     changes_from: u64,
@@ -192,13 +192,14 @@ async fn buffers_records_during_database_outage() {
     follower.step(&ledger, &words, &owner).await.unwrap();
     follower.step(&ledger, &words, &owner).await.unwrap_err();
     let Answer::Status { status } = owner.answer(&Question::Status).await else {
-        panic!("no status")
+        panic!("expected a status response")
     };
     assert!(
         status.waiting_bytes > 0 && status.store.is_none() && status.trouble.is_some(),
         "{status:?}"
     );
-    // The owner stops too. The ledger is empty when the owner starts again.
+    // Simulates a restart of the writing process. The ledger is empty afterwards, so the records
+    // can come only from the journal.
     drop(owner);
     server.restart();
     owner = new_owner(open_store(&address), &folder.path().join("journal"));
@@ -221,7 +222,7 @@ async fn buffers_records_during_database_outage() {
         ]
     );
     let Answer::Status { status } = owner.answer(&Question::Status).await else {
-        panic!("no status")
+        panic!("expected a status response")
     };
     assert_eq!((status.waiting_bytes, status.trouble), (0, None));
 }
@@ -248,7 +249,7 @@ async fn pruned_records_do_not_come_back() {
         .await
         .unwrap();
     let Answer::Status { status } = owner.answer(&Question::Status).await else {
-        panic!("no status")
+        panic!("expected a status response")
     };
     assert_eq!(status.store.unwrap().decisions.records, 1);
 }

@@ -15,7 +15,7 @@ async fn roles_have_only_their_rights(server: &PostgresServer, prepare: &str) {
     let [migrator, writer, reader] = ["migrator", "Writer-1", "reader"]
         .map(|role| address.replace("picket@", &format!("{role}@")));
     let AnyStore::Postgres(migrator) = open_store(&migrator) else {
-        panic!("not PostgreSQL")
+        panic!("expected a PostgreSQL store")
     };
     migrator.migrate(1).await.unwrap();
     migrator
@@ -34,7 +34,7 @@ async fn roles_have_only_their_rights(server: &PostgresServer, prepare: &str) {
         .migrate(NEWEST_SCHEMA_VERSION)
         .await
         .unwrap_err();
-    // The rights extend to the tables of later versions.
+    // The granted privileges must also cover tables that later migrations create.
     migrator.migrate(NEWEST_SCHEMA_VERSION).await.unwrap();
     history::run_history_suite(&writer).await;
     documents::documents_are_found_after_a_restart(&writer).await;
@@ -82,7 +82,8 @@ async fn timescaledb_conforms() {
     conformance::run_conformance_suite(fresh).await;
     roles_have_only_their_rights(&server, CREATE).await;
 
-    // Measures from before the extension move into chunks, and pruning drops those.
+    // Metric summaries written before TimescaleDB was installed must move into chunks, which
+    // pruning then drops.
     let address = server.create_database("later");
     history::write_history_records(&new_owner(
         open_store(&address),

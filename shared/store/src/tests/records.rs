@@ -11,7 +11,7 @@ use std::ops::Range;
 /// Time of the first record.
 pub const FIRST_RECORD_MS: i64 = 1_767_600_000_000;
 
-/// Returns a ledger entry for a proposal made in minute `n` by an agent in the Observe phase.
+/// Returns a ledger entry for a proposal made in minute `n` by an agent in observe-only mode.
 pub fn sample_entry(n: i64) -> LedgerEntry {
     let journaled: Value = serde_json::from_str(include_str!(
         "../../../../tests/fixtures/stored/journal.json"
@@ -59,7 +59,7 @@ pub fn cart_service() -> ServiceId {
     ServiceId::new("east", "shop", "cart")
 }
 
-/// Returns the measure of a series in minute `n`.
+/// Returns the summary of a metric series for minute `n`.
 pub fn sample_measure(series: &str, n: i64, values: &[f64]) -> Measure {
     Measure {
         service: cart_service(),

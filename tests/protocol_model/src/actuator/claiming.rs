@@ -72,7 +72,7 @@ fn is_applicable(setup: &Setup, s: &State, slot: u8) -> bool {
     !setup.rules.has(Rule::M5) || writes.all(|w| left(w.sink))
 }
 
-/// Writes the audit record after the claim was sent. Only possible if `AuditFirst` is off.
+/// Writes the audit record after the claim was sent. Only possible if the rule `AuditFirst` is off.
 pub fn write_audit_record_late(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(job) = s.actuators[actuator]
         .job
@@ -148,7 +148,8 @@ pub fn register(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     true
 }
 
-/// The current actuator takes over a claim of another one.
+/// The current actuator takes over an entry that a replaced actuator had claimed, to find out
+/// whether its writes took effect.
 pub fn take_over(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> bool {
     let epoch = s.actuators[actuator].epoch;
     let Some(entry) = s.coordinator.entries[slot as usize] else {

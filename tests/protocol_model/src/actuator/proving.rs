@@ -1,5 +1,5 @@
 //! Finds out what happened to an unanswered write. The action id stamped on the target proves that
-//! the write took effect ("landed"); a raised fence proves that it never will.
+//! the write took effect ("landed"); a raised fencing token proves that it never will.
 
 use super::writing::report_verdict;
 use super::{ClaimStage, JournaledClaim};
@@ -30,7 +30,8 @@ const fn verdict_after_fence(landed: u8) -> Verdict {
     }
 }
 
-/// Reads the targets. If a write is missing, sends a fence to prove that it cannot land.
+/// Reads the targets to find out which writes took effect. If one is missing, asks the target to
+/// raise its fencing token, so that the write cannot take effect later.
 pub fn determine_write_outcome(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     let Some(mut job) = s.actuators[actuator]
         .job
@@ -48,8 +49,8 @@ pub fn determine_write_outcome(setup: &Setup, s: &mut State, actuator: usize) ->
         return true;
     }
     let Some((sink, precondition)) = fence_precondition(setup, s, &job, missing) else {
-        // The content that the previous write left has been replaced, so this write can no longer
-        // land. Whether it had landed is unknown.
+        // Another writer has replaced the content that the previous write left, so this write can
+        // no longer take effect. Whether it did before is unknown.
         report_verdict(
             s,
             actuator,
@@ -162,8 +163,8 @@ fn handle_fence_response(
         && landed == 0
         && unchanged_since(s, sink, &job.before)
     {
-        // The generation is unchanged, so the write has not landed. A fence on the current version
-        // ensures that it never will.
+        // The generation is unchanged, so the write has not taken effect. Raising the fencing token
+        // on the current version ensures that it never will.
         let precondition = s.sinks[sink as usize].version;
         job.stage = ClaimStage::Fencing {
             landed,

@@ -169,7 +169,7 @@ fn scope_has_new_holder(setup: &Setup, s: &State, slot: u8) -> bool {
         })
 }
 
-/// Checks invariant I1: no two actions that may still take effect share a scope.
+/// Checks invariant I1: no two actions that may still take effect share a lease scope.
 pub fn check_scopes(setup: &Setup, s: &mut State) {
     let live = |slot: usize| {
         s.coordinator.entries[slot]
@@ -230,7 +230,7 @@ pub fn time_out(s: &mut State, actuator: usize) -> bool {
     }
 }
 
-/// Stores the verdict in the journal and sends it to the coordinator.
+/// Stores the outcome of the writes in the journal and reports it to the coordinator.
 pub(super) fn report_verdict(s: &mut State, actuator: usize, verdict: Verdict) {
     if let Some(job) = s.actuators[actuator].job.take() {
         let epoch = s.actuators[actuator].epoch;

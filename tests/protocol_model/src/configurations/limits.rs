@@ -1,4 +1,5 @@
-//! Configurations for approvals, fresh facts, the budget and cooldowns.
+//! Model configurations for approvals, the age of observer reports, the disruption budget and
+//! cooldowns.
 
 use super::{ACTIONS_ON_SAME_TARGET, ZERO_BOUNDS};
 use crate::setup::{ActionSpec, Bounds, Setup};
@@ -39,7 +40,8 @@ pub const PROTECTED_WORKLOADS: Setup = Setup {
     ..Setup::DEFAULTS
 };
 
-/// Evidence and facts expire, a second observer takes over, and other causes take pods down.
+/// Agents' evidence and observer reports expire, a second observer takes over, and other causes
+/// take pods down.
 pub const FACTS: Setup = Setup {
     name: "facts",
     acts: &[ActionSpec {
@@ -130,7 +132,7 @@ pub const COOLDOWN: Setup = Setup {
     ..Setup::DEFAULTS
 };
 
-/// The undo of a settled action waits for a scope that other automation holds. Meanwhile, another
+/// The undo of a finished action waits for a lease that other automation holds. Meanwhile, another
 /// action uses the disruption budget.
 pub const LATE_UNDO_WITH_BUDGET: Setup = Setup {
     name: "late undo, budget",

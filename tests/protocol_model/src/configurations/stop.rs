@@ -4,7 +4,8 @@ use super::ZERO_BOUNDS;
 use crate::setup::{ActionSpec, Bounds, Phase, Setup};
 use crate::witness::Witness;
 
-/// An agent in phase Assist, two STOPs, and late approvals and releases.
+/// An agent whose actions need approval, two emergency stops, and approvals and requests to resume
+/// that arrive late.
 pub const STOP: Setup = Setup {
     name: "stop",
     phases: [Phase::Assist; 2],

@@ -9,8 +9,8 @@ use crate::rules::Rule;
 use crate::setup::{ACTIONS_MAX, LEDGER_SLOTS, Phase, SCOPES, Setup, is_undo};
 use crate::state::State;
 
-/// Returns true if the entry needs manual approval: because of the agent's phase,
-/// or because `always` is true.
+/// Returns true if the entry needs manual approval, because its agent is not in the Autonomous
+/// phase or because `always` is true. An undo never does.
 #[must_use]
 pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool {
     !is_undo(slot)
@@ -31,7 +31,7 @@ pub const fn is_workload_protected(setup: &Setup, s: &State, slot: u8) -> bool {
     unknown || s.coordinator.guarded & (1 << (slot as usize % ACTIONS_MAX)) != 0
 }
 
-/// Returns true if the action needs approval in any phase.
+/// Returns true if the action needs approval in every autonomy phase.
 const fn always_needs_approval(setup: &Setup, s: &State, slot: u8) -> bool {
     is_severe(s, slot) || is_workload_protected(setup, s, slot)
 }
@@ -180,8 +180,8 @@ pub fn advance_waiting_entry(setup: &Setup, s: &mut State, slot: u8) -> bool {
     true
 }
 
-/// Preempts the holder of a scope for a waiting action with higher priority, after the
-/// notice and its grace period.
+/// Preempts the holder of a scope for a waiting action with higher priority, as if the holder had
+/// been warned and its grace period had passed.
 pub fn preempt(setup: &Setup, s: &mut State, holder: u8) -> bool {
     let Some(held) = s.coordinator.entries[holder as usize] else {
         return false;

@@ -1,4 +1,5 @@
-//! Registration of actuators and observers, phases of agents, and facts.
+//! Registers actuators and observers, promotes agents, and stores the cluster state that observers
+//! report.
 
 use super::admission::is_stop_enforced;
 use crate::message::Facts;
@@ -6,10 +7,11 @@ use crate::rules::Rule;
 use crate::setup::{Phase, Setup};
 use crate::state::State;
 
-/// Actuator epochs per restore epoch.
+/// Number of actuator epochs reserved for each restore epoch, so that epochs after a restore are
+/// higher than all earlier ones.
 const EPOCHS_PER_RESTORE: u8 = 16;
 
-/// Returns the next actuator epoch. It includes the restore epoch.
+/// Registers a new current actuator and returns its epoch, which encodes the restore epoch.
 pub fn register_actuator(setup: &Setup, s: &mut State) -> u8 {
     s.coordinator.actuator_epochs += 1;
     let restore_epoch = if setup.rules.has(Rule::M13Epochs) {
@@ -28,7 +30,8 @@ pub const fn register_observer(s: &mut State) -> u8 {
     s.coordinator.observer_epoch
 }
 
-/// Handles a user's request to promote an agent to the next phase. Has no effect while STOP is set.
+/// Handles a user's request to promote an agent to the next autonomy phase. Has no effect while
+/// STOP is set.
 pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u8) -> bool {
     let phase = s.coordinator.phases[agent as usize];
     let one_step = matches!(
@@ -44,7 +47,7 @@ pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u
     true
 }
 
-/// Stores the cluster facts from an observer, unless newer facts are already known.
+/// Stores the cluster state that an observer reported, unless a newer report is already stored.
 pub fn receive_facts(setup: &Setup, s: &mut State, mut facts: Facts) -> bool {
     let order = (facts.epoch, facts.seq);
     if order > (s.truth.newest.0, s.truth.newest.1) {

@@ -9,8 +9,8 @@ use crate::rules::Rule;
 use crate::setup::{SCOPES, Setup, is_undo, parent_of};
 use crate::state::State;
 
-/// Each restore epoch has room for sixteen grants. A granted token is even, and the next odd number
-/// is used to fence off the writes of that claim.
+/// Number of fencing tokens reserved for each restore epoch. Leases get even tokens, and an
+/// actuator uses the next odd one to block delayed writes under that lease.
 pub const TOKENS_PER_RESTORE: u8 = 32;
 
 /// Creates a ledger entry that has no approval, permit or claim yet.
@@ -44,13 +44,13 @@ pub fn find_entry(setup: &Setup, s: &State, id: Id) -> Option<Entry> {
         .filter(|e| e.id.is_indistinguishable_from(id, setup.rules))
 }
 
-/// Returns true if writes of the entry may still land.
+/// Returns true if the entry is permitted, or if its writes may still reach their targets.
 #[must_use]
 pub const fn may_take_effect(entry: &Entry) -> bool {
     matches!(entry.state, EntryState::Permitted) || (entry.claim.is_some() && !entry.fenced)
 }
 
-/// Returns true if the entry keeps its scopes.
+/// Returns true if the entry still needs the leases on its scopes.
 fn keeps_scopes(setup: &Setup, entry: &Entry) -> bool {
     match entry.state {
         EntryState::Permitted
@@ -63,8 +63,8 @@ fn keeps_scopes(setup: &Setup, entry: &Entry) -> bool {
     }
 }
 
-/// Returns true if writes of the entry may still land, regardless of earlier reports. Its scopes
-/// and budget are kept until a fence is confirmed.
+/// Returns true if the entry was claimed and no raised fencing token rules out delayed writes yet.
+/// Until then, it keeps its leases and its disruption budget.
 #[must_use]
 pub const fn is_waiting_for_fence(setup: &Setup, entry: &Entry) -> bool {
     setup.rules.has(Rule::Succession) && entry.claim.is_some() && !entry.fenced
@@ -95,7 +95,7 @@ pub fn scopes_free(setup: &Setup, s: &State, slot: u8, heir_of: Option<u8>) -> b
         })
 }
 
-/// Returns the next token of this restore epoch.
+/// Returns the next fencing token of this restore epoch.
 pub fn next_token(setup: &Setup, s: &mut State) -> u8 {
     s.coordinator.tokens += 1;
     let restore_epoch = if setup.rules.has(Rule::M13Epochs) {
@@ -165,7 +165,8 @@ const fn is_open_claim(state: EntryState) -> bool {
     state.is_unresolved() || matches!(state, EntryState::Observing)
 }
 
-/// Starts the cooldown when a claim is resolved.
+/// Starts the cooldown of the action's group when the action is no longer executing or being
+/// graded.
 fn start_cooldown_if_resolved(setup: &Setup, s: &mut State, before: &Entry, after: &Entry) {
     let bit = 1 << setup.action_spec(after.id.slot).group;
     if setup.bounds.cooldowns
@@ -180,7 +181,7 @@ fn start_cooldown_if_resolved(setup: &Setup, s: &mut State, before: &Entry, afte
     }
 }
 
-/// Releases the scopes and the budget that an entry no longer needs.
+/// Releases the leases and the disruption budget that an entry no longer needs.
 pub fn release_resources(setup: &Setup, s: &mut State, slot: u8, reserved: bool) {
     let Some(entry) = s.coordinator.entries[slot as usize] else {
         return;

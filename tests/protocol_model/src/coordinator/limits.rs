@@ -1,5 +1,5 @@
-//! Checks the disruption budget, cooldowns and the age of facts, both as the coordinator sees them
-//! and against the ground truth.
+//! Checks the disruption budget, cooldowns and the age of observer reports, both as the coordinator
+//! sees them and against the ground truth.
 
 use super::entries::reserves_budget;
 use crate::invariant::Invariant;
@@ -8,7 +8,7 @@ use crate::rules::Rule;
 use crate::setup::{ACTIONS_MAX, Setup, is_undo, parent_of, undo_of};
 use crate::state::State;
 
-/// How many clock ticks evidence and facts stay valid.
+/// How many clock ticks an agent's evidence and an observer's report stay valid.
 pub const FRESHNESS_TICKS: u8 = 1;
 
 fn is_reserved(setup: &Setup, s: &State, act: u8) -> bool {
@@ -37,7 +37,8 @@ const fn without_action(bits: u8, slot: u8) -> u8 {
     bits & !(1 << (slot as usize % ACTIONS_MAX))
 }
 
-/// Checks the budget as the coordinator sees it.
+/// Returns true if the disruption budget, as the coordinator sees it, has room for the action.
+/// Always true for an undo.
 #[must_use]
 pub fn budget_allows(setup: &Setup, s: &State, slot: u8) -> bool {
     is_undo(slot) || fits_budget(setup, s, slot)
@@ -53,7 +54,7 @@ fn fits_budget(setup: &Setup, s: &State, slot: u8) -> bool {
             <= setup.budget
 }
 
-/// Returns true if the budget allows a permit for a queued undo. Only the undo of a settled action
+/// Returns true if the budget allows a permit for a queued undo. Only the undo of a finished action
 /// needs this check, because the original action has released its reservation.
 #[must_use]
 pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
@@ -65,7 +66,8 @@ pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
 }
 
 /// Checks invariant I4 (the disruption budget). Adds up the pods that Picket has reserved or taken
-/// down, the pods that others had taken down at the last reading, and the pods for this action.
+/// down, the pods that others had taken down according to the newest observer report, and the pods
+/// for this action.
 pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
     let cost = setup.action_spec(slot).cost;
     if cost > 0 && !is_undo(slot) {
@@ -85,7 +87,8 @@ pub fn check_disruption(setup: &Setup, s: &mut State) {
     s.broken.record_if(Invariant::I4, own > setup.budget);
 }
 
-/// Returns true if the facts are recent and were read after the last release of budget.
+/// Returns true if the newest observer report is recent and, except for an undo, was read after
+/// disruption budget was last released.
 #[must_use]
 pub fn facts_allow(setup: &Setup, s: &State, slot: u8) -> bool {
     if setup.bounds.readings == 0 {
@@ -98,8 +101,8 @@ pub fn facts_allow(setup: &Setup, s: &State, slot: u8) -> bool {
         && (is_undo(slot) || is_read_after_release(setup, s))
 }
 
-/// Returns true if the newest facts were read after the last release of budget, or if that does not
-/// matter in this configuration.
+/// Returns true if the newest observer report was read after disruption budget was last released,
+/// or if this configuration does not require that.
 #[must_use]
 pub fn is_read_after_release(setup: &Setup, s: &State) -> bool {
     let read_after = s

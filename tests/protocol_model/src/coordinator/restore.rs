@@ -9,8 +9,8 @@ use crate::rules::Rule;
 use crate::setup::{ACTIONS_MAX, SCOPES, Setup};
 use crate::state::State;
 
-/// Restores the backup: a new restore epoch begins with STOP set, and without the
-/// earlier phases and approvals.
+/// Restores the backup: a new restore epoch begins with STOP set, and without the earlier autonomy
+/// phases and approvals.
 pub fn restore(setup: &Setup, s: &mut State) -> bool {
     let Some(backup) = s.backup.take() else {
         return false;
@@ -36,8 +36,8 @@ fn has_current_actuator(s: &State) -> bool {
             .any(|a| a.epoch == s.coordinator.actuator_epoch)
 }
 
-/// The current actuator raises the fence of a target to the new restore epoch, without checking the
-/// target's version.
+/// The current actuator raises the fencing token of a target to the new restore epoch, without
+/// checking the target's version.
 pub fn raise_fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
     let Some(mut gates) = s.coordinator.gates.filter(|g| !g.fenced[sink]) else {
         return false;
@@ -122,7 +122,7 @@ pub fn waive_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
     true
 }
 
-/// The longest cooldown and `act_deadline` pass.
+/// Lets the waiting time after a restore pass: the longest cooldown and `act_deadline`.
 pub fn pass_restore_delay(s: &mut State) -> bool {
     let Some(mut gates) = s.coordinator.gates.filter(|g| !g.waited) else {
         return false;

@@ -11,8 +11,8 @@ use crate::rules::Rule;
 use crate::setup::{Setup, is_undo, undo_of};
 use crate::state::State;
 
-/// Returns true if the action landed, can be undone, was not undone before,
-/// and STOP allows the undo.
+/// Returns true if the action took effect, can be undone, was not undone before, and STOP allows
+/// the undo.
 #[must_use]
 pub fn can_begin_undo(setup: &Setup, s: &State, slot: u8) -> bool {
     let Some(entry) = s.coordinator.entries[slot as usize] else {
@@ -27,21 +27,21 @@ pub fn can_begin_undo(setup: &Setup, s: &State, slot: u8) -> bool {
         && s.coordinator.entries[undo_of(slot) as usize].is_none()
 }
 
-/// Returns true if the undo can reserve budget like a new action, because its
-/// parent has released its own.
+/// Returns true if the disruption budget has room for the undo. The undo needs its own reservation,
+/// because the original action has released its reservation.
 fn can_reserve_own_budget(setup: &Setup, s: &State, slot: u8) -> bool {
     let fresh = !setup.rules.has(Rule::UndoAsksFresh) || is_read_after_release(setup, s);
     !setup.rules.has(Rule::UndoAsksAnew) || (fresh && budget_allows(setup, s, slot))
 }
 
-/// Creates the undo's entry. The parent's scopes pass to it with a new token. The caller
-/// has checked [`can_begin_undo`].
+/// Creates the undo's ledger entry. The original action's leases pass to it with a new fencing
+/// token. The caller has checked [`can_begin_undo`].
 pub fn begin_undo(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool {
     transition(setup, s, slot, event) && create_undo_entry(setup, s, slot)
 }
 
-/// Creates the undo of a settled action, which stays settled. The undo reserves budget of its own.
-/// The caller has checked [`can_begin_undo`].
+/// Creates the undo of an action that has already finished and stays in the state `Settled`. The
+/// undo reserves its own disruption budget. The caller has checked [`can_begin_undo`].
 pub fn begin_undo_of_settled(setup: &Setup, s: &mut State, slot: u8) -> bool {
     create_undo_entry(setup, s, slot)
 }

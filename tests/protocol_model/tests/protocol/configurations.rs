@@ -1,4 +1,5 @@
-//! Checks that no invariant is violated with all rules on, and that all witnesses are reached.
+//! Checks that no invariant is violated with all rules on, and that all states that must be
+//! reachable are reached.
 
 use crate::search::assert_holds;
 use picket_protocol_model::configurations as c;

@@ -18,7 +18,7 @@ fn assert_necessary(rule: Rule) {
             let alone = cached_search(switch.setup_with_rule_on());
             assert!(
                 alone.broken.is_none(),
-                "{rule:?} alone does not hold: {:?}",
+                "{rule:?} alone does not prevent the violation: {:?}",
                 alone.broken
             );
             assert!(

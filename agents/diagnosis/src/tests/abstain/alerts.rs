@@ -127,7 +127,10 @@ fn certificate_alert_leads_to_renewal_only_for_known_certificate() {
         Verdict::Cause { action, .. } => action.is_some(),
         Verdict::Abstained { .. } => false,
     };
-    assert!(!renewed(scene()), "no secret has that name");
+    assert!(
+        !renewed(scene()),
+        "an unknown certificate must not be renewed"
+    );
     assert!(renewed(scene().edit_readings("web", |r| r.certificates =
         vec![("OrdersLost".into(), 60.0)])));
 }

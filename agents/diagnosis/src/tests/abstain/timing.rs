@@ -128,14 +128,14 @@ fn missing_reports_are_not_recovery() {
     };
     assert!(
         matches!(scene(360).diagnose().verdict, Verdict::Cause { .. }),
-        "its next report is not there yet"
+        "a service must not count as recovered before its next report"
     );
     assert!(
         matches!(
             scene(499).expect_abstention(),
             Abstention::SelfHealing { .. }
         ),
-        "it has reported since, and nothing was wrong"
+        "a later healthy report must count as recovery"
     );
 }
 
@@ -162,7 +162,7 @@ fn windows_scale_with_reporting_interval() {
     ));
     assert!(
         matches!(verdict(5_000), Verdict::Abstained { .. }),
-        "thirty reports were as usual after it"
+        "a rollout followed by thirty healthy reports must not be blamed"
     );
 }
 
@@ -195,7 +195,7 @@ fn long_reporting_interval_extends_rollout_grace_period() {
     assert!(
         matches!(fading.expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
-    // Cart does not report, and the service that calls it does so once a minute.
+    // `cart` reports no request metrics, and its caller reports once a minute.
     let unmeasured = IncidentScene::new(200)
         .with_rollout("cart", 50)
         .with_symptom("web", Symptom::DependencyErrorsHigh, 110)
@@ -339,13 +339,13 @@ fn rollback_needs_persistent_impact() {
     assert!(
         matches!(release(10_000, Some(0.7)).expect_abstention(), Abstention::SelfHealing { why } if why.contains("is recovering from"))
     );
-    // Latency that lasts is enough, even if the errors are unknown.
+    // Persistent latency justifies a rollback even if the error rate is unknown.
     assert!(is_rolled_back(release(60_000, None).with_symptom(
         "cart",
         Symptom::LatencyHigh,
         70
     )));
-    // Only its callers show that it fails.
+    // Here only the callers' metrics show that `cart` fails.
     let called = |errors: Option<f64>| {
         let scene = IncidentScene::new(120)
             .with_rollout("cart", 50)
@@ -384,7 +384,7 @@ fn ignores_expired_anomalies() {
 
 #[test]
 fn ignores_events_newer_than_metrics() {
-    // Metrics are complete up to 120 s. The kill is already known, but the rise of
+    // Metrics are complete up to 120 s. The OOM kill at 130 s is already known, but the rise in
     // memory before it is not.
     let scene = IncidentScene::new(120).with_symptom("cart", Symptom::OomKilled, 130);
     assert_eq!(scene.expect_abstention(), Abstention::Stale);

@@ -170,11 +170,11 @@ fn waits_for_models_and_asks_once() {
     assert_eq!(
         model.asked.lock().unwrap().len(),
         1,
-        "one question for one incident that does not change"
+        "the model must be asked only once about an unchanged incident"
     );
     assert!(
         (last.cost_usd - COST_PER_CALL_USD).abs() < 1e-12,
-        "and one bill"
+        "the cost must be that of a single call"
     );
 }
 
@@ -210,7 +210,7 @@ fn enforces_and_reports_spending_limits() {
     );
     assert!(
         model.asked.lock().unwrap().is_empty(),
-        "no request is sent beyond the limit"
+        "no request may be sent once the spending limit is reached"
     );
 }
 
@@ -247,7 +247,7 @@ fn backs_off_from_failing_server() {
     assert_eq!(
         model.asked.lock().unwrap().len(),
         4,
-        "after a minute it is tried again"
+        "the model must be asked again after the one-minute backoff"
     );
 }
 

@@ -17,7 +17,8 @@ impl CheckedWorld {
             }
             assert!(
                 lease.is_some() || promise.until <= now,
-                "{scope} was promised: {promise:?}, it is {now}"
+                "the lease on {scope} ended at {now}, earlier than its holder was told: \
+                 {promise:?}"
             );
         }
         self.promised.retain(|_, promise| promise.until > now);
@@ -32,12 +33,12 @@ impl CheckedWorld {
         });
         assert!(
             !self.undos_withheld || begun.is_none(),
-            "undos are withheld, and one may begin: {begun:?}"
+            "an undo is queued or permitted although STOP forbids undos: {begun:?}"
         );
     }
 
     /// I4: checks that no new reservation or claim exceeds the disruption budget of the current
-    /// facts. The sums are computed here, from public data.
+    /// cluster facts. The test computes the sums itself, from the public API.
     pub(super) fn check_budget(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
         let entries = self.w.state.entries(0);
         let by_id: BTreeMap<_, _> = entries.iter().map(|e| (e.id.clone(), e)).collect();
@@ -67,7 +68,8 @@ impl CheckedWorld {
         );
     }
 
-    /// No action is claimed during a freeze or while a breaker was seen open, except for undos.
+    /// Checks that no action except an undo is claimed during a change freeze or while the circuit
+    /// breaker is open.
     pub(super) fn check_freeze_and_breaker(
         &mut self,
         before: &BTreeMap<EntryId, LedgerEntry>,
@@ -122,8 +124,8 @@ impl CheckedWorld {
         }
     }
 
-    /// I4: an undo that needs a new reservation uses facts that were read after budget was last
-    /// released.
+    /// I4: an undo that needs a new reservation uses cluster facts that were collected after
+    /// disruption budget was last released.
     pub(super) fn check_undo_uses_fresh_facts(&mut self, before: &BTreeMap<EntryId, LedgerEntry>) {
         for (id, was) in before {
             let Some(is) = self
@@ -146,7 +148,7 @@ impl CheckedWorld {
                 let_go.map(|(at, _)| self.released_at.map_or(*at, |before| before.max(*at)));
             assert!(
                 released.is_none_or(|at| self.w.facts.echo > at),
-                "{id} reserved budget using facts from before a release"
+                "{id} reserved disruption budget using cluster facts from before the last release"
             );
         }
         for was in before

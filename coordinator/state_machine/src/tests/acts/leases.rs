@@ -121,7 +121,7 @@ impl CheckedWorld {
                     assert_eq!(
                         (again.answer, again.changed),
                         (first.reply, vec![]),
-                        "a retry of {:?}",
+                        "a retry of {:?} should get the first answer and change nothing",
                         first.request
                     );
                 }

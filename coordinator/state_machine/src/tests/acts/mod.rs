@@ -1,4 +1,4 @@
-//! The checker for random tests. It records every answer and, after each move, checks the
+//! The checker for random tests. It records every answer and, after each random step, checks the
 //! invariants through the public API.
 
 mod checks;
@@ -45,7 +45,7 @@ struct AnsweredRequest {
     at: Timestamp,
 }
 
-/// How long answers are kept.
+/// How long the state machine caches answers for retries.
 const ANSWER_RETENTION_MS: i64 = 5 * 60_000;
 
 /// The test world, and the history that the invariant checks need.
@@ -60,11 +60,11 @@ pub struct CheckedWorld {
     backup: Option<State>,
     /// True if a STOP that is still set forbids undos.
     undos_withheld: bool,
-    /// When an action last released budget.
+    /// When an action last released its share of the disruption budget.
     released_at: Option<Timestamp>,
-    /// End of the current freeze.
+    /// When the current change freeze ends.
     frozen_until: Option<Timestamp>,
-    /// True if a breaker was open and was not reset since.
+    /// True if a circuit breaker has opened and was not reset since.
     broken: bool,
 }
 
@@ -171,7 +171,7 @@ impl CheckedWorld {
         let reply = self.w.send(&human(), command.clone());
         assert!(
             shown == current || matches!(reply, Reply::Refused { .. }),
-            "{command:?} held under stop epoch {current}"
+            "{command:?} was accepted although the current stop epoch is {current}"
         );
     }
 
@@ -206,8 +206,8 @@ impl CheckedWorld {
         }
     }
 
-    /// Plays a move. All commands go through [`World::send`], which checks the invariants
-    /// afterwards.
+    /// Performs one random test step. All commands go through [`World::send`], which checks the
+    /// invariants afterwards.
     fn play(&mut self, act: &Move) {
         match act {
             Move::Propose { .. }
@@ -313,13 +313,19 @@ impl CheckedWorld {
         claim.actuator_epoch -= u64::from(old_epoch);
         let status = self.w.state.status();
         if let Ok(body) = self.w.try_claim(claim) {
-            assert!(!old_epoch, "a deposed actuator claimed {id} (I6)");
+            assert!(
+                !old_epoch,
+                "an actuator with an outdated epoch claimed {id} (I6)"
+            );
             assert_eq!(
                 body.token.restore_epoch(),
                 status.restore_epoch,
                 "a permit from before the restore was claimed (I9)"
             );
-            assert_eq!(status.restore, None, "claimed before the release");
+            assert_eq!(
+                status.restore, None,
+                "an action was claimed before an operator ended the restore"
+            );
             self.claims.push(JournaledAct {
                 token: body.token,
                 ..self.w.journal_record(id, None)

@@ -17,7 +17,7 @@ fn journal_resolves_open_claims_and_lists_unknown_ones() {
     assert_eq!(
         w.entry_state(&named),
         S::Claimed,
-        "time alone decides nothing here"
+        "a restored claim should not time out before the journal is uploaded"
     );
     let first = applied_journal_record(&lost, &named);
     let after_the_backup = with_entry_id(&first, "act-0-00000099");
@@ -37,7 +37,8 @@ fn journal_resolves_open_claims_and_lists_unknown_ones() {
         (seen.unknown_acts, seen.unknown_acts_total),
         (vec!["act-0-00000099".into()], 1)
     );
-    // A different action with a known id proves nothing about the known one.
+    // A journal record with a known entry id but a different action must not change the known
+    // entry.
     let other = with_entry_id(&applied_journal_record(&lost, &unnamed), named.as_str());
     upload_journal(&mut w, vec![other]);
     assert_eq!(
@@ -96,7 +97,7 @@ fn operator_can_waive_lost_journal_and_retire_lost_cluster() {
     assert_eq!(
         refusal_rules(w.resume()),
         [L::Restoring],
-        "west says nothing"
+        "resuming should be refused while the restore still waits for cluster west"
     );
     let retire = |w: &mut World, cluster: &str| {
         w.send(
@@ -141,8 +142,8 @@ fn upload_needs_current_actuator_and_pending_restore() {
     );
 }
 
-/// An action was claimed, applied and reported after the backup, so the restored ledger knows it as
-/// permitted at most.
+/// An action was claimed, applied and reported after the backup, so the restored ledger has no
+/// record of the claim.
 #[test]
 fn unknown_claim_is_indeterminate_and_pages_operator() {
     let mut lost = World::new();
@@ -169,7 +170,7 @@ fn unknown_claim_is_indeterminate_and_pages_operator() {
     assert_eq!(
         upload_journal(&mut w, acts),
         Reply::Done,
-        "a page may come twice"
+        "uploading the same journal page twice should succeed"
     );
     for id in [&known, &later] {
         let entry = w.entry(id);
@@ -237,7 +238,7 @@ fn rejects_journal_with_wrong_cluster_or_digest() {
     assert_eq!(
         refusal_rules(upload_journal(&mut w, vec![other])),
         [L::Malformed],
-        "not what its claim names"
+        "a journal record whose action does not match its claim should be refused"
     );
     let mut elsewhere = good;
     let mut proposal = memory_limit_proposal(service("shop", 1));

@@ -1,4 +1,4 @@
-//! Presses while the coordinator is slow, fails or refuses.
+//! Tests button clicks while the coordinator is slow, fails or refuses the decision.
 
 use super::*;
 
@@ -44,9 +44,9 @@ async fn reports_coordinator_timeout() {
     assert_eq!(
         (fixture.ledger.commands().len(), ids.len()),
         (3, 1),
-        "three tries under one request id"
+        "all three attempts should use the same request id"
     );
-    // The next press is accepted, because nothing was decided.
+    // The next button click is accepted, because nothing was decided.
     fixture.ledger.set_commands_blocked(false);
     assert!(
         all_text(

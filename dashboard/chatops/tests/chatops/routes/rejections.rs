@@ -126,7 +126,7 @@ async fn rejects_expired_button() {
         .await;
     assert_eq!(
         last.body["replace_original"], true,
-        "the last moment counts"
+        "a click exactly at the deadline should be accepted"
     );
     fixture.now.fetch_add(1, Ordering::SeqCst);
     let late = fixture

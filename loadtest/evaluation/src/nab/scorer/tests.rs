@@ -105,7 +105,7 @@ fn skips_probation_rows() {
         .result_at_threshold(0.5, CostProfile::STANDARD);
     assert_eq!(
         tally.false_positive_rows, 1,
-        "15 of 100 rows are on probation"
+        "detections in the first 15 of 100 rows should not be scored"
     );
     assert_eq!(labelled_series(20_000, &[]).unscored_row_count(), 750);
 }

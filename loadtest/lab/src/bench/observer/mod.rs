@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-/// Time between two steps, as in the real role.
+/// Interval between two iterations of the observer's main loop, as in production.
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout for one call to the API server.
 const CALL_TIMEOUT_MS: u64 = 10_000;
@@ -43,7 +43,7 @@ pub struct ObserverOptions {
     /// Percentage of pods that change each minute.
     #[arg(long, default_value_t = 1.0)]
     changing: f64,
-    /// Duration of the measurement, which starts after the first reading.
+    /// Duration of the measurement, which starts after the observer has first read the cluster.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
     /// Print the results as JSON.
@@ -68,7 +68,7 @@ pub struct ObserverReport {
     pub first_reading_s: f64,
     /// Resident memory at the end. Includes the in-memory bus and coordinator of the measurement.
     pub memory_mb: f64,
-    /// CPU time after the first reading, in percent of one core.
+    /// CPU usage after the observer has first read the cluster, in percent of one core.
     pub cpu_percent: f64,
     /// Data published on the bus.
     pub bus_kb_per_minute: f64,

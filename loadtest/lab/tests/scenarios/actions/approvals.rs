@@ -19,7 +19,8 @@ async fn start_with_pending_approval() -> InvoicesFixture {
     invoices
 }
 
-/// Asserts that nothing changed, and that ledger, chat, page and command line give the reason.
+/// Asserts that the workload is unchanged, and that the ledger, the chat message, the web page and
+/// the command line all give `reason`.
 async fn assert_action_not_applied(invoices: &InvoicesFixture, reason: &str) {
     assert_eq!(invoices.memory_limits(), ["64Mi", "256Mi"]);
     let entry = invoices.mesh.first_entry().await;

@@ -69,7 +69,8 @@ pub struct TestMesh {
 }
 
 impl TestMesh {
-    /// Adds objects of one new namespace to a healthy cluster. Owners must precede what they own.
+    /// Starts all roles on a healthy cluster and creates `objects` in one new namespace. An object
+    /// must come after the object in its `ownerReferences`.
     pub async fn start(phase: Phase, objects: &[Value]) -> Self {
         let mut config = Config::default();
         config.timing.warmup = Span::from_s(0);
@@ -121,7 +122,8 @@ impl TestMesh {
         }
     }
 
-    /// The server assigns uids and generations, so the fields that refer to them are adjusted.
+    /// Creates the object. Adjusts its owner reference and `observedGeneration` to the uids and
+    /// generations that the server assigns.
     pub fn create_object(&self, object: &Value) {
         let store = &mut self.cluster.lock().unwrap().store;
         let mut object = object.clone();
@@ -156,7 +158,8 @@ impl TestMesh {
         *self.now.lock().unwrap()
     }
 
-    /// Sends an OTLP request with the present time, and advances by one step.
+    /// Sends an OTLP request stamped with the current virtual time, and runs all roles for one
+    /// step.
     pub async fn send_telemetry(&mut self, request: &Value) {
         let (now, mut request) = (self.now(), request.clone());
         set_times(&mut request, now.plus_ms(-self.step_s * 1000), now);
@@ -177,7 +180,6 @@ impl TestMesh {
         }
     }
 
-    /// Advances without telemetry.
     pub async fn advance_without_telemetry(&mut self, duration_s: i64) {
         for _ in 0..duration_s / self.step_s {
             self.step().await;

@@ -1,4 +1,5 @@
-//! Follows single workloads from their telemetry to the change in the cluster.
+//! End-to-end tests of actions on a single workload, from its telemetry to the change in the
+//! cluster.
 
 mod approvals;
 mod mesh;

@@ -177,8 +177,8 @@ async fn execute_permit(
     let action = match ClaimedAction::confirm(permit, &confirmation, epoch, &key) {
         Ok(action) => action,
         Err(error) => {
-            // This happens with an old permit of an entry that was queued and permitted
-            // again. It must not be used.
+            // Confirmation fails for an outdated permit, whose ledger entry was queued and
+            // permitted again. The actuator must not use such a permit.
             client
                 .world()
                 .trace(format_args!("claim of {entry} not confirmed: {error}"));

@@ -1,5 +1,5 @@
-//! A simulated agent: proposes actions on fresh or outdated evidence, and
-//! refreshes approved proposals.
+//! A simulated agent: proposes actions on fresh or outdated evidence, and renews the evidence of
+//! approved proposals.
 
 use super::fleet;
 use crate::client::Client;

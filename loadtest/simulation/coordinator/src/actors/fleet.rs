@@ -250,8 +250,8 @@ impl Fleet {
         Ok(after)
     }
 
-    /// Raises the fence above `token`, on exactly the given version. Success proves that no write
-    /// with `token` can land any more.
+    /// Sets the object's fencing token above `token` if the object still has the given version.
+    /// After that, the object rejects every write with `token`.
     ///
     /// # Errors
     /// Same as [`Self::write`].
@@ -273,15 +273,15 @@ impl Fleet {
         Ok(())
     }
 
-    /// Raises the fence to `token` without checking the version. Writes that were sent earlier can
-    /// then no longer land.
+    /// Raises the object's fencing token to at least `token` and changes its version, so that the
+    /// object rejects writes that are still in flight.
     pub fn fence(&mut self, service: &ServiceId, token: FencingToken) {
         let object = self.objects.entry(service.clone()).or_default();
         object.version += 1;
         object.token = object.token.max(token);
     }
 
-    /// Raises the fence of every object.
+    /// Raises the fencing token of every object to at least `token` and changes its version.
     pub fn fence_all(&mut self, token: FencingToken) {
         for object in self.objects.values_mut() {
             object.version += 1;

@@ -1,5 +1,5 @@
-//! A simulated observer: posts facts and grades. It keeps working for a while after another
-//! observer has replaced it.
+//! A simulated observer: reports cluster facts and grades the results of actions. It keeps running
+//! for a while after another observer has replaced it.
 
 use super::fleet;
 use crate::client::Client;

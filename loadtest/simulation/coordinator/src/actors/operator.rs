@@ -1,5 +1,5 @@
-//! A simulated operator: sets phases, approves, denies, undoes, resolves, stops and resumes. Some
-//! decisions are based on an outdated status.
+//! A simulated operator: sets autonomy phases, approves, denies, undoes and resolves actions, and
+//! sets and lifts STOP. Some decisions are based on an outdated status.
 
 use crate::client::Client;
 use picket_core::coordination::{Command, LedgerEntry, Resolution};

@@ -9,7 +9,7 @@ use picket_core::limits::LimitRule;
 use picket_state_machine::{Reply, UnsignedDecision};
 use std::collections::BTreeMap;
 
-/// Checks every answer and every retry.
+/// Checks that each answer matches the reply in the log, and that no retry was applied twice.
 pub fn check(history: &History, key: &SigningKey) -> Vec<Finding> {
     let mut found = check_retries(history);
     for call in &history.calls {
@@ -56,7 +56,7 @@ fn check_retries(history: &History) -> Vec<Finding> {
         let Some((attributed, _)) = &applied.attributed else {
             continue;
         };
-        // Ticks are idempotent, so their answers are not stored.
+        // `Tick` commands are idempotent, so the coordinator does not store their answers.
         if matches!(attributed.request.command, Command::Tick)
             || applied.reply.as_ref().is_none_or(is_provisional)
         {

@@ -13,7 +13,8 @@ use picket_core::scope::FencingToken;
 use picket_state_machine::Reply;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks invariants I3, I6 and I13 against the writes that the cluster accepted.
+/// Checks the writes that the cluster accepted: tokens never decrease (I3), each action takes
+/// effect at most once (I6), and required approvals were given (I13).
 pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut claimed: BTreeMap<EntryId, FencingToken> = BTreeMap::new();
@@ -80,7 +81,7 @@ pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
         *count += 1;
         if *count > 1 || absent.contains(entry) {
             let detail = format!(
-                "{entry} took effect {count} times, proven absent: {}",
+                "{entry} took effect {count} times; reported as having no effect: {}",
                 absent.contains(entry)
             );
             found.push(Finding::new(FindingKind::Invariant(Invariant::I6), detail));

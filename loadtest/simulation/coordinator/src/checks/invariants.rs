@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct PriorState {
     /// The ledger entry that the command claims, if it is a claim.
     claimed: Option<LedgerEntry>,
-    /// The stop epoch in the command, if the command approves, resumes, undoes or raises a phase.
+    /// The stop epoch in the command, if it approves, resumes, undoes or promotes an agent.
     consents_under: Option<u64>,
 }
 
@@ -36,7 +36,7 @@ struct HeldLease {
 /// Checks the protocol's invariants command by command while the log is replayed.
 pub struct InvariantChecker<'a> {
     settings: &'a Settings,
-    /// The last token of each scope.
+    /// The last fencing token that was granted for each lease scope.
     tokens: BTreeMap<Scope, FencingToken>,
     /// Tokens of entries that were already checked.
     seen: BTreeMap<(EntryId, Scope), FencingToken>,
@@ -50,9 +50,9 @@ pub struct InvariantChecker<'a> {
     claims: BTreeMap<EntryId, u64>,
     /// Claimed entries by service and kind of action, with the time when they were resolved.
     acts: BTreeMap<(ServiceId, RemediationKind), BTreeMap<EntryId, Option<Timestamp>>>,
-    /// Entries that hold disruption budget after their action.
+    /// Claimed ledger entries that take pods down and still reserve disruption budget.
     disrupting: BTreeSet<EntryId>,
-    /// Entries that hold disruption budget.
+    /// All ledger entries that reserve disruption budget.
     reserved: BTreeSet<EntryId>,
     /// When the budget of an action was last released, by cluster.
     released: BTreeMap<ClusterName, Timestamp>,
@@ -76,7 +76,7 @@ const fn is_unresolved(state: EntryState) -> bool {
     )
 }
 
-/// Returns when the newest claim was resolved. `None` if it is still open.
+/// Returns when the outcome of the entry's newest claim became final, or `None` if it has not.
 fn resolved_at(entry: &LedgerEntry) -> Option<Timestamp> {
     let mut at = None;
     let mut open = false;
@@ -91,7 +91,7 @@ fn resolved_at(entry: &LedgerEntry) -> Option<Timestamp> {
 }
 
 /// Returns the stop epoch in a command that authorizes actions: an approval, a resume, an undo or a
-/// change to a higher phase.
+/// promotion to a higher autonomy phase.
 fn authorizing_stop_epoch(state: &State, command: &Command) -> Option<u64> {
     match command {
         Command::Approve { stop_epoch, .. }

@@ -4,8 +4,8 @@ use crate::finding::{Finding, FindingKind};
 use crate::history::{CallRequest, CallResult, History};
 use std::collections::BTreeMap;
 
-/// Checks that a call takes effect after everything that any caller had received when the call
-/// began.
+/// Checks that each call takes effect later in the log than every result that any client had
+/// received before the call began.
 pub fn check_real_time_order(history: &History) -> Vec<Finding> {
     let mut found = Vec::new();
     // A queued lease request is repeated under the same id. The entry that took effect may belong

@@ -113,7 +113,7 @@ pub fn check(history: &History, options: &Options, landed: &[LandedWrite]) -> Ve
 }
 
 /// Checks that a write took effect while its ledger entry still held its leases, and before the
-/// actuator confirmed that it had fenced the write off.
+/// actuator confirmed that a higher fencing token blocks the write.
 fn check_write(state: &State, write: &LandedWrite) -> Option<Finding> {
     let (id, at_ms) = (&write.entry, write.at_ms);
     let broken = |invariant, why: String| {

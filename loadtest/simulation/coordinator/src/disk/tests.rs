@@ -20,7 +20,7 @@ fn power_failure_tears_only_unsynced_writes() {
             machine_disk.crash(true);
             assert!(
                 file.append(&[3]).is_err(),
-                "a handle from before the crash is dead"
+                "a file handle from before the crash should fail"
             );
             let read = machine_disk.mount().read(path).unwrap();
             assert_eq!(read[..700], [1; 700]);
@@ -81,13 +81,13 @@ fn data_of_a_failed_sync_survives_only_in_the_page_cache() {
         assert_eq!(
             machine_disk.mount().read(path).unwrap(),
             b"lost",
-            "the page cache has it"
+            "the data should survive a process crash in the page cache"
         );
         machine_disk.crash(true);
         assert_eq!(
             machine_disk.mount().read(path).unwrap(),
             b"",
-            "the disk never had it"
+            "a power failure should lose the data of a failed sync"
         );
     });
 }

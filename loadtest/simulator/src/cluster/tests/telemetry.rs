@@ -33,7 +33,10 @@ fn telemetry_is_deterministic() {
     };
     let first = run(11);
     assert!(first.len() > 100_000);
-    assert!(first == run(11), "the same seed gave other bytes");
+    assert!(
+        first == run(11),
+        "the same seed produced different telemetry"
+    );
     assert!(first != run(12));
 }
 
@@ -97,7 +100,7 @@ fn backfills_metrics_for_initial_waste() {
     assert_eq!(
         oldest_h("http.server.request.duration"),
         359,
-        "the exporter has been idle for two weeks"
+        "the idle service should have 15 days of request history"
     );
     assert_eq!(
         oldest_h("http.server.request.duration"),

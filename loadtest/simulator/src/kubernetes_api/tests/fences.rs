@@ -46,7 +46,7 @@ async fn namespace_fence_applies_only_to_actuator() {
             .await
             .0,
         422,
-        "the fence cannot be lowered"
+        "lowering the namespace's fencing token should be rejected"
     );
     assert_eq!(
         fixture
@@ -112,11 +112,14 @@ async fn fence_rejects_lower_tokens() {
             &with_fencing_token("1", scale(9)),
         )
         .await;
-    assert_eq!(code, 422, "also in a dry run: {status}");
+    assert_eq!(code, 422, "a dry run should be rejected too: {status}");
     let (code, _) = fixture
         .request("admin", "PATCH", CART_PATH, MERGE_PATCH, &scale(2))
         .await;
-    assert_eq!(code, 200, "people are not bound by picket's fence");
+    assert_eq!(
+        code, 200,
+        "an administrator's write should need no fencing token"
+    );
 }
 
 #[tokio::test]
@@ -134,7 +137,7 @@ async fn admin_may_lower_but_not_raise_deployment_token() {
             .await
             .0,
         422,
-        "nor set the first one"
+        "an administrator should not be able to set the first fencing token"
     );
     let without =
         json!([{"op": "remove", "path": "/metadata/annotations/picket.dev~1fencing-token"}]);
@@ -158,7 +161,8 @@ async fn admin_may_lower_but_not_raise_deployment_token() {
             with_fencing_token("7", json!({"spec": {"replicas": 4}})),
             200,
         ),
-        // An earlier revision has an older token or none.
+        // A lower or missing token is allowed, because a rollback to an earlier revision restores
+        // it.
         (
             CART_PATH,
             MERGE_PATCH,

@@ -112,7 +112,7 @@ async fn typed_clients_read_write_and_select() {
     );
     assert!(
         all.list(&ListParams::default()).await.unwrap().items.len() > 5,
-        "the simulated services are there"
+        "the list should include the simulated services"
     );
     let pods: Api<Pod> = Api::all(fixture.client_with_token("Bearer reads"));
     let pods = pods.list(&ListParams::default()).await.unwrap();

@@ -185,7 +185,8 @@ impl Bus for InMemoryBus {
         loop {
             let notified = self.published.notified();
             tokio::pin!(notified);
-            // Registers before the check, so that a publish in between is not missed.
+            // Registers for notifications before checking for batches, so that a publish in between
+            // is not missed.
             notified.as_mut().enable();
             let deliveries = self.unacknowledged_deliveries(from, max)?;
             if !deliveries.is_empty() || tokio::time::timeout_at(deadline, notified).await.is_err()
@@ -291,7 +292,11 @@ mod tests {
             .await
             .unwrap();
         let waiting = bus.pull(&slow, 100, 0).await.unwrap();
-        assert_eq!(waiting.len(), 10, "the slow consumer has read nothing yet");
+        assert_eq!(
+            waiting.len(),
+            10,
+            "the bus should keep unacknowledged batches"
+        );
         bus.acknowledge(&slow, waiting[9].sequence).await.unwrap();
         assert_eq!(bus.pull(&reader("new"), 100, 0).await.unwrap().len(), 2);
     }

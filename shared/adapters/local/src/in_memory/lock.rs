@@ -1,4 +1,4 @@
-//! An in-memory implementation of `OuterLock` for tests and simulations.
+//! An in-memory stand-in for the etcd and Redis locks (`OuterLock`), for tests and simulations.
 
 use crate::outer_lock::{ExpiryTracker, Stopwatch};
 use picket_core::ports::{OuterLock, OuterLockGrant, PortError, PortResult};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 /// Controls the lock server under test.
 pub trait LockFixture {
     type Lock: OuterLock + Clone + 'static;
-    /// Returns a short TTL that the server honours.
+    /// Returns a short lock TTL that the server grants without rounding it up.
     fn ttl_ms(&self) -> u64;
     /// Creates an independent client, as another process would.
     fn client(&self) -> Self::Lock;
@@ -53,7 +53,7 @@ async fn acquire_or_panic<L: OuterLock>(
     lock.acquire(scope, holder, ttl_ms)
         .await
         .expect("acquire")
-        .unwrap_or_else(|| panic!("{scope} is free: {holder} MUST get it"))
+        .unwrap_or_else(|| panic!("{holder} MUST get the free lock on {scope}"))
 }
 
 async fn is_acquire_refused<L: OuterLock>(lock: &L, scope: &Scope, holder: &str) -> bool {
@@ -88,13 +88,13 @@ async fn lock_excludes_other_holders<B: LockFixture>(fixture: &B) {
     assert_eq!(
         one.remaining_ms(&scope, "a"),
         0,
-        "nothing is held before it is taken"
+        "the remaining time MUST be 0 before the lock is acquired"
     );
     acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await;
     let remaining_ms = one.remaining_ms(&scope, "a");
     assert!(
         (1..=LONG_TTL_MS).contains(&remaining_ms),
-        "{remaining_ms} ms of {LONG_TTL_MS}"
+        "the remaining time MUST be 1 to {LONG_TTL_MS} ms, but is {remaining_ms} ms"
     );
     assert!(
         is_acquire_refused(&two, &scope, "b").await,
@@ -102,12 +102,12 @@ async fn lock_excludes_other_holders<B: LockFixture>(fixture: &B) {
     );
     assert!(
         is_acquire_refused(&one, &scope, "b").await,
-        "a second holder MUST be refused by the first one's client as well"
+        "a second holder MUST be refused even if it shares the first holder's client"
     );
     assert_eq!(
         two.remaining_ms(&scope, "b"),
         0,
-        "a refused lock is not held"
+        "the remaining time MUST be 0 after a refused acquire"
     );
     assert!(
         !two.renew(&scope, "b", LONG_TTL_MS).await.expect("renew"),
@@ -137,12 +137,12 @@ async fn gives_the_same_request_the_same_grant<B: LockFixture>(fixture: &B) {
     assert_eq!(
         acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await,
         first,
-        "the same request MUST get the same grant"
+        "a repeated acquire by the holder MUST return the same grant"
     );
     assert_eq!(
         acquire_or_panic(&again, &scope, "a", LONG_TTL_MS).await,
         first,
-        "also on another connection: the first answer may have been lost"
+        "a repeated acquire on another connection MUST return the same grant"
     );
     assert!(is_acquire_refused(&other, &scope, "b").await);
     again.release(&scope, "a").await.expect("release");
@@ -155,20 +155,20 @@ async fn only_holder_can_release_lock<B: LockFixture>(fixture: &B) {
     let first = acquire_or_panic(&one, &scope, "a", LONG_TTL_MS).await;
     two.release(&scope, "b")
         .await
-        .expect("releasing what is not held is no error");
+        .expect("a release by a non-holder MUST NOT return an error");
     one.release(&scope, "b")
         .await
-        .expect("releasing what is not held is no error");
+        .expect("a release by a non-holder MUST NOT return an error");
     assert!(
         is_acquire_refused(&two, &scope, "b").await,
-        "only its holder MUST be able to release it"
+        "a release by a non-holder MUST NOT free the lock"
     );
     assert!(one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"));
     one.release(&scope, "a").await.expect("release");
     assert_eq!(
         one.remaining_ms(&scope, "a"),
         0,
-        "a released lock is not held"
+        "the remaining time MUST be 0 after a release"
     );
     assert!(
         !one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"),
@@ -177,14 +177,14 @@ async fn only_holder_can_release_lock<B: LockFixture>(fixture: &B) {
     let second = acquire_or_panic(&two, &scope, "b", LONG_TTL_MS).await;
     assert!(
         second.fence >= first.fence && (second.fence > first.fence || first.fence.is_none()),
-        "{first:?}, {second:?}: a fence MUST rise"
+        "the fencing token MUST increase with each new holder: {first:?}, then {second:?}"
     );
     one.release(&scope, "a")
         .await
-        .expect("releasing twice is no error");
+        .expect("releasing twice MUST succeed");
     assert!(
         two.renew(&scope, "b", LONG_TTL_MS).await.expect("renew"),
-        "an earlier holder MUST NOT release it"
+        "a release by the previous holder MUST NOT free the lock"
     );
     two.release(&scope, "b").await.expect("release");
 }
@@ -200,7 +200,7 @@ async fn expires_when_holder_dies<B: LockFixture>(fixture: &B) {
     );
     assert!(
         second.fence >= first.fence && (second.fence > first.fence || first.fence.is_none()),
-        "{first:?}, {second:?}: a fence MUST rise"
+        "the fencing token MUST increase with each new holder: {first:?}, then {second:?}"
     );
     assert!(
         !one.renew(&scope, "a", LONG_TTL_MS).await.expect("renew"),
@@ -227,7 +227,8 @@ async fn renewals_keep_the_lock<B: LockFixture>(fixture: &B) {
     panic!("the machine stalled ten times for a whole TTL: renewal cannot be tested");
 }
 
-/// Returns false if the machine stalled.
+/// Renews the lock for three TTLs while a second client tries to take it. Returns false if the
+/// machine stalled for so long that the lock expired.
 async fn renew_repeatedly<L: OuterLock>(one: &L, two: &L, scope: &Scope, ttl_ms: u64) -> bool {
     let end = Instant::now() + Duration::from_millis(3 * ttl_ms);
     while Instant::now() < end {
@@ -312,7 +313,7 @@ async fn locks_similar_scopes_independently<B: LockFixture>(fixture: &B) {
             if scope == &scopes[index + 1] || Some(scope) == scopes.last() {
                 assert!(
                     lock.renew(scope, holder, LONG_TTL_MS).await.expect("renew"),
-                    "{scope:?} was released with another scope"
+                    "releasing another scope MUST NOT release {scope:?}"
                 );
             }
         }
@@ -338,8 +339,8 @@ async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
                     let holder = format!("contender {contender}, turn {turn}");
                     wait_for_lock(&lock, &scope, &holder, ttl_ms).await;
                     become_sole_holder(&incumbent, &lock, &scope, &holder);
-                    // Each contender abandons the lock in one turn, which varies between
-                    // contenders.
+                    // Each contender skips the release in one of its turns, so that the lock has to
+                    // expire.
                     if turn != contender % TURNS_PER_CONTENDER {
                         tokio::time::sleep(POLL_INTERVAL).await;
                         stop_holding(&incumbent, &holder);
@@ -350,7 +351,7 @@ async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
         })
         .collect();
     for contender in contenders {
-        contender.await.expect("no contender fails");
+        contender.await.expect("no contender should panic");
     }
 }
 
@@ -362,14 +363,14 @@ fn become_sole_holder<L: OuterLock + Clone>(
 ) {
     let mut incumbent = incumbent.lock().expect("the mutex is not poisoned");
     if lock.remaining_ms(scope, holder) == 0 {
-        // The machine stalled for a whole TTL, so this holder does not rely on the lock.
+        // The machine stalled for a whole TTL, so the lock has already expired for this holder.
         return;
     }
     if let Some((other, name)) = &*incumbent {
         assert_eq!(
             other.remaining_ms(scope, name),
             0,
-            "{holder} got the lock while {name} MAY still count on it"
+            "{holder} MUST NOT get the lock while {name} still considers it held"
         );
     }
     *incumbent = Some((lock.clone(), holder.to_owned()));
@@ -401,7 +402,7 @@ async fn lock_is_lost_when_server_stops<B: LockFixture>(fixture: &mut B) {
     assert_eq!(
         lock.remaining_ms(&scope, "a"),
         0,
-        "after its deadline it counts as lost"
+        "a lock that could not be renewed MUST count as lost after its TTL"
     );
     assert!(lock.acquire(&scope, "a", fixture.ttl_ms()).await.is_err());
     assert!(

@@ -36,7 +36,8 @@ impl fmt::Debug for ExpiryTracker {
 }
 
 impl ExpiryTracker {
-    /// `drift` is the fraction (0..1) of each TTL that the holder does not rely on.
+    /// `drift` is the safety margin for clock drift: the fraction (0..1) that the tracker subtracts
+    /// from each TTL.
     #[must_use]
     pub fn new(stopwatch: Stopwatch, drift: f64) -> Self {
         Self {
@@ -49,8 +50,8 @@ impl ExpiryTracker {
     /// Call this before sending a request for `ttl_ms`, and pass the result to
     /// [`ExpiryTracker::confirm`].
     ///
-    /// From this point the server may have shortened the lock to this TTL, even if its response is
-    /// lost.
+    /// Limits the tracked expiry time to the new TTL, because the server may apply a shorter TTL
+    /// even if its response is lost.
     #[must_use]
     pub fn begin_request(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> u64 {
         let sent_ms = (self.stopwatch)();
@@ -134,7 +135,7 @@ mod tests {
         assert_eq!(
             tracker.remaining_ms(&sample_scope(), "a"),
             600,
-            "0.9 of the TTL, less the 300 ms that the answer took"
+            "90 % of the TTL should remain, minus the 300 ms that the response took"
         );
         assert_eq!(tracker.remaining_ms(&sample_scope(), "b"), 0);
         now.store(5_900, Ordering::SeqCst);

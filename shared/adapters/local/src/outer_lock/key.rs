@@ -7,9 +7,9 @@ use std::fmt::Write as _;
 /// A part of a key that is longer than this is replaced with its hash.
 const KEY_PART_BYTES_MAX: usize = 200;
 
-/// `PREFIX/ns/CLUSTER/NAMESPACE`, `PREFIX/cluster/CLUSTER` or `PREFIX/ext/SYSTEM/ID`. Every byte of
-/// a name that is not a letter, a digit, `-`, `.` or `_` is written as `%XX`, so a name has no
-/// slash, no brace and no line end.
+/// Returns the lock key of a scope: `PREFIX/ns/CLUSTER/NAMESPACE`, `PREFIX/cluster/CLUSTER` or
+/// `PREFIX/ext/SYSTEM/ID`. Every byte of a name that is not a letter, a digit, `-`, `.` or `_` is
+/// written as `%XX`, so a name has no slash, no brace and no line end.
 #[must_use]
 pub fn scope_key(prefix: &str, scope: &Scope) -> String {
     let (kind, parts) = match scope {

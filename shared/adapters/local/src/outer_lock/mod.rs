@@ -21,10 +21,10 @@ use std::time::Duration;
 pub struct LockSettings {
     /// The prefix of all keys, without a trailing slash.
     pub key_prefix: String,
-    /// The timeout of one call, however many servers it tries.
+    /// The total timeout of one lock operation, across all servers that it tries.
     pub call_timeout: Duration,
-    /// The allowance for clock drift between the server and this machine: the fraction (0..1) of
-    /// each TTL that the holder does not rely on.
+    /// The safety margin for clock drift between the lock server and this machine: the fraction
+    /// (0..1) of each TTL by which the client treats the lock as expired early.
     pub drift: f64,
 }
 

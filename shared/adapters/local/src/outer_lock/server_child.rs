@@ -64,20 +64,20 @@ impl ServerChild {
                 server.program, server.debian
             )
         });
-        let folder = tempfile::tempdir().expect("a temporary folder");
+        let folder = tempfile::tempdir().expect("cannot create a temporary folder");
         for (name, text) in files {
-            std::fs::write(folder.path().join(name), text).expect("a file in it");
+            std::fs::write(folder.path().join(name), text).expect("cannot write a server file");
         }
         let ports = free_ports(server.ports);
-        let log = std::fs::File::create(folder.path().join("log")).expect("a log file");
+        let log = std::fs::File::create(folder.path().join("log")).expect("cannot create log");
         let child = Command::new(program)
             .args((server.arguments)(folder.path(), &ports))
             .current_dir(folder.path())
             .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle"))
+            .stdout(log.try_clone().expect("cannot clone the log file handle"))
             .stderr(log)
             .spawn()
-            .expect("the server's process");
+            .expect("cannot start the server");
         Self {
             child,
             folder,
@@ -126,10 +126,10 @@ fn find_executable(program: &str) -> Option<PathBuf> {
 /// Returns distinct ports that are currently free.
 fn free_ports(count: usize) -> Vec<u16> {
     let listeners: Vec<_> = (0..count)
-        .map(|_| std::net::TcpListener::bind(("127.0.0.1", 0)).expect("a free port"))
+        .map(|_| std::net::TcpListener::bind(("127.0.0.1", 0)).expect("cannot bind a free port"))
         .collect();
     listeners
         .iter()
-        .map(|listener| listener.local_addr().expect("its address").port())
+        .map(|listener| listener.local_addr().expect("cannot read the port").port())
         .collect()
 }

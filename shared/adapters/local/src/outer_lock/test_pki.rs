@@ -5,7 +5,7 @@ use rcgen::{
     KeyPair,
 };
 
-/// All values are PEM-encoded.
+/// A test CA with a server and a client certificate. All values are PEM-encoded.
 pub struct TestPki {
     pub ca: String,
     /// Certificate and key for `localhost`.
@@ -19,20 +19,23 @@ impl TestPki {
         let mut ca = CertificateParams::default();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         ca.distinguished_name.push(DnType::CommonName, "test CA");
-        let ca_key = KeyPair::generate().expect("a key");
-        let ca_pem = ca.self_signed(&ca_key).expect("a CA").pem();
+        let ca_key = KeyPair::generate().expect("cannot generate a key");
+        let ca_pem = ca.self_signed(&ca_key).expect("cannot sign the CA").pem();
         let issuer = Issuer::new(ca, ca_key);
         let leaf = |name: &str, usages: &[Usage]| {
-            let mut leaf = CertificateParams::new(vec![name.to_owned()]).expect("a name");
+            let mut leaf = CertificateParams::new(vec![name.to_owned()]).expect("invalid name");
             leaf.distinguished_name.push(DnType::CommonName, name);
             leaf.extended_key_usages = usages.to_vec();
-            let key = KeyPair::generate().expect("a key");
+            let key = KeyPair::generate().expect("cannot generate a key");
             (
-                leaf.signed_by(&key, &issuer).expect("a certificate").pem(),
+                leaf.signed_by(&key, &issuer)
+                    .expect("cannot sign the certificate")
+                    .pem(),
                 key.serialize_pem(),
             )
         };
-        // etcd's JSON gateway is a client of its own server, with the server's certificate.
+        // The server certificate also needs `ClientAuth`, because etcd's JSON gateway uses it to
+        // connect to etcd's own gRPC server.
         let server = leaf("localhost", &[Usage::ServerAuth, Usage::ClientAuth]);
         let client = leaf("picket", &[Usage::ClientAuth]);
         Self {

@@ -154,10 +154,14 @@ async fn falls_back_at_deadline_when_servers_stall() {
         "{:?}",
         diagnosis.opinions
     );
-    assert_eq!(server.recorded_requests().len(), 2, "both were asked");
+    assert_eq!(
+        server.recorded_requests().len(),
+        2,
+        "both models should be called"
+    );
     assert!(
         took >= deadline && took < 2 * deadline,
-        "one deadline for both, not one each: {took:?}"
+        "both model calls should share one deadline, but they took {took:?}"
     );
 }
 

@@ -117,7 +117,7 @@ impl Exporter {
     }
 }
 
-/// `Unknown` is included because the client reports a broken connection with it.
+/// `Unknown` counts as transient, because tonic reports a broken connection with that code.
 fn is_transient(status: &Status) -> bool {
     use tonic::Code::{Aborted, Cancelled, DeadlineExceeded, Unavailable, Unknown};
     matches!(

@@ -6,7 +6,7 @@ use picket_core::action::Digest;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
-/// A full queue fits into one request of the size that collectors accept by default.
+/// Chosen so that all queued spans fit into one request under the Collector's default size limit.
 const QUEUED_SPANS_MAX: usize = 2048;
 
 /// The position of a span in its trace. Spans with the same key belong to the same trace, so

@@ -67,8 +67,8 @@ pub(crate) struct NativeHistogram {
     pub count: Option<Count>,
     #[prost(double, tag = "3")]
     pub sum: f64,
-    /// Resolution: each power of two is divided into 2^schema buckets. -53 stands for the bounds in
-    /// `custom_values`.
+    /// Resolution: each power of two is divided into 2^schema buckets. The special value -53 means
+    /// that `custom_values` holds the bucket bounds.
     #[prost(sint32, tag = "4")]
     pub schema: i32,
     #[prost(oneof = "ZeroCount", tags = "6, 7")]
@@ -108,7 +108,7 @@ pub(crate) enum ZeroCount {
     Float(f64),
 }
 
-/// Consecutive buckets.
+/// A run of consecutive buckets in a native histogram.
 #[derive(Copy, Clone, PartialEq, Eq, Message)]
 pub(crate) struct BucketSpan {
     /// Number of buckets left out since the previous span. For the first span, the index of its

@@ -53,7 +53,8 @@ enum ProtocolVersion {
     Two,
 }
 
-/// How much of a request was published. Senders of version 2 compare this with what they have sent.
+/// The numbers of samples and histograms that the gateway has published from a request. Senders of
+/// remote write 2 compare them with what they have sent.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 struct WriteCounts {
     samples: u64,
@@ -99,7 +100,7 @@ pub(super) async fn handle_write<I: TelemetryIngestor + 'static>(
     } else {
         status_codes_for(refusal.reason).0
     };
-    // Prometheus logs the first line of the answer.
+    // The reason goes in the first line of the response, because Prometheus logs only that line.
     (
         status,
         response_headers(&version, written),

@@ -26,8 +26,8 @@ impl NativeHistogram {
         self.sum.to_bits() == STALE_MARKER
     }
 
-    /// Returns upper bounds, and for each the number of observations up to it. The last bound is
-    /// infinite. `name` is the histogram's name, which indicates its unit.
+    /// Returns the upper bounds of the buckets, each with the cumulative count of observations. The
+    /// last bound is infinite. `name` is the histogram's name, which indicates its unit.
     pub(super) fn cumulative_buckets(
         &self,
         name: &str,

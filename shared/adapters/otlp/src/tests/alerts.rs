@@ -154,7 +154,7 @@ async fn parses_alertmanager_group() {
         (of(&got[1], "alert.status").as_deref(), got[0].body.as_str()),
         (Some("resolved"), "Pod is not ready")
     );
-    assert_eq!(got[0].at, CLOCK_START, "the time of its delivery");
+    assert_eq!(got[0].at, CLOCK_START, "should be timestamped on arrival");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -225,7 +225,7 @@ async fn accepts_null_missing_and_unknown_fields() {
     assert_eq!(got[0].attributes["alert.label.shard"], "7");
     assert_ne!(
         got[0].attributes["alert.fingerprint"], got[1].attributes["alert.fingerprint"],
-        "made of the labels"
+        "alerts with different labels should get different fingerprints"
     );
     for empty in [
         r#"{"version":"4","alerts":null}"#,

@@ -286,7 +286,7 @@ async fn each_fault_has_its_status_and_is_counted() {
     assert_eq!(
         post(&gateway, "/v1/metrics", PROTOBUF, good).await.status,
         200,
-        "nothing else is lost"
+        "a valid request should still succeed after the invalid ones"
     );
     assert_eq!(published_batches(&bus, "telemetry.east.>").await.len(), 1);
 }

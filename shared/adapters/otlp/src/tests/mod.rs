@@ -20,7 +20,8 @@ use std::sync::Arc;
 
 pub const CLOCK_START: Timestamp = Timestamp(1_700_000_000_000);
 
-/// A gateway on free ports, with the tokens `east` and `recorded` (replay).
+/// Starts a gateway on free ports. It accepts one token for live telemetry and one for replayed
+/// telemetry.
 pub async fn start_gateway<I: TelemetryIngestor + 'static>(
     ingestor: I,
     body_max_bytes: usize,

@@ -485,7 +485,7 @@ fn converts_spans_and_logs() {
         (0, "telemetry.east.shop.traces")
     );
     let Signal::Span(span) = &batches[0].signals[0] else {
-        panic!("a span")
+        panic!("expected a span")
     };
     assert_eq!(
         (span.trace_id.as_str(), span.parent_span_id.as_str()),
@@ -512,7 +512,7 @@ fn converts_spans_and_logs() {
 
     let (batches, _) = normalise_logs(&request_with_one_log(), &"east".into(), CLOCK_START);
     let Signal::Log(log) = &batches[0].signals[0] else {
-        panic!("a log")
+        panic!("expected a log record")
     };
     assert_eq!(
         (

@@ -306,7 +306,8 @@ async fn receives_node_disks_from_real_prometheus() {
         is_responding(format!("http://127.0.0.1:{}/", ports[0])).await
     })
     .await;
-    // Uses the same keys and the same regular expression as the configuration that Picket prints.
+    // Uses the same keys and regular expression as the `remote_write` configuration that Picket
+    // prints for users.
     let settings = format!(
         "global: {{scrape_interval: 1s, external_labels: {{prometheus_replica: a}}}}\n\
          scrape_configs:\n- job_name: node\n  static_configs: [{{targets: ['127.0.0.1:{}']}}]\n\
@@ -329,7 +330,7 @@ async fn receives_node_disks_from_real_prometheus() {
     while disks.len() < 4 {
         assert!(
             Instant::now() < end,
-            "only these came: {disks:?}; {:?}",
+            "timed out waiting for disk metrics; received {disks:?}, rejected {:?}",
             gateway.rejection_counts()
         );
         beat.tick().await;

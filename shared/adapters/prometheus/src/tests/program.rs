@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-/// Imports the series of a file, and serves them.
+/// A Prometheus server that first imports the series from an OpenMetrics file.
 const PROMETHEUS: ServerProgram = ServerProgram {
     program: "sh",
     debian: "prometheus",
@@ -266,7 +266,7 @@ fn format_point(point: &MetricPoint) -> (String, String) {
     let value = match &point.value {
         MetricValue::Gauge { value } => format!("{value:.2}"),
         MetricValue::Histogram { counts, .. } => format!("{counts:?}"),
-        MetricValue::Sum { .. } => panic!("no measure is a sum"),
+        MetricValue::Sum { .. } => panic!("no query should produce a sum"),
     };
     (format!("{} {who}{told}", point.name), value)
 }
@@ -358,7 +358,7 @@ async fn converts_exporter_series_to_detection_metrics() {
             "http.server.request.duration kube-system/coredns-1",
             "[0, 80]",
         ),
-        // The application's own histogram, not that of the proxy beside it.
+        // The counts must come from the application's histogram, not from its sidecar proxy's.
         ("http.server.request.duration shop/cart-1 200", "[645, 160]"),
         ("http.server.request.duration shop/cart-1 500", "[0, 80]"),
         ("k8s.container.cpu_limit shop/cart-1 cart", "1.00"),

@@ -25,7 +25,7 @@ pub(super) struct RequestTiming {
     /// are signed with the time at which the action began, however late they are sent,
     /// so AWS refuses delayed ones.
     pub signed_s: i64,
-    /// On the monotonic clock.
+    /// The deadline for the response, on the monotonic clock.
     pub until: Instant,
 }
 
@@ -165,7 +165,8 @@ impl AwsClient {
             at_s: timing.signed_s,
         };
         match self.sign_and_send(&unsigned, &scope, &keys, timing).await {
-            // AWS did not carry out the request, so even a write can be sent again.
+            // AWS rejected the credentials without carrying out the request, so even a write can be
+            // sent again with new ones.
             Err(failure) if failure.has_invalid_keys() => {
                 self.credentials.discard(&keys).await;
                 let renewed = self

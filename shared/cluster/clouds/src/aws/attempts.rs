@@ -8,11 +8,11 @@ use picket_core::ids::EntryId;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The number of attempts to remember. Only a few claims are in progress at once, and the outcomes
-/// of older ones were proven long ago.
+/// The number of write attempts to remember. Only a few claims are in progress at once, and the
+/// actuator has long since determined whether older writes landed.
 const ATTEMPTS_MAX: usize = 256;
 
-/// The claims tried by this process, with their results.
+/// The claims whose write this process has attempted, and whether each is known to have failed.
 #[derive(Debug, Default)]
 pub(super) struct WriteAttempts {
     tried: Mutex<VecDeque<WriteAttempt>>,

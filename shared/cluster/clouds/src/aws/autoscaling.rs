@@ -22,7 +22,7 @@ const FINAL_REFRESH_STATES: [&str; 5] = [
     "RollbackSuccessful",
     "RollbackFailed",
 ];
-/// Tags of groups that belong to other AWS services.
+/// Tags which show that another AWS service manages an Auto Scaling group.
 const AWS_SERVICE_OWNER_TAGS: [&str; 3] = [
     "eks:nodegroup-name",
     "AmazonECSManaged",
@@ -62,7 +62,7 @@ pub(super) async fn describe_group(
     let (newest, in_progress) = newest_refresh(&refreshes.body).map_err(damaged)?;
     reading.snapshot.rollout = newest;
     reading.snapshot.busy = in_progress.then(|| "an instance refresh is in progress".to_owned());
-    // Use the earlier time, because both responses were valid by then.
+    // The result combines two responses, so it is only as recent as the earlier one.
     Ok(TimestampedReply {
         server_time_s: groups.server_time_s.min(refreshes.server_time_s),
         body: Some(reading),
@@ -363,7 +363,11 @@ mod tests {
             (3, Some(1), Some(10), Some(2))
         );
         assert_eq!(read.template.as_deref(), Some("lt-1@4"));
-        assert_eq!(read.running, Some(0), "it names no instance");
+        assert_eq!(
+            read.running,
+            Some(0),
+            "a group that lists no instances must have none running"
+        );
         let instance = |state: &str, health: &str| {
             format!(
                 "<member><LifecycleState>{state}</LifecycleState><HealthStatus>{health}</HealthStatus></member>"

@@ -20,7 +20,7 @@ pub(super) struct AccessKeys {
     pub expires_s: Option<i64>,
 }
 
-/// Provides valid credentials.
+/// Caches AWS credentials and fetches new ones shortly before they expire.
 pub(super) struct CredentialsCache {
     sources: CredentialsFetcher,
     cached: Mutex<Option<AccessKeys>>,

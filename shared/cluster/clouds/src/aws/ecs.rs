@@ -321,7 +321,7 @@ mod tests {
                 min_tasks_during_deployment(&json!({}), 3)
             ),
             (None, 3),
-            "AWS's own default is 100 %"
+            "a missing minimumHealthyPercent must default to 100, as on AWS"
         );
         assert_eq!(
             (

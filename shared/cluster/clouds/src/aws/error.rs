@@ -95,7 +95,8 @@ impl RequestFailure {
         }
     }
 
-    /// Returns true if AWS does not accept the keys and new ones may help.
+    /// Returns true if AWS rejected the access keys as expired or deleted, so that a retry with new
+    /// credentials may succeed.
     pub(super) fn has_invalid_keys(&self) -> bool {
         matches!(self, Self::Service { code, .. } if INVALID_KEY_CODES.contains(&code.as_str()))
     }

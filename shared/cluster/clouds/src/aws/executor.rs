@@ -1,5 +1,5 @@
-//! Executes actions on AWS in four steps (compare, stamp, compare, change)
-//! and proves their outcome.
+//! Executes an action on AWS in four steps: check that the resource is unchanged, tag it with the
+//! action's id, check again, and change it. Also determines afterwards whether the change landed.
 
 use super::api::{AwsClient, RequestTiming};
 use super::attempts::WriteAttempts;
@@ -77,7 +77,7 @@ impl AwsConnection {
         })
     }
 
-    /// Returns the current time for signing a read or a fence.
+    /// Returns the signing time (now) and the deadline for a read or for the write of a fence tag.
     pub(super) fn request_timing(&self) -> RequestTiming {
         RequestTiming {
             signed_s: self.clock.now_s(),
@@ -150,8 +150,9 @@ impl AwsTarget {
         })
     }
 
-    /// A new deployment on ECS resolves tags again, so a restart could release another image. A
-    /// task definition never changes, so the result holds for as long as the reading does.
+    /// Refuses the restart of an ECS service with mutable image tags, because the new deployment
+    /// would resolve them again and could release another image. A task definition never changes,
+    /// so one check before the claim is enough.
     async fn ensure_images_pinned(&self, reading: &AwsResourceState) -> PortResult<()> {
         let AwsResource::Ecs { region, .. } = &self.resource else {
             return Ok(());
@@ -208,8 +209,8 @@ impl AwsTarget {
         done
     }
 
-    /// Stamps the resource and then applies the change. Sets `effect_sent` if AWS may have accepted
-    /// the request that applies the change.
+    /// Tags the resource with the action's id and fencing token, then applies the change. Sets
+    /// `effect_sent` if AWS may have accepted the request that applies the change.
     async fn stamp_and_apply_change(
         &self,
         claimed: &ClaimedAction,
@@ -280,7 +281,7 @@ impl AwsTarget {
         version: &str,
         is_outdated: impl Fn(&AwsResourceState) -> bool,
     ) -> PortResult<()> {
-        // The last third of the time is left for the write.
+        // Stop retrying the read early enough to leave a third of the write timeout for the write.
         let until = timing.until - self.aws.write_timeout / 3;
         let mut lag = StaleReadBackoff::default();
         loop {
@@ -373,7 +374,8 @@ impl AwsTarget {
                 FenceStep::Passed => {
                     return Ok(self.proof_after_fence(entry, change, &read, &current));
                 }
-                // `Unavailable` would make the caller retry at once and delay its other work.
+                // Return `Refused`, because `Unavailable` would make the actuator retry at once and
+                // delay its other actions.
                 FenceStep::NotYet(left_s) => {
                     let why = format!(
                         "the outcome is not known yet: a write signed before the fence may still \
@@ -397,7 +399,8 @@ impl AwsTarget {
     ) -> EffectProof {
         let (was, is) = (&read.snapshot, &current.snapshot);
         if is.action_id.as_deref() == Some(entry.as_str()) {
-            // The stamp was written before the change, so the change may or may not have landed.
+            // The executor tags the resource before it sends the change, so the tag alone does not
+            // show that the change landed.
             return if change == ResourceChange::Restart
                 && self.resource.keeps_rollout_history()
                 && is.rollout == was.rollout
@@ -416,9 +419,9 @@ impl AwsTarget {
                 display_name(&self.at)
             ));
         }
-        // The previous stamp is still there, so this action wrote no stamp and therefore sent no
-        // change. If there was no previous stamp, another client may have removed this action's
-        // stamp, so the size, rollout and template must be unchanged too.
+        // The previous action's tags are still there, so this action set no tags and therefore sent
+        // no change. If there were no earlier tags, another client may have removed this action's
+        // tags, so the size, rollout and template must be unchanged too.
         let as_it_was =
             (is.size, &is.rollout, &is.template) == (was.size, &was.rollout, &was.template);
         if was.action_id.is_some() || as_it_was {

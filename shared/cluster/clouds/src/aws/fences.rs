@@ -1,4 +1,5 @@
-//! Raises fences and waits until they are effective.
+//! Sets the fence tag on an AWS resource and waits until AWS no longer accepts writes that were
+//! signed before it.
 
 use super::api::RequestTiming;
 use super::executor::AwsTarget;
@@ -17,7 +18,7 @@ pub(super) const FENCE_STEPS_MAX: usize = 12;
 
 /// The progress of raising a fence.
 pub(super) enum FenceStep {
-    /// A step was done; read the resource again.
+    /// The executor has written a tag or waited, and must read the resource again.
     Again,
     /// The call has waited as long as it may. The fence becomes effective after this many seconds.
     NotYet(u64),
@@ -25,7 +26,7 @@ pub(super) enum FenceStep {
     Passed,
 }
 
-/// The state that one `prove` or `fence` call keeps between its steps.
+/// The remaining wait time and the last tag write of a `prove` or `fence` call on AWS.
 pub(super) struct FenceProgress {
     patience_s: u64,
     /// The fence's state before the last write, and a deadline. A read that still shows this state
@@ -45,8 +46,9 @@ impl FenceProgress {
 }
 
 impl AwsTarget {
-    /// Performs the next step for a fence. The tags are signed with the time of the read, so that a
-    /// delayed request cannot lower a fence that is already effective.
+    /// Takes the next step to raise a fence: sets its tag, records when a read first showed it, or
+    /// waits for earlier signatures to expire. The tag writes are signed with the time of the read,
+    /// so that a delayed request cannot lower a fence that is already effective.
     pub(super) async fn advance_fence(
         &self,
         needed: FencingToken,

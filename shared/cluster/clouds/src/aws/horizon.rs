@@ -19,13 +19,13 @@ pub(super) const CLOCK_SKEW_MAX_S: i64 = 60;
 /// for requests in flight and outdated reads.
 const FENCE_SAFETY_MARGIN_S: i64 = 2 * CLOCK_SKEW_MAX_S;
 
-/// The state of a fence.
+/// How far a fence on an AWS resource is from blocking all earlier writes.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(super) enum FenceState {
     /// The fence's tag is missing. It must be set.
     Missing,
-    /// The tag is set, but the time of its first read is not recorded. It must be recorded
-    /// as the time of this read.
+    /// The fence tag is set, but no tag records when a read first showed it. The caller must record
+    /// the time of this read.
     Unseen(FencingToken),
     /// The tag is set, but writes signed earlier may still land for this many seconds.
     Pending(u64),
@@ -44,8 +44,8 @@ pub(super) fn fence_state(
     let Some(current) = current.filter(|current| *current >= needed) else {
         return FenceState::Missing;
     };
-    // The recorded time may belong to a higher fence. That is safe, because it is later
-    // than the time of this one.
+    // The recorded time may belong to a higher fence. That is safe, because a higher fence was set
+    // later, so the wait only gets longer.
     let Some((_, since_s)) = seen.filter(|(fence, at)| {
         *fence >= needed && *at <= now_s.saturating_add(FENCE_SAFETY_MARGIN_S)
     }) else {
@@ -62,7 +62,7 @@ pub(super) fn fence_state(
         .map_or(FenceState::Passed, FenceState::Pending)
 }
 
-/// Returns true if the clocks agree well enough for an action.
+/// Returns true if this machine's clock is within `CLOCK_SKEW_MAX_S` of AWS's.
 pub(super) fn clock_agrees(local_time_s: i64, server_time_s: i64) -> bool {
     local_time_s.abs_diff(server_time_s) <= CLOCK_SKEW_MAX_S.unsigned_abs()
 }
@@ -111,7 +111,7 @@ mod tests {
             fence_state(T(9), Some(T(9)), Some((T(8), 1000)), 5000, 900),
             FenceState::Unseen(T(9))
         );
-        // The recorded fence is no longer set.
+        // A record of when fence 9 was first read does not count if the fence tag is now lower.
         assert_eq!(
             fence_state(T(9), Some(T(8)), Some((T(9), 1000)), 5000, 900),
             FenceState::Missing

@@ -28,7 +28,7 @@ pub(crate) use executor::{AwsConnection, AwsTarget};
 
 /// Encodes parameters as a form, the body of requests in the Query protocol.
 fn encode_form(pairs: &[(&str, &str)]) -> String {
-    let mut url = reqwest::Url::parse("http://form/").expect("a constant");
+    let mut url = reqwest::Url::parse("http://form/").expect("the constant URL is valid");
     url.query_pairs_mut().extend_pairs(pairs);
     url.query().unwrap_or_default().to_owned()
 }

@@ -8,7 +8,7 @@ const BACKOFF: Backoff = Backoff {
     max_ms: 800,
 };
 
-/// The pauses between the outdated reads of one call.
+/// The backoff between retries of a read that returned stale data.
 #[derive(Default)]
 pub(super) struct StaleReadBackoff {
     pauses: u32,

@@ -53,7 +53,7 @@ impl PicketTags {
     }
 }
 
-/// Returns the tags of an action.
+/// Returns the tags that record an action's ledger entry and fencing token on a resource.
 pub(super) fn action_tags(entry: &EntryId, token: FencingToken) -> Vec<(&'static str, String)> {
     vec![
         (ACTION_ID_TAG, entry.to_string()),
@@ -61,7 +61,7 @@ pub(super) fn action_tags(entry: &EntryId, token: FencingToken) -> Vec<(&'static
     ]
 }
 
-/// Returns the tag of a fence.
+/// Returns the tag that blocks actions with a fencing token below `fence`.
 pub(super) fn fence_tags(fence: FencingToken) -> Vec<(&'static str, String)> {
     vec![(FENCE_TAG, fence.to_string())]
 }

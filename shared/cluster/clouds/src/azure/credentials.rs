@@ -26,7 +26,7 @@ struct CachedToken {
     expires_s: i64,
 }
 
-/// Provides valid tokens.
+/// Caches the Azure bearer token and fetches a new one shortly before it expires.
 pub(super) struct TokenCache {
     http: HttpClients,
     settings: AzureSettings,

@@ -1,4 +1,5 @@
-//! Executes actions on Azure with a compare-and-set, and proves their outcome.
+//! Executes actions on Azure with a compare-and-set, and determines afterwards whether a write
+//! landed.
 
 use super::api::{ConditionalWrite, ResourceManagerClient};
 use super::error::port_error;
@@ -25,7 +26,7 @@ use serde_json::{Map, Value};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often a fence is tried on a resource that keeps changing, before the attempt fails.
+/// The maximum number of attempts to write a fence to a resource that keeps changing.
 const FENCE_ATTEMPTS_MAX: usize = 5;
 
 /// The Azure client, shared by all targets of a cluster.
@@ -101,8 +102,8 @@ impl AzureTarget {
         Ok(self.read().await?.map(|reading| reading.snapshot))
     }
 
-    /// Checks that the credentials allow writing. If the permissions cannot be read, the
-    /// write itself will show it.
+    /// Checks that the credentials allow writing. Succeeds if the permissions cannot be read,
+    /// because Azure refuses an unauthorized write anyway.
     async fn check_write_permission(&self) -> PortResult<()> {
         let path = format!(
             "{}/providers/Microsoft.Authorization/permissions",
@@ -133,7 +134,7 @@ impl AzureTarget {
         }
     }
 
-    /// Performs a compare-and-set on the version in `reading`.
+    /// Writes the resource only if its ETag still equals the one in `reading`.
     async fn write_if_unchanged(
         &self,
         reading: &AzureResourceState,
@@ -370,7 +371,7 @@ impl AzureTarget {
                 return Ok(());
             }
             match self.raise_fence(&current, token).await {
-                // The next iteration checks the result.
+                // The next iteration reads the resource again to see whether the fence is set.
                 Ok(()) | Err(PortError::Conflict { .. } | PortError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }

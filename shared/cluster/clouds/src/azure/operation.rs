@@ -38,7 +38,7 @@ pub(super) async fn poll_operation(
         .retry_after()
         .map_or(DEFAULT_POLL_INTERVAL_S, |delay| delay.as_secs());
     loop {
-        // There must be time for another pause and response.
+        // Stop polling if the deadline leaves no time for another pause and request.
         let pause = Duration::from_secs(pause_s).max(POLL_INTERVAL_MIN);
         if Instant::now() + pause >= until {
             return OperationStatus::Running;

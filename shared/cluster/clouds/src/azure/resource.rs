@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-/// States without an operation in progress.
+/// The provisioning states in which no operation is in progress.
 const IDLE_STATES: [&str; 3] = ["Succeeded", "Failed", "Canceled"];
 /// Properties of an agent pool that Azure sets itself, or that a change of
 /// the size must not affect.
@@ -370,7 +370,7 @@ mod tests {
         assert!(with("/properties/provisioningState", json!("Failed")).failed);
         assert!(
             parse_agent_pool(&json!({"properties": {"count": 1}})).is_err(),
-            "without an eTag there is no condition"
+            "a pool without an eTag must be rejected, because writes need it for If-Match"
         );
     }
 

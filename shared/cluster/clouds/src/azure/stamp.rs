@@ -12,8 +12,8 @@ use serde_json::{Map, Value, json};
 pub(super) const ACTION_ID_TAG: &str = "picket.dev.action-id";
 /// The highest token that the resource has accepted.
 pub(super) const FENCING_TOKEN_TAG: &str = "picket.dev.fencing-token";
-/// A digest of the resource version (ETag) at which the last fence was raised. A later proof learns
-/// from this tag that the fence, and no other write, replaced that version.
+/// A digest of the resource version (ETag) at which the last fence was raised. It later tells
+/// `prove` that the fence, and not the action's write, replaced that version.
 pub(super) const FENCED_VERSION_TAG: &str = "picket.dev.fenced-version";
 /// Picket does not change a resource on which this tag is `false`.
 pub(super) const MANAGED_TAG: &str = "picket.dev.managed";
@@ -38,7 +38,7 @@ pub(super) fn fencing_token(tags: &Map<String, Value>) -> Option<FencingToken> {
         .map(FencingToken)
 }
 
-/// Returns the tags with the stamp of an action.
+/// Returns `tags` with the action's ledger entry and fencing token added.
 pub(super) fn with_action_tags(
     tags: &Map<String, Value>,
     entry: &EntryId,

@@ -1,5 +1,5 @@
-//! Tests an actuator that crashes between any two calls, or whose calls are lost or delayed. There
-//! is at most one effect, and every proof is correct.
+//! Tests an actuator that crashes between any two calls, or whose calls are lost or delayed. The
+//! action takes effect at most once, and `prove` never reports a wrong outcome.
 
 use crate::fixture::{ACTION_KINDS, ActionKind, Fixture, MockAws};
 use crate::gate::Fault;
@@ -78,8 +78,8 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 crashes += 1;
                 let effects = fixture.changes().await;
                 assert!(effects <= 1);
-                // Without waiting for signatures to expire, a new process can only
-                // recognise an effect.
+                // Before the signatures expire, a new process can confirm that a write landed, but
+                // not that it did not.
                 match prove(&fixture.non_waiting_executor(), &fixture, &before).await {
                     Ok(EffectProof::Effect(_)) => {
                         assert_eq!(effects, 1, "{kind:?} {fault:?} at {at}")
@@ -101,7 +101,11 @@ async fn proof_is_correct_after_crash_at_any_call() {
                     );
                     *outcomes.entry(name).or_default() += 1;
                 }
-                assert_eq!(fixture.changes().await, effects, "a proof changes nothing");
+                assert_eq!(
+                    fixture.changes().await,
+                    effects,
+                    "`prove` must not resize or restart the resource"
+                );
                 // The next action must be possible.
                 let next = fixture.work(picket_core::action::Remediation::Scale {
                     replicas: 6,
@@ -114,7 +118,8 @@ async fn proof_is_correct_after_crash_at_any_call() {
                     .await
                     .unwrap();
             }
-            // The steps are compare, stamp, compare, change. Reading a group takes two calls.
+            // The executor reads, tags, reads again and changes the resource. Each read of an Auto
+            // Scaling group takes two calls.
             let calls = if matches!(kind, ActionKind::EcsScale | ActionKind::EcsRestart) {
                 4
             } else {
@@ -123,7 +128,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
             assert_eq!(crashes, calls, "{kind:?}");
         }
     }
-    // The results that docs/clouds.md describes, for each kind.
+    // Each kind of action must have produced the outcomes that docs/clouds.md lists for it.
     for kind in ACTION_KINDS {
         assert!(
             outcomes.contains_key(&format!("{kind:?} Effect"))
@@ -133,7 +138,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
         assert_eq!(
             outcomes.contains_key(&format!("{kind:?} Neither")),
             kind != ActionKind::AsgRestart,
-            "only the refresh list is conclusive: {outcomes:?}"
+            "only a group restart must always have a conclusive outcome: {outcomes:?}"
         );
     }
 }
@@ -158,7 +163,7 @@ async fn delayed_call_cannot_land_after_proof() {
             let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
             assert!(
                 !matches!(proof, EffectProof::Effect(_)),
-                "{kind:?} at {at}: nothing has landed"
+                "{kind:?} at {at}: a delayed call must not be reported as landed"
             );
             let state = (fixture.state().await, fixture.changes().await);
             assert_eq!(state.1, 0);
@@ -166,7 +171,7 @@ async fn delayed_call_cannot_land_after_proof() {
             assert_eq!(
                 (fixture.state().await, fixture.changes().await),
                 state,
-                "{kind:?} at {at}: it came after the proof, which said {proof:?}"
+                "{kind:?} at {at}: no call may land after `prove` returned {proof:?}"
             );
         }
     }
@@ -188,10 +193,14 @@ async fn proof_detects_delayed_call_that_landed() {
             prove(&fixture.non_waiting_executor(), &fixture, &before)
                 .await
                 .is_err(),
-            "it may still land"
+            "`prove` must fail while the delayed write can still land"
         );
         cloud.proxy.gate.release_delayed_call().await;
-        assert_eq!(fixture.changes().await, 1, "the signature was still valid");
+        assert_eq!(
+            fixture.changes().await,
+            1,
+            "the delayed write must land while its signature is valid"
+        );
         let proof = prove(&fixture.non_waiting_executor(), &fixture, &before)
             .await
             .unwrap();
@@ -236,14 +245,14 @@ async fn proof_is_correct_after_lost_response_or_server_error() {
             assert_eq!(
                 matches!(proof, EffectProof::Effect(_)),
                 effects == 1,
-                "{kind:?} {fault:?}: a visible effect must be proven"
+                "{kind:?} {fault:?}: `prove` must report exactly the writes that landed"
             );
             let again = executor
                 .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
                 .await;
             assert!(
                 matches!(again, Err(PortError::Refused { .. })),
-                "a claim is tried once: {again:?}"
+                "a second attempt to execute a claim must be refused: {again:?}"
             );
             assert_eq!(fixture.changes().await, effects);
         }

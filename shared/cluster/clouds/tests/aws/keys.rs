@@ -37,18 +37,18 @@ async fn a_web_identity_is_exchanged_and_renewed() {
     assert_eq!(
         cloud.proxy.successful_calls("AssumeRoleWithWebIdentity"),
         1,
-        "keys are kept"
+        "the credentials must be cached"
     );
     assert!(
         *cloud.proxy.tokens_seen.lock().unwrap() >= 3,
-        "the session's token goes with every request"
+        "every request must include the session token"
     );
     cloud.clock.advance(3600 - 200);
     executor.prepare(&fixture.act()).await.unwrap();
     assert_eq!(
         cloud.proxy.successful_calls("AssumeRoleWithWebIdentity"),
         2,
-        "and renewed before they expire"
+        "the credentials must be renewed before they expire"
     );
     assert!(!format!("{executor:?}").contains("hush"));
     // moto uses the real time for new credentials, so on the test's clock they expire soon.

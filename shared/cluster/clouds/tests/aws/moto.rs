@@ -136,7 +136,7 @@ fn install_moto() -> PathBuf {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let cache = cache
         .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))
-        .expect("a home directory");
+        .expect("the user must have a home directory");
     let venv = cache.join("picket").join("venv-moto");
     let requirements = format!("{PYTHON_TESTS_DIR}/requirements.txt");
     let wanted = std::fs::read(&requirements).expect("tests/python/requirements.txt");

@@ -299,7 +299,7 @@ impl ParsedRequest {
             );
             assert!(
                 authorization.contains("x-amz-target"),
-                "the target is signed: {authorization}"
+                "the signature must cover the x-amz-target header: {authorization}"
             );
             let body: serde_json::Value = serde_json::from_slice(body).unwrap();
             let name = body["service"].as_str().unwrap_or_default().to_owned();

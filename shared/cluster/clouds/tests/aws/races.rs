@@ -120,8 +120,8 @@ async fn undo_requires_unchanged_resource() {
             .await;
         assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
         assert_eq!(fixture.state().await, 6);
-        // Even with the same size again, the undo is refused, because another action
-        // has replaced the stamp.
+        // Even with the same size again, the undo is refused, because another action has replaced
+        // the action id tag.
         let third = fixture.work(Remediation::Scale {
             replicas: 5,
             from: 6,
@@ -149,7 +149,7 @@ async fn same_process_proves_refused_write_immediately() {
         } else {
             2
         };
-        // AWS refuses either the stamp or the change.
+        // AWS refuses either the request that sets the tags or the one that changes the resource.
         for at in [reads, 2 * reads + 1] {
             let fixture = cloud.fixture(kind).await;
             let executor = fixture.non_waiting_executor();
@@ -181,7 +181,7 @@ async fn same_process_proves_refused_write_immediately() {
             };
             assert!(
                 prove(fixture.non_waiting_executor()).await.is_err(),
-                "another process cannot know the outcome"
+                "`prove` must fail in another process, which did not see the refusal"
             );
             assert_eq!(
                 prove(executor.clone()).await,
@@ -196,7 +196,7 @@ async fn same_process_proves_refused_write_immediately() {
             assert_eq!(
                 fixture.changes().await,
                 0,
-                "what was proven absent is not tried again"
+                "a write must not be retried after `prove` reported that it did not land"
             );
         }
     }

@@ -49,7 +49,7 @@ async fn write_refused_by_busy_group_has_no_effect(cloud: &MockAws) {
     let fixture = cloud.fixture(ActionKind::AsgScale).await;
     let (executor, act) = (fixture.non_waiting_executor(), fixture.act());
     let before = executor.prepare(&act).await.unwrap();
-    // The sixth request is the change.
+    // The sixth request is the one that changes the group.
     cloud
         .proxy
         .gate
@@ -104,7 +104,7 @@ async fn waits_for_outdated_reads(cloud: &MockAws) {
     assert_eq!(
         cloud.proxy.successful_calls("TagResource") - tagged,
         2,
-        "the fence and its time are written once each"
+        "the fence tag and the fence-seen tag must be written once each"
     );
 }
 

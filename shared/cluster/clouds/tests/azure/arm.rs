@@ -250,11 +250,11 @@ impl MockState {
                 let given = body["properties"].as_object().unwrap();
                 assert!(
                     !given.contains_key("provisioningState") && !given.contains_key("eTag"),
-                    "read-only: {body}"
+                    "a PUT must not contain read-only properties: {body}"
                 );
                 assert_eq!(
                     given["vmSize"], standing["properties"]["vmSize"],
-                    "a put names what stays"
+                    "a PUT must repeat the unchanged properties"
                 );
                 let properties = made["properties"].as_object_mut().unwrap();
                 properties.extend(given.clone());
@@ -349,7 +349,8 @@ async fn handle(
 ) -> Response {
     // Handle the request in a task of its own, so that it continues if its sender disconnects.
     let task = tokio::spawn(async move {
-        // Do not count logins, because a new executor needs one and an older one does not.
+        // Logins get no faults and do not count as calls, because only an executor without a cached
+        // token sends one.
         let handling = if uri.path().ends_with("/token") {
             CallHandling::Forward
         } else {

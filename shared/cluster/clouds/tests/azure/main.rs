@@ -88,10 +88,13 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 assert_eq!(
                     fixture.changes().await,
                     effects,
-                    "{kind:?} {fault:?} at {at}: the proof must remain true"
+                    "{kind:?} {fault:?} at {at}: no write may land after `prove`"
                 );
             }
-            assert_eq!(crashes, 2, "the write and one poll of its operation");
+            assert_eq!(
+                crashes, 2,
+                "the action must make two calls: the write and one poll of its operation"
+            );
         }
     }
 }
@@ -139,7 +142,11 @@ async fn stale_actuator_gets_conflict() {
             (json!(7), 1)
         );
         assert_eq!(fixture.tags()["picket.dev.action-id"], "act-2");
-        assert_eq!(fixture.tags()["owner"], "shop", "other tags stay");
+        assert_eq!(
+            fixture.tags()["owner"],
+            "shop",
+            "the resource's other tags must be kept"
+        );
     }
 }
 
@@ -188,7 +195,7 @@ async fn running_operation_blocks_further_writes() {
         let receipt = hasty
             .execute(&signed_claim("act-1", &fixture.act(), 7), &before, NOW)
             .await
-            .expect("accepted, and not over yet");
+            .expect("`execute` must succeed while the accepted operation is still running");
         let answer = hasty
             .prepare(&fixture.work(Remediation::Scale {
                 replicas: 9,
@@ -202,7 +209,7 @@ async fn running_operation_blocks_further_writes() {
         let fence = hasty.fence(&fixture.act(), FencingToken(9)).await;
         assert!(
             matches!(fence, Err(PortError::Unavailable { .. })),
-            "{fence:?}: later"
+            "a fence must fail temporarily while an operation is running: {fence:?}"
         );
         match prove(&hasty, &fixture, &before).await.unwrap() {
             EffectProof::Effect(proven) => assert_eq!(
@@ -337,7 +344,7 @@ async fn proven_receipt_omits_foreign_version() {
         assert_eq!(
             proven().await,
             receipt,
-            "{kind:?}: as good as the lost answer"
+            "{kind:?}: `prove` must return the same receipt as `execute`"
         );
         let owner = if kind == ResourceKind::AksPool {
             "/properties/tags/owner"
@@ -351,13 +358,13 @@ async fn proven_receipt_omits_foreign_version() {
         assert_eq!(
             (&later.after, later.resource_version_after.as_str()),
             (&receipt.after, ""),
-            "{kind:?}: another writer created the current version"
+            "{kind:?}: the receipt must omit a version that another client created"
         );
         fixture.resize(6);
         assert_eq!(
             proven().await.after,
             receipt.after,
-            "{kind:?}: another writer set the current size"
+            "{kind:?}: the receipt must keep the action's size, not the current one"
         );
     }
 }
@@ -407,14 +414,18 @@ async fn tokens_are_cached_renewed_and_not_printed() {
     assert_eq!(fixture.arm.login_count(), 1);
     fixture.clock.advance(3400);
     executor.prepare(&fixture.act()).await.unwrap();
-    assert_eq!(fixture.arm.login_count(), 2, "before it expires");
+    assert_eq!(
+        fixture.arm.login_count(),
+        2,
+        "the token must be renewed before it expires"
+    );
     assert!(!format!("{executor:?} {:?}", fixture.settings()).contains("hush"));
     std::fs::write(fixture.secrets.path().join("token"), "wrong").unwrap();
     fixture.clock.advance(3500);
     let answer = executor.prepare(&fixture.act()).await;
     assert!(
         answer.is_ok(),
-        "the old one is good until it expires: {answer:?}"
+        "if renewal fails, the old token must be used until it expires: {answer:?}"
     );
     fixture.clock.advance(3500);
     let answer = executor.prepare(&fixture.act()).await;

@@ -124,7 +124,7 @@ impl FaultInjector {
             }
         })
         .await
-        .expect("the call arrives or the action ends")
+        .expect("the action must reach the faulty call or end before the timeout")
     }
 
     /// Releases the delayed call and waits until it is done.
@@ -133,7 +133,7 @@ impl FaultInjector {
         self.released.send_replace(true);
         tokio::time::timeout(TEST_STEP_TIMEOUT, done.wait_for(|done| *done))
             .await
-            .expect("the held call is done")
+            .expect("the delayed call must finish before the timeout")
             .unwrap();
     }
 }

@@ -17,8 +17,9 @@ use picket_core::time::Timestamp;
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
     Actuator<C, X, A, J, L>
 {
-    /// Performs all steps up to and including the claim. Returns `None` if the work must not be
-    /// carried out, because the coordinator refused the claim or the outer lock was lost.
+    /// Performs all steps up to and including the claim. Returns `None` if the action must not be
+    /// carried out, because the coordinator refused the claim or the outer (etcd or Redis) lock was
+    /// lost.
     pub(super) async fn claim_permit(
         &mut self,
         epoch: u64,
@@ -50,8 +51,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             claim: sent.journal.claim.clone(),
         };
         // The coordinator may have committed the claim despite an error. The claim stays in `sent`,
-        // and the same request id gets the same answer. The id includes the audit record, so that a
-        // claim with another reading of the target never receives this claim's confirmation.
+        // and the same request id gets the same answer. The id includes the audit record's hash, so
+        // that a claim based on another snapshot of the target never receives this claim's
+        // confirmation.
         let id = format!("claim-{entry}-{epoch}-{}", sent.journal.claim.audit_hash);
         let answer = self
             .ports
@@ -89,7 +91,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    /// Takes the outer lock of every scope in the permit. The target is read only after that.
+    /// Acquires the outer (etcd or Redis) lock of every scope in the permit. The actuator reads the
+    /// target only after that.
     async fn acquire_outer_locks(
         &mut self,
         epoch: u64,
@@ -97,8 +100,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
     ) -> Result<(), ClaimError> {
         let body = &permit.body;
-        // The epoch makes the holder unique after each restart. Locks of earlier holders end with
-        // their TTL.
+        // The actuator's epoch makes the lock holder's name unique after each restart. Locks from
+        // before the restart expire with their TTL.
         let holder = format!("picket/{}/{}/{epoch}", self.settings.cluster, body.entry);
         match self
             .locks
@@ -125,8 +128,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    /// Handles the loss of an outer lock. The actuator does not send the claim again without the
-    /// lock, and checks in the ledger whether the coordinator accepted an earlier attempt.
+    /// Handles the loss of an outer (etcd or Redis) lock. The actuator does not resend the claim
+    /// without the lock, and checks in the ledger whether the coordinator accepted an earlier
+    /// attempt.
     async fn handle_lost_lock(
         &mut self,
         entry: &EntryId,
@@ -147,7 +151,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let known = ledger.iter().find(|e| e.id == *entry);
         let state = known.map(|e| e.state);
         if state == Some(EntryState::Permitted) {
-            // A copy of the claim may still arrive.
+            // An earlier claim request may still reach the coordinator, so keep the journal entry.
             return Err(ClaimError::Waiting);
         }
         let detail = serde_json::json!({
@@ -157,7 +161,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.append_audit_record(clock(), "outer_lock_lost", entry.as_str(), detail)
             .await?;
         match self.sent.remove(entry) {
-            // The claim was accepted, and nothing was written for it. A proof can confirm that.
+            // The coordinator granted the claim, but the actuator sent no write. Queue the claim,
+            // so that the executor fences the target and confirms that nothing landed.
             Some(sent)
                 if known.is_some_and(|e| {
                     e.waits_for_fence() && is_claim_granted(e, &sent.journal.claim)

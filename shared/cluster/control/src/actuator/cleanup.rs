@@ -11,18 +11,19 @@ use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
-/// Maximum number of tracked preparations. Far fewer actions can be open at once.
+/// Maximum number of prepared actions to track for cleanup. Far fewer actions can be open at once.
 const TRACKED_PREPARATIONS_MAX: usize = 64;
 /// Maximum number of cleanup attempts. After that, an operator must clean up.
 const CLEANUP_ATTEMPTS_MAX: u32 = 10;
 /// Pause after a failure, so that an unavailable server does not slow down every step.
 const RETRY_DELAY_MS: i64 = 30_000;
 
-/// Tracks prepared work by digest, because a new proposal of the same work reuses the earlier
-/// preparation.
+/// Tracks prepared actions whose leftovers, such as a pull request, must be removed if they are
+/// cancelled. The key is the action's digest, because a new proposal of the same action reuses the
+/// leftovers.
 #[derive(Debug, Default)]
 pub(super) struct CleanupQueue {
-    /// Prepared but not claimed, oldest first.
+    /// Actions that were prepared but not claimed, oldest first.
     prepared: VecDeque<(Digest, Work)>,
     /// Cancelled during this step. Cleanup waits for the next step, because this step's coordinator
     /// status may predate a STOP.
@@ -32,7 +33,8 @@ pub(super) struct CleanupQueue {
 }
 
 impl CleanupQueue {
-    /// Records that `prepare` is about to run for this work.
+    /// Records that `prepare` is about to run for this action, and cancels any pending cleanup of
+    /// it.
     pub(super) fn track(&mut self, digest: &Digest, work: &Work) {
         self.untrack(digest);
         self.newly_cancelled.retain(|(known, _)| known != digest);
@@ -43,7 +45,7 @@ impl CleanupQueue {
         self.prepared.push_back((digest.clone(), work.clone()));
     }
 
-    /// Stops tracking work, because a claim has used its preparation.
+    /// Stops tracking an action, because it was claimed and needs what `prepare` created.
     pub(super) fn untrack(&mut self, digest: &Digest) {
         self.prepared.retain(|(known, _)| known != digest);
     }
@@ -54,7 +56,7 @@ impl CleanupQueue {
         }
     }
 
-    /// Queues the work that was cancelled during the previous step.
+    /// Makes the actions that were cancelled during the previous step due for cleanup.
     pub(super) fn begin_step(&mut self) {
         self.due.extend(
             self.newly_cancelled
@@ -79,8 +81,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
     }
 
-    /// Cleans up one preparation, unless a STOP is waiting for fences. Failures are retried or
-    /// logged, and never fail the step.
+    /// Removes what `prepare` created for one cancelled action, unless a STOP is waiting for
+    /// fences. Failures are retried or logged, and never fail the step.
     pub(super) async fn clean_up_one_preparation(
         &mut self,
         status: &CoordinatorStatus,

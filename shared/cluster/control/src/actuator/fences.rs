@@ -77,10 +77,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Ok(())
     }
 
-    /// Returns the work that was claimed before the STOP and may still land. Reads the current
-    /// ledger and also the journal, which may contain claims that a restored ledger lacks. All open
-    /// claims of a restored ledger count: their tokens belong to the new restore epoch, but nothing
-    /// has been claimed in that epoch yet.
+    /// Returns the actions that were claimed before the STOP and whose writes may still land. Reads
+    /// the current ledger and also the journal, which may contain claims that a restored ledger
+    /// lacks. All open claims of a restored ledger count: their tokens belong to the new restore
+    /// epoch, but nothing has been claimed in that epoch yet.
     async fn unfenced_work(&self, status: &CoordinatorStatus) -> PortResult<Vec<Work>> {
         let (token, restored) = (status.stop.fence_token, status.restore.is_some());
         let ledger = self.ports.coordinator.entries(0).await?;

@@ -1,5 +1,6 @@
-//! Manages outer locks. The actuator acquires them before a claim, and holds them until the ledger
-//! shows the claim as resolved.
+//! Manages outer locks: locks in etcd or Redis that a site's other automation respects too. The
+//! actuator acquires them before a claim, and holds them until the ledger shows the claim as
+//! resolved.
 
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
@@ -16,7 +17,7 @@ pub struct OuterLockConfig<L> {
     pub ttl_ms: u64,
 }
 
-/// One entry's locks.
+/// The etcd or Redis locks that the actuator holds for one ledger entry.
 #[derive(Debug)]
 struct EntryLocks {
     holder: String,
@@ -36,8 +37,8 @@ pub(super) enum AcquireResult {
     },
 }
 
-/// Returns true while an entry needs its outer lock: its claim may be in flight or is unresolved
-/// [M12], or its write may still land. An undo acquires its own lock.
+/// Returns true while a ledger entry needs its etcd or Redis lock: its claim may be in flight or is
+/// unresolved [M12], or its write may still land. An undo acquires its own lock.
 pub(super) const fn needs_outer_lock(entry: &LedgerEntry) -> bool {
     matches!(
         entry.state,
@@ -45,11 +46,11 @@ pub(super) const fn needs_outer_lock(entry: &LedgerEntry) -> bool {
     ) || entry.waits_for_fence()
 }
 
-/// The locks of this process, by entry. Locks from before a restart are not tracked, and expire
-/// with their TTL.
+/// The etcd or Redis locks that this process holds, by ledger entry. Locks from before a restart
+/// are not tracked, and expire with their TTL.
 #[derive(Debug)]
 pub(super) struct OuterLocks<L> {
-    /// `None` if no outer lock is configured.
+    /// The lock service; `None` if neither etcd nor Redis is configured.
     port: Option<OuterLockConfig<L>>,
     held: BTreeMap<EntryId, EntryLocks>,
     waiting: BTreeSet<EntryId>,
@@ -64,7 +65,7 @@ impl<L: OuterLock> OuterLocks<L> {
         }
     }
 
-    /// Acquires all scopes for an entry, or none. `scopes` is sorted to prevent deadlock.
+    /// Locks either all scopes of a ledger entry or none. `scopes` is sorted to prevent deadlock.
     pub(super) async fn acquire(
         &mut self,
         entry: &EntryId,

@@ -1,5 +1,5 @@
-//! Proves, records and reports the results of claims, including those from before a restart [M1,
-//! M2, M4].
+//! Determines whether the write of each claim landed, then records and reports the result. This
+//! includes claims from before a restart [M1, M2, M4].
 
 use super::Actuator;
 use picket_core::claim::ClaimRequest;
@@ -19,7 +19,7 @@ use picket_core::time::Timestamp;
 const ENDED_ENTRIES_READ_MAX: usize = 256;
 
 /// Returns true if the ledger granted exactly this claim. Another process may have claimed the
-/// entry with a different reading of the target.
+/// entry with a different snapshot of the target.
 pub(super) fn is_claim_granted(entry: &LedgerEntry, claim: &ClaimRequest) -> bool {
     entry.claim.as_ref() == Some(claim)
 }
@@ -27,8 +27,8 @@ pub(super) fn is_claim_granted(entry: &LedgerEntry, claim: &ClaimRequest) -> boo
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
     Actuator<C, X, A, J, L>
 {
-    /// Rebuilds the state after an actuator restart or a coordinator restore. Earlier claims are
-    /// proven, and their writes are never repeated [M4].
+    /// Rebuilds the state after an actuator restart or a coordinator restore. The actuator checks
+    /// whether the writes of earlier claims landed, and never repeats them [M4].
     pub(super) async fn rebuild_state_from_journal(&mut self, restored: bool) -> PortResult<()> {
         let ledger = self
             .ports
@@ -69,19 +69,20 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 }
                 // The ledger has the report, or has already dropped the entry.
                 (Some(false), Some(_)) | (None, Some(true)) => self.retained.add(&journal),
-                // The coordinator may have granted the claim before the restore. Prove it, then
-                // upload it.
+                // The coordinator may have granted the claim before it was restored. Determine
+                // whether the write landed, then upload the result.
                 (None, _) if restored => self.unproven.push(journal),
-                // The claim was never granted, and its epoch can no longer claim.
+                // The claim was never granted and cannot be granted any more, because its actuator
+                // epoch is outdated.
                 (None, _) => self.ports.journal.forget(journal.entry()).await?,
             }
         }
         Ok(())
     }
 
-    /// Recovers unfenced claims that this process does not track: those from before a restart,
-    /// those of other processes, and those whose proof failed. A journal entry counts only if it
-    /// matches the claim that the ledger granted.
+    /// Takes over claims whose writes may still land and that this process does not track: those
+    /// from before a restart, those of other processes, and those whose outcome check failed. A
+    /// journal entry counts only if it matches the claim that the ledger granted.
     pub(super) async fn recover_claims(
         &mut self,
         epoch: u64,
@@ -135,8 +136,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 .any(|journal| journal.entry() == id)
     }
 
-    /// Fences the current version of the target when the outcome of a claim cannot be proven. An
-    /// operator must then resolve the action manually.
+    /// Fences the current version of the target when the actuator cannot determine whether a
+    /// claim's write landed. An operator must then resolve the action manually.
     async fn fence_unprovable_claim(
         &mut self,
         epoch: u64,
@@ -186,7 +187,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     ) -> PortResult<()> {
         let mut first = Ok(());
         for journal in std::mem::take(&mut self.unproven) {
-            // A failed proof is queued again and does not block the others.
+            // If the outcome check of one claim fails, that claim is queued again and does not
+            // block the others.
             first = first.and(self.prove_claim(epoch, journal, clock).await);
         }
         first
@@ -244,7 +246,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         now: Timestamp,
     ) -> PortResult<()> {
         if journal.report.as_ref().is_some_and(Report::is_fenced) {
-            // The content was only needed for the proof.
+            // Drop the target's snapshot, which was needed only to determine whether the write
+            // landed.
             journal.before.content = serde_json::Value::Null;
         }
         self.ports.journal.write(&journal).await?;
@@ -262,7 +265,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.send_pending_reports(epoch).await
     }
 
-    /// Sends pending reports. Reported entries stay in the journal until a backup covers them.
+    /// Sends pending reports to the coordinator. Reported claims stay in the journal until a
+    /// coordinator backup contains their result.
     pub(super) async fn send_pending_reports(&mut self, epoch: u64) -> PortResult<()> {
         while let Some(journal) = self.unreported.first() {
             if let Some(report) = journal.report.clone() {
@@ -278,7 +282,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     }
 
     async fn submit_report(&self, epoch: u64, entry: &EntryId, report: Report) -> PortResult<()> {
-        // The actuator reports again once no late write is possible, under another request id.
+        // The request id depends on whether the target is fenced, because the actuator sends a
+        // second report once no late write is possible.
         let fenced = if report.is_fenced() { "fenced" } else { "open" };
         let command = Command::Report {
             entry: entry.clone(),

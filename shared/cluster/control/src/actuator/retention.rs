@@ -57,7 +57,8 @@ impl RetainedEntries {
         self.entries.clear();
     }
 
-    /// Removes and returns the entries that a backup covers or that exceed the age or count limit.
+    /// Removes and returns the entries whose result is in a coordinator backup, and those that
+    /// exceed the age or count limit.
     fn take_backed_up_or_expired(
         &mut self,
         status: &CoordinatorStatus,
@@ -121,7 +122,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         &mut self,
         status: &CoordinatorStatus,
     ) -> PortResult<()> {
-        // A restored coordinator may not know these entries yet.
+        // During a restore, keep all journal entries, because the restored coordinator may not have
+        // received them yet.
         if status.restore.is_some() {
             return Ok(());
         }
@@ -135,8 +137,8 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         Ok(())
     }
 
-    /// Uploads the whole journal after a restore. Runs after the claims in it have been proven
-    /// [M13].
+    /// Uploads the whole journal to a coordinator that was restored from a backup. Runs after the
+    /// actuator has determined the outcome of the journal's claims [M13].
     pub(super) async fn upload_after_restore(
         &mut self,
         status: &CoordinatorStatus,

@@ -1,5 +1,5 @@
-//! The actuator with a scripted coordinator and target, an outer lock in memory and a journal on
-//! disk.
+//! Tests the actuator with a scripted coordinator and target, an in-memory lock service and a
+//! journal on disk.
 
 mod conflicts;
 mod fencing;
@@ -130,7 +130,10 @@ struct FakeEntry {
 
 impl FakeLedger {
     fn set_entry_state(&mut self, id: &EntryId, state: EntryState) {
-        self.entries.get_mut(id).expect("a known entry").state = state;
+        self.entries
+            .get_mut(id)
+            .expect("the entry must be in the fake ledger")
+            .state = state;
         self.changes.push((id.clone(), state));
     }
 
@@ -180,7 +183,7 @@ struct FakePorts {
     targets_unavailable: Arc<AtomicBool>,
     /// How many more reads report that the target is not ready.
     not_ready: Arc<AtomicU64>,
-    /// Whether the target refuses the permitted work.
+    /// Whether the target refuses the permitted action.
     refuses: Arc<AtomicBool>,
     /// The errors of the next writes, the last one first.
     write_errors: Arc<Mutex<Vec<PortError>>>,
@@ -322,7 +325,8 @@ impl Coordinator for FakePorts {
         let mut ledger = self.ledger.lock().unwrap();
         match command {
             Command::Claim { claim } => {
-                // Like the real coordinator, this one confirms only the granted request again.
+                // Like the real coordinator, the fake confirms a repeated claim only if it equals
+                // the request that was granted.
                 let granted = ledger.granted.get(&claim.entry);
                 if ledger.claims == ClaimResponse::Refused
                     || granted.is_some_and(|id| *id != request_id)
@@ -562,6 +566,6 @@ async fn lock_as_other_client(world: &FakePorts, name: &str) -> InMemoryOuterLoc
     lock.acquire(&scope, "deploy-17", 1_000_000)
         .await
         .unwrap()
-        .expect("free");
+        .expect("the lock must be free");
     lock
 }

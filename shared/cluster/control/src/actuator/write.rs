@@ -69,9 +69,9 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 .refresh(claimed.work(), before, writes)
                 .await?
                 .ok_or(conflict)?;
-            // Check the epochs after the read. An actuator that registers after this check fences
-            // the version that was just read, so the write fails even if another client removes
-            // that fence.
+            // Check the actuator epoch and the STOP epoch after reading the target. An actuator
+            // that registers after this check fences the version that was just read, so the write
+            // fails even if another client removes that fence.
             self.check_epochs(sent.journal.claim.actuator_epoch, stop_epoch)
                 .await?;
         }

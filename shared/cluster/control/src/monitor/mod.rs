@@ -38,8 +38,8 @@ pub struct WatchedAction {
 const IGNORE_AFTER_WRITE_MS: i64 = 15_000;
 /// The approximate minimum time between two samples. It bounds the number of samples in a window.
 const SAMPLE_INTERVAL_MS_MIN: i64 = 5_000;
-/// The harm test computes its threshold for at least this many samples (ten minutes). Otherwise two
-/// bad samples in a row would trigger it in a short window.
+/// The test for harm chooses its threshold as if the window had at least this many samples (ten
+/// minutes). Otherwise two bad samples in a row would trigger it in a short window.
 const HARM_TEST_SAMPLES_MIN: f64 = 120.0;
 /// The probability that a sample seems worse: by chance without a change, and after a real
 /// deterioration.
@@ -48,14 +48,15 @@ const HARM_PROBABILITIES: (f64, f64) = (0.02, 0.6);
 const HEALTHY_PROBABILITIES: (f64, f64) = (0.3, 0.95);
 /// The maximum probability that a harmless action is graded as harmful.
 const FALSE_ALARM_RATE: f64 = 0.05;
-/// The test threshold for a recovery, which three healthy samples in a row reach. It can be low,
-/// because the incident soon reopens after a wrong result.
+/// The CUSUM threshold at which a service counts as recovered; three healthy samples in a row reach
+/// it. It can be low, because the incident soon reopens after a wrong result.
 const RECOVERY_TEST_THRESHOLD: f64 = 3.0;
-/// The test threshold for a cost-saving action, which six samples without harm reach.
+/// The CUSUM threshold at which a cost-saving action counts as successful; six samples without harm
+/// reach it.
 const COST_SAVING_TEST_THRESHOLD: f64 = 6.5;
-/// The test threshold for a volume expansion, which seven healthy samples in a row reach. The disk
-/// forecast restarts after a resize and needs six new points before it can report that the volume
-/// is still filling.
+/// The CUSUM threshold at which a volume expansion counts as successful; seven healthy samples in a
+/// row reach it. The disk forecast restarts after a resize and needs six new points before it can
+/// report that the volume is still filling.
 const VOLUME_EXPANSION_TEST_THRESHOLD: f64 = 7.5;
 /// The minimum number of samples for a grade.
 const SAMPLES_MIN: usize = 3;
@@ -104,7 +105,8 @@ impl WatchedAction {
         }
         let targets: Vec<_> = samples.iter().map(|l| &l.target).collect();
         if !self.undo && !self.is_cost_saving() && is_stagnant(&targets, &verdicts) {
-            // An early grade leaves more time for another remedy.
+            // Report `NoEffect` before the window ends, so that another remediation can start
+            // sooner.
             return Some(Outcome::NoEffect {
                 why: format!(
                     "no improvement in {STAGNANT_SAMPLES_MIN} samples{}",
@@ -128,9 +130,9 @@ impl WatchedAction {
         Some(self.final_grade(&verdicts, last, window_ms))
     }
 
-    /// Detects harm from a cost-saving action that already has a good grade. Returns `None` for
-    /// other actions, which are not undone this late: the undo would bring back the fault that they
-    /// fixed, and the harm may come from a new fault.
+    /// Detects harm from a cost-saving action that was already graded `Recovered` or `NoEffect`.
+    /// Returns `None` for other actions, which are not undone this late: the undo would bring back
+    /// the fault that they fixed, and the harm may come from a new fault.
     #[must_use]
     pub fn detect_late_harm(&self, window_ms: i64) -> Option<Outcome> {
         if self.is_cost_saving() {
@@ -213,7 +215,8 @@ impl WatchedAction {
             }
         }));
         let why = why.clone();
-        // An undo is never undone, so an operator must check the result.
+        // Picket never reverts an undo, so a harmful undo is graded `Inconclusive` for an operator
+        // to check.
         holds.then_some(if self.undo {
             Outcome::Inconclusive { why }
         } else {

@@ -35,8 +35,8 @@ pub struct HealthSample {
     /// Unrelated services without an action of their own. The action did not cause problems that
     /// they have too.
     pub peers: BTreeMap<ServiceId, ServiceHealth>,
-    /// Whether a pod of the service is missing or not ready; `None` if the cluster's facts do not
-    /// contain the service.
+    /// Whether a pod of the target is missing or not ready; `None` if the observer did not find the
+    /// target in the cluster.
     pub lacks_pods: Option<bool>,
 }
 
@@ -48,9 +48,10 @@ const NORMAL_ERROR_RATIO_INCREASE_MAX: f64 = 0.02;
 const HARMFUL_LATENCY_FACTOR: f64 = 1.5;
 /// The error ratio counts as harm if it has risen by more than this amount since the action.
 pub(super) const HARMFUL_ERROR_RATIO_INCREASE: f64 = 0.05;
-/// Differences of latency below this value do not matter.
+/// A change of latency by less than this many seconds is ignored.
 const NEGLIGIBLE_LATENCY_CHANGE_S: f64 = 0.05;
-/// The minimum number of peers needed to conclude that the whole cluster has deteriorated.
+/// The minimum number of unrelated services needed to conclude that the whole cluster has
+/// deteriorated.
 const PEERS_MIN: usize = 3;
 
 /// A service counts as silent after this many report intervals without a report, but not before
@@ -165,8 +166,8 @@ fn describe_new_symptom(
     now: &HealthSample,
 ) -> Option<String> {
     let had = |s: Symptom| before.target.active.contains(&s) || symptoms.contains(&s);
-    // A pod in a crash loop is reported as unavailable only minutes later. Undoing the rollback
-    // for that pod would restore the release that crashes.
+    // A pod in a crash loop is reported as unavailable only minutes later, which must not count
+    // against a rollback: undoing it would restore the release that crashes.
     let was_unavailable = kind == RemediationKind::Rollback
         && had(Symptom::CrashLoop)
         && before.lacks_pods != Some(false);
@@ -197,7 +198,7 @@ fn find_harmed_caller(
     })
 }
 
-/// Returns whether at least half of the peers are worse too.
+/// Returns whether at least half of the unrelated services have deteriorated too.
 fn is_harm_cluster_wide(before: &HealthSample, now: &HealthSample) -> bool {
     let compared: Vec<_> = now
         .peers
@@ -223,7 +224,8 @@ const fn is_early_warning(symptom: Symptom) -> bool {
     )
 }
 
-/// Returns `holds(now, usual)`, or true if either value is missing.
+/// Applies the predicate `holds` to a metric's current value and its baseline. Returns true if
+/// either is missing.
 fn is_normal_or_unknown(
     now: Option<f64>,
     usual: Option<f64>,

@@ -14,7 +14,7 @@ pub(super) struct CusumTest {
     pub p_null: f64,
     /// Probability of a positive sample under the alternative, 0..1. Must exceed `p_null`.
     pub p_alternative: f64,
-    /// The bound `h` on the sum.
+    /// The threshold at which the cumulative sum of log likelihood ratios signals a change.
     pub bound: f64,
 }
 
@@ -107,7 +107,10 @@ mod tests {
             };
             (0..runs).filter(|n| run(*n)).count() as f64 / f64::from(runs)
         };
-        assert!(alarms_at(0.02) <= 0.05, "at the null hypothesis itself");
+        assert!(
+            alarms_at(0.02) <= 0.05,
+            "without a change, the false alarm rate must be at most 5 %"
+        );
         assert!(alarms_at(0.6) > 0.99, "a real change is detected");
     }
 }

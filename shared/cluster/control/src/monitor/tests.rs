@@ -124,7 +124,7 @@ fn newly_unready_pods_mean_regression() {
     assert_eq!(
         lacks(Some(false), Some(true), 40),
         None,
-        "a rollout may be slow"
+        "unready pods must not be graded before the window ends"
     );
     assert_eq!(lacks(Some(false), Some(true), 60), Some("regressed"));
     assert_eq!(lacks(Some(false), Some(false), 40), Some("recovered"));
@@ -136,7 +136,7 @@ fn newly_unready_pods_mean_regression() {
         assert_eq!(
             lacks(before, now, 60),
             Some("recovered"),
-            "{before:?}, {now:?}: nothing shows that the act did it"
+            "{before:?}, {now:?}: the action must not be blamed for unready pods"
         );
     }
 }
@@ -168,7 +168,7 @@ fn detects_harm_of_cost_saving_action_after_good_grade() {
     assert_eq!(
         late(Symptom::ErrorRateHigh, samples),
         None,
-        "it may be another fault, and the undo would bring back the first"
+        "late harm must not undo an action that fixed a fault"
     );
 }
 
@@ -179,12 +179,12 @@ fn unchanged_health_means_no_effect() {
     assert_eq!(
         grade_rollback(samples[..4].to_vec(), 20),
         None,
-        "four looks"
+        "four samples must not be enough for a grade"
     );
     assert_eq!(
         grade_rollback(samples, 59),
         Some("no_effect"),
-        "the failures do not fall"
+        "a constant error ratio must be graded as no effect"
     );
     // The error ratio is falling, so the service may still recover.
     let falling = |i: i64| {
@@ -201,13 +201,13 @@ fn unchanged_health_means_no_effect() {
     assert_eq!(
         grade_rollback((3..8).map(slow).collect(), 39),
         Some("no_effect"),
-        "as slow as ever"
+        "a constant high latency must be graded as no effect"
     );
     let faster = |i: i64| health(i * 5, 0.5 - 0.025 * i as f64, 0.0, &[Symptom::LatencyHigh]);
     assert_eq!(
         grade_rollback((3..8).map(faster).collect(), 39),
         None,
-        "latency is improving"
+        "there must be no grade yet while latency is improving"
     );
     // A service with a symptom but normal latency and errors is watched for the whole window.
     let seen = |i: i64| health(i * 5, 0.1, 0.0, &[Symptom::LatencyHigh]);
@@ -268,7 +268,7 @@ fn cluster_wide_harm_is_not_blamed_on_action() {
     assert_eq!(
         grade_of(&watch, 60),
         Some("inconclusive"),
-        "the effect cannot be isolated"
+        "the grade must be inconclusive if the whole cluster is worse"
     );
 }
 
@@ -298,7 +298,7 @@ fn harm_to_healthy_caller_means_regression() {
     assert_eq!(
         grade_of(&watch, 25),
         Some("recovered"),
-        "it failed as much before"
+        "a caller that was already failing must not count against the action"
     );
 }
 
@@ -349,7 +349,7 @@ fn time_and_result_of_grading(
             return (at_s, outcome.as_str());
         }
     }
-    panic!("the window has an end");
+    panic!("the action must have a grade by the end of the window");
 }
 
 #[test]
@@ -362,7 +362,7 @@ fn counts_each_report_once() {
     assert_eq!(
         time_and_result_of_grading(60, -20, |_| true),
         (280, "recovered"),
-        "the reports of 160, 220 and 280 s"
+        "recovery must take three healthy reports: at 160, 220 and 280 s"
     );
     assert_eq!(
         time_and_result_of_grading(60, -20, |_| false),
@@ -371,12 +371,12 @@ fn counts_each_report_once() {
     assert_eq!(
         time_and_result_of_grading(60, -20, |at_s| at_s > 160),
         (340, "recovered"),
-        "one bad report is no harm"
+        "a single unhealthy report must not count as a regression"
     );
     assert_eq!(
         time_and_result_of_grading(300, -20, |_| true),
         (600, "inconclusive"),
-        "one report is too little"
+        "a single report must not be enough for a conclusive grade"
     );
 }
 

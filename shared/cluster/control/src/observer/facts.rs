@@ -1,4 +1,5 @@
-//! Reads the facts of the cluster and posts them to the coordinator.
+//! Reads the state of each service in the cluster (`ClusterFacts`) and reports it to the
+//! coordinator.
 
 use super::{Observer, latency_and_error_ratio, to_json_bytes};
 use picket_core::action::Remediation;
@@ -22,11 +23,11 @@ const DIRECT_READ_AFTER_ACTION_MS: i64 = 60_000;
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub(super) async fn post_facts(&mut self, epoch: u64, now: Timestamp) -> PortResult<()> {
-        // Read the coordinator's time before reading the cluster, so that the facts are never older
-        // than their timestamp says [M9].
+        // Read the coordinator's time before reading the cluster, so that the reported state is
+        // never older than its timestamp says [M9].
         let echo = self.coordinator.now(self.revision).await?;
-        // The reservations are read first too. An action that is claimed meanwhile may then be
-        // counted twice, but a released one is never missed.
+        // Read the disruption budget reservations before the cluster too. An action that is claimed
+        // meanwhile may then be counted twice, but a released one is never missed.
         let open = self.coordinator.entries(0).await?;
         let reserved = open
             .iter()
@@ -45,7 +46,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .reader
             .read(&reserved, &self.targets.keys().cloned().collect())
             .await?;
-        // Watches may not have reported the newest changes yet.
+        // Backdate the timestamp, because Kubernetes watches may not have reported the newest
+        // changes yet.
         let echo = echo.plus_ms(-self.reader.staleness_ms());
         let mut readings = BTreeMap::new();
         let mut services = BTreeMap::new();
@@ -87,8 +89,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .await
     }
 
-    /// Posts the changes since the last accepted facts, or all facts if the coordinator does not
-    /// support changes.
+    /// Sends the coordinator the changes since the last accepted report, or the full cluster state
+    /// if it does not support incremental updates.
     async fn post_changed_facts(&mut self, facts: &ClusterFacts) -> PortResult<()> {
         let (mut known, mut is_complete) = match self
             .posted
@@ -117,8 +119,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             };
             match self.submit_facts("-changes", command).await {
                 Ok(Answer::Refused { .. }) | Err(PortError::Refused { .. }) => {
-                    // A coordinator of the first releases does not support this command and needs
-                    // all facts at once.
+                    // An older coordinator does not support incremental updates and needs the full
+                    // cluster state at once.
                     self.seq += 1;
                     known = ClusterFacts {
                         seq: self.seq,
@@ -153,8 +155,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
-    /// Truncates the facts to the services that fit into one command, and assigns the next sequence
-    /// number. Truncated facts get the older timestamp `echo`, so that they do not count as fresh.
+    /// Truncates a report of the cluster's state to the services that fit into one command, and
+    /// assigns the next sequence number. A truncated report gets the older timestamp `echo`, so
+    /// that it does not count as fresh.
     fn next_facts_page(&mut self, mut facts: ClusterFacts, echo: Timestamp) -> ClusterFacts {
         self.seq += 1;
         facts.seq = self.seq;
@@ -175,7 +178,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.coordinator.submit(id.into(), command).await
     }
 
-    /// Completes the facts from the cluster's API with the graph and the telemetry.
+    /// Adds data from the service graph and the telemetry to what the cluster's API reports about a
+    /// service.
     fn add_graph_and_telemetry(&self, id: &ServiceId, mut facts: ServiceFacts) -> ServiceFacts {
         facts.dependants = self.graph.dependants(id).into_keys().collect();
         let touched: BTreeSet<_> = self

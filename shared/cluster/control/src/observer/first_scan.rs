@@ -1,5 +1,5 @@
-//! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Only later
-//! ones cause pages.
+//! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Picket
+//! pages an operator only for later ones.
 
 use super::to_json_bytes;
 use picket_core::cluster_problem::ClusterProblem;

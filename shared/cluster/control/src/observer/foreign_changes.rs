@@ -14,7 +14,7 @@ const RESPONSE_WINDOW_MS: i64 = 3_600_000;
 /// Maximum number of tracked proposals. The oldest are dropped first.
 pub(super) const PROPOSALS_MAX: usize = 64;
 
-/// Proposals that were not executed, and the last readings of each service.
+/// Matches proposals that Picket did not execute with later manual changes to the same service.
 #[derive(Debug, Default)]
 pub(super) struct ExternalChangeTracker {
     proposals: BTreeMap<EntryId, (Timestamp, LedgerEntry)>,
@@ -46,8 +46,9 @@ impl ExternalChangeTracker {
         }
     }
 
-    /// Compares a service's readings with the previous ones, and records whether each change agrees
-    /// with a tracked proposal. `echo` is the coordinator time at which the read began.
+    /// Detects manual changes by comparing a service's settings with those of the previous read,
+    /// and records whether each change agrees with a tracked proposal. `echo` is the coordinator
+    /// time at which the read began.
     pub fn record_readings(&mut self, service: &ServiceId, readings: &Readings, echo: Timestamp) {
         let before = self.read.insert(service.clone(), (echo, readings.clone()));
         let Some((before_at, before)) = before else {
@@ -58,8 +59,8 @@ impl ExternalChangeTracker {
                 .proposals
                 .iter()
                 .filter(|(_, (_, entry))| entry.work.action().service == *service);
-            // The previous reading must not predate the proposal. Otherwise the change could have
-            // come first.
+            // The previous read must not predate the proposal. Otherwise the manual change could
+            // have been made before the proposal.
             let of_now = of_service.filter(|(_, (at, _))| {
                 before_at >= *at && echo.since_ms(*at) <= RESPONSE_WINDOW_MS
             });
@@ -92,7 +93,7 @@ impl ExternalChangeTracker {
         self.found.front()
     }
 
-    /// Removes the first evidence after it was submitted.
+    /// Removes the oldest queued evidence, after the caller has submitted it to the coordinator.
     pub fn mark_submitted(&mut self) {
         self.found.pop_front();
     }

@@ -111,13 +111,14 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 Outcome::Recovered { .. } | Outcome::NoEffect { .. }
             );
             match self.watches.get(id) {
-                // A good grade lets the next action begin. The observer still watches this one
-                // until its window ends.
+                // A grade of `Recovered` or `NoEffect` lets the next action begin. The observer
+                // still looks for harm from this one until its monitoring window ends.
                 Some((_, watch)) if is_good && !watch.undo && !is_over(watch) => {
                     self.settled.insert(id.clone());
                 }
-                // The observer repeats the grade until the ledger shows it, because an undo that is
-                // impossible now may be possible after the next reading.
+                // Keep watching, so that the observer resends the grade until the ledger shows it.
+                // An undo that is impossible now may be possible after the next report of the
+                // cluster's state.
                 Some(_) if self.settled.contains(id) => {}
                 _ => drop(self.watches.remove(id)),
             }
@@ -154,8 +155,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub(super) fn start_watching_action(&mut self, entry: &LedgerEntry, now: Timestamp) {
         let service = &entry.work.action().service;
         if !self.watches.contains_key(&entry.id) {
-            // Harm that appears from now on may come from this action, so the earlier watches of
-            // the service end.
+            // Harm that appears from now on may come from this action, so stop watching the
+            // service's earlier actions that already have a grade.
             let settled = &self.settled;
             self.watches
                 .retain(|id, (of, _)| !(settled.contains(id) && of == service));
@@ -227,8 +228,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 }
 
-/// Returns whether a pod of the service is missing or not ready; `None` if the facts do not contain
-/// the service.
+/// Returns whether a pod of the service is missing or not ready; `None` if the last report to the
+/// coordinator does not contain the service.
 fn has_missing_or_unready_pods(posted: Option<&ClusterFacts>, service: &ServiceId) -> Option<bool> {
     let known = posted?.services.get(service)?;
     Some(known.ready < known.desired.max(known.total))

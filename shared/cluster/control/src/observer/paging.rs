@@ -1,5 +1,5 @@
-//! Publishes one page for each problem that the cluster's API shows, and ends the page when the
-//! workload has recovered.
+//! Publishes one on-call page for each problem that the cluster's API shows, and resolves the page
+//! when the workload has recovered.
 
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -8,7 +8,7 @@ use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-/// The open pages of a cluster.
+/// The unresolved on-call pages of a cluster.
 #[derive(Debug, Default)]
 pub(super) struct OpenPages {
     open: BTreeMap<ServiceId, ProblemPage>,
@@ -16,8 +16,8 @@ pub(super) struct OpenPages {
 }
 
 impl OpenPages {
-    /// Publishes the `due` pages of workloads without an open page, and ends the pages of workloads
-    /// that no longer have a problem.
+    /// Publishes the on-call pages in `due` unless their workload already has one, and resolves the
+    /// pages of workloads that no longer have a problem.
     pub async fn update<B: Bus>(
         &mut self,
         bus: &B,

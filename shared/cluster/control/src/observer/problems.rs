@@ -24,12 +24,12 @@ const DIAGNOSIS_GRACE_MS: i64 = 60_000;
 /// The maximum number of open incidents. If there are more problems, the worst ones get an
 /// incident.
 const INCIDENTS_MAX: usize = 500;
-/// The tier of a service without a configured one.
+/// The criticality tier of a service that has none configured.
 const DEFAULT_TIER: u8 = 2;
 /// The observer pages immediately for incidents of this severity or worse. Severity 1 is the most
 /// severe.
 const SEVERITY_PAGED_MAX: u8 = 2;
-/// The score of anomalies that the API reports directly.
+/// The anomaly score given to problems that the cluster's API reports directly.
 const API_ANOMALY_SCORE: f64 = 10.0;
 
 /// The incidents that this observer publishes on the bus.
@@ -156,8 +156,8 @@ impl ProblemIncidents {
                 .is_some_and(|until| problem.since <= *until)
     }
 
-    /// Returns the page for a problem that began after Picket's first scan, if the problem's own
-    /// incident or an agent's incident has severity 1 or 2 and needs an operator.
+    /// Returns the on-call page for a problem that began after Picket's first scan, if the
+    /// problem's own incident or an agent's incident has severity 1 or 2 and needs an operator.
     fn page_for_problem(&self, problem: &ClusterProblem) -> Option<ProblemPage> {
         let workload = &problem.workload;
         if self.first_scan.predates_first_scan(workload) || problem.impact == Impact::AtRisk {

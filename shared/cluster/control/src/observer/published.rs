@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const REPUBLISH_INTERVAL_MS: i64 = 5 * 86_400_000;
 const CONCURRENT_PUTS: usize = 64;
 
-/// The last published values, with their times.
+/// Publishes the state of each service on the bus, and remembers what it last published and when.
 #[derive(Debug, Default)]
 pub(super) struct ServicePublisher {
     services: BTreeMap<ServiceId, (Timestamp, PublishedService)>,
@@ -41,7 +41,7 @@ impl ServicePublisher {
         Ok(())
     }
 
-    /// Returns the last published readings of a service.
+    /// Returns the settings and resource usage that were last published for a service.
     pub fn readings(&self, service: &ServiceId) -> Option<&Readings> {
         self.services.get(service).map(|(_, last)| &last.readings)
     }

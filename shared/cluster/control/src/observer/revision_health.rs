@@ -1,5 +1,5 @@
-//! Records which revisions of each service ran healthily. The history is published with the
-//! service's readings, so it survives a change of observer.
+//! Records which revisions of each service ran healthily. The history is published on the bus with
+//! the service's state, so it survives an observer failover.
 
 use super::published::ServicePublisher;
 use picket_core::anomaly::{Anomaly, Symptom};

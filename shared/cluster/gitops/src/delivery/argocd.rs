@@ -152,7 +152,8 @@ fn resource_name(resource: &Value) -> String {
     format!("{kind} {namespace}/{name}")
 }
 
-/// A self-heal is the only automatic sync that is limited to some resources.
+/// Returns Argo CD's last operation if it was a self-heal, which is the only automatic sync that is
+/// limited to some resources.
 fn last_revert(application: &Value) -> Option<SelfHealOperation> {
     let state = application.pointer("/status/operationState")?;
     let is_self_heal = state["operation"]["initiatedBy"]["automated"] == true

@@ -113,7 +113,8 @@ impl DeliveryController for FluxClient {
         let kustomization = self.api.get(self.kustomization_url()?, &[]).await?;
         if let Some(source) = self.source_url(&kustomization) {
             match self.patch(source, &request).await {
-                // Without the right to annotate the source, still request the reconciliation.
+                // If the source is missing or may not be annotated, still request the
+                // Kustomization's reconciliation.
                 Ok(()) | Err(PortError::Refused { .. } | PortError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }

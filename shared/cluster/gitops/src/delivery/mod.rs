@@ -51,7 +51,8 @@ pub enum SyncBlocker {
     Busy,
 }
 
-/// A delivery controller. Every call has a deadline.
+/// A client of the GitOps controller (Argo CD or Flux) that deploys a branch. Every call has a
+/// deadline.
 pub trait DeliveryController: Send + Sync {
     /// Asks the controller to check the branch now. `at` must be new for each request; a
     /// repeated value has no effect.

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 /// An object counts as repeatedly reverted after it goes out of sync this many times within the
 /// window.
 const REVERT_THRESHOLD: usize = 3;
-/// Self-heal waits seconds to minutes between attempts.
+/// The window in which reverts of an object are counted. It is long, because self-heal waits up to
+/// minutes between attempts.
 const REVERT_WINDOW_MS: i64 = 15 * 60 * 1000;
 /// Maximum number of tracked objects.
 const TRACKED_OBJECTS_MAX: usize = 1000;
@@ -25,7 +26,8 @@ pub(crate) struct SelfHealDetector {
 struct DriftHistory {
     is_out_of_sync: bool,
     drifted_at: Vec<Timestamp>,
-    /// Self-heal acts within seconds, so a poll usually sees the revert and not the drift.
+    /// The times at which the controller reported a revert of the object. Self-heal acts within
+    /// seconds, so a poll usually sees the revert and not the drift.
     reverted_at: Vec<Timestamp>,
 }
 
@@ -145,11 +147,11 @@ mod tests {
         );
         assert!(
             simulate_drifts(5, |turn| format!("c{turn}"), true).is_empty(),
-            "each drift belongs to a new commit"
+            "drift that a new commit explains must not be reported"
         );
         assert!(
             simulate_drifts(5, |_| "c".into(), false).is_empty(),
-            "self-heal is off"
+            "drift must not be reported if self-heal is off"
         );
         let mut watch = SelfHealDetector::default();
         for turn in 0..10 {

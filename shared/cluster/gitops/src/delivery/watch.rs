@@ -4,7 +4,7 @@ use super::{ControllerClient, DeliveryController as _, DeliveryStatus, SelfHealD
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
-/// Polls the deliveries of one cluster's branches.
+/// Polls Argo CD or Flux for the sync status of one cluster's branches.
 #[derive(Debug)]
 pub struct DeliveryWatch {
     watched: Vec<WatchedBranch>,

@@ -29,7 +29,7 @@ pub(super) async fn pull_request_state(
         .append_pair("head", &format!("{owner}:{branch}"))
         .append_pair("base", base);
     let answer = api.get(url, &HEADERS).await?;
-    // The server filters by head. Check the result again.
+    // Filter by head branch here too, in case the server ignored the filter.
     let pulls: Vec<&Value> = answer
         .as_array()
         .into_iter()

@@ -10,7 +10,8 @@ use crate::http::{JsonClient, array_at, text_at};
 use picket_core::ports::{PortError, PortResult};
 use serde_json::Value;
 
-/// Maximum length of a list. Picket does not merge if a list is longer.
+/// The page size for GitHub's lists. Picket reads only one page, and does not merge if a list is
+/// longer.
 const PER_PAGE: usize = 100;
 
 pub(super) struct GitHubRepository<'a> {
@@ -25,7 +26,8 @@ impl GitHubRepository<'_> {
         request: &PullRequest,
     ) -> PortResult<CheckStatus> {
         let commit = change.commit;
-        // Suites come first: once they have ended, the list of their runs is complete.
+        // Read the check suites before the check runs: once all suites have ended, the list of runs
+        // is complete.
         let suites = match self
             .get_single_page(&["commits", commit, "check-suites"], &[])
             .await

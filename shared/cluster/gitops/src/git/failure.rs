@@ -36,7 +36,7 @@ const PERMISSION_DENIED_MESSAGES: [&str; 13] = [
     "does not have write access",
     "you are not allowed to",
 ];
-/// Messages about a wrong set-up, each with its remedy.
+/// Git error messages that indicate a misconfiguration, each with a hint on how to fix it.
 const SETUP_ERROR_HINTS: [(&str, &str); 2] = [
     (
         "requested URL returned error: 30",

@@ -63,7 +63,7 @@ pub(crate) struct GitOutput {
     /// The exit code, or -1 if a signal ended the process.
     pub code: i32,
     pub stdout: Vec<u8>,
-    /// The error output, shortened and without control characters.
+    /// The error output, truncated and without control characters.
     pub stderr: String,
 }
 

@@ -26,7 +26,7 @@ const BRANCH_MOVED_MESSAGES: [&str; 8] = [
     "reference already exists",
     "needs force",
 ];
-/// Messages that mean that nothing was sent.
+/// Error messages of git and ssh which show that the push never reached the server.
 const NOT_SENT_MESSAGES: [&str; 6] = [
     "could not resolve host",
     "failed to connect",

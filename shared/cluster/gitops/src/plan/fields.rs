@@ -188,7 +188,7 @@ mod tests {
         .unwrap();
         assert_eq!(
             same["/spec/template/spec/containers/1/resources/limits/memory"], "1024Mi",
-            "the same amount stays as written"
+            "an equal quantity must keep the notation of the manifest"
         );
         assert!(
             of(&Remediation::SetMemoryLimit {

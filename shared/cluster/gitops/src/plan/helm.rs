@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 const CONTAINERS_POINTER: &str = "/spec/template/spec/containers";
 
-/// Returns each configured field of the Deployment with the pointer of its value.
+/// Returns pairs of JSON pointers: a field of the Deployment, and the Helm value that the settings
+/// map it to.
 fn value_pointers_by_field(values: &HelmValues) -> impl Iterator<Item = (String, &String)> {
     let resources = values
         .containers

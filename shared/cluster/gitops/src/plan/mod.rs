@@ -56,7 +56,7 @@ pub(crate) struct PlanInput {
 }
 
 impl PlanInput {
-    /// Returns the target as a version of the file describes it.
+    /// Returns the manifest of the action's target in `text`, which is one version of the file.
     pub(crate) fn find_target_manifest(&self, text: &str, at: &ObjectRef) -> EditResult<Manifest> {
         match &self.helm {
             Some(values) => helm::deployment_from_values(values, text),
@@ -141,7 +141,7 @@ pub(crate) fn object_key(at: &ObjectRef) -> ObjectKey<'_> {
     }
 }
 
-/// Computes the commit for the work. `at` is the time of the commit.
+/// Computes the commit for an action or undo. `at` is the time of the commit.
 ///
 /// # Errors
 /// Returns why the files do not allow the change.

@@ -441,7 +441,7 @@ mod tests {
         assert_eq!(
             invalid_keys_after(|s| s.entries[0].repository = "https://me@host/r".into()).len(),
             2,
-            "the account, and no token"
+            "both the user name in the URL and the missing token must be reported"
         );
         assert_eq!(
             invalid_keys_after(|s| s.entries[0].ssh_key_file = String::new()),

@@ -29,7 +29,7 @@ pub(crate) fn append_list_item(source: &str, key: &str, text: &str) -> EditResul
     } else {
         let at = lines::line_end(source, last.content_end(source));
         let newline = lines::line_break(source);
-        // The dash is before the item.
+        // Find the `-` that introduces the last item.
         let dash = source[..last.start]
             .rfind('-')
             .ok_or("the list's last item has no leading dash")?;

@@ -39,7 +39,8 @@ pub(crate) fn set_field(
     Ok(edited)
 }
 
-/// Returns the existing nodes on the path, and the number of steps that they cover.
+/// Follows `steps` from the root as far as the nodes exist. Returns the visited nodes and the
+/// number of steps taken.
 fn existing_path<'a>(root: &'a Node, steps: &[String]) -> EditResult<(Vec<&'a Node>, usize)> {
     let mut path = vec![root];
     for (taken, step) in steps.iter().enumerate() {

@@ -228,7 +228,10 @@ fn rejects_unsafe_edits() {
             .and_then(|d| node_to_json(d[0].root.as_ref().unwrap()))
             .is_err()
     );
-    assert!(parse("a: 1\na: 2\n").is_err(), "twice the same key");
+    assert!(
+        parse("a: 1\na: 2\n").is_err(),
+        "a duplicate key must be rejected"
+    );
     assert!(parse(&"[".repeat(10_000)).is_err());
     assert!(parse(&"- ".repeat(10_000)).is_err());
 }

@@ -33,7 +33,7 @@ pub(crate) struct Node {
     /// Offset of the node's first byte.
     pub start: usize,
     /// Offset after the node's last byte. A node in block style extends to the next token; see
-    /// [`Node::last`].
+    /// [`Node::content_end`].
     pub end: usize,
     /// True if the node is written in flow style, with `[]` or `{}`.
     pub is_flow: bool,

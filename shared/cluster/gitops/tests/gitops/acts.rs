@@ -45,7 +45,7 @@ async fn commit_has_trailers_and_changes_one_line() {
     assert_eq!(
         repository.read_file(CART_MANIFEST_PATH).unwrap(),
         cart_manifest(2, 5),
-        "comments and all"
+        "the rest of the manifest, including comments, must be unchanged"
     );
     assert_eq!(
         (

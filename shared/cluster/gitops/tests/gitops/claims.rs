@@ -108,7 +108,10 @@ async fn proof_is_correct_after_crash_at_any_point() {
                 landed += 1;
             }
             EffectProof::Absence => {
-                assert!(answer.is_err(), "it was answered: {answer:?}");
+                assert!(
+                    answer.is_err(),
+                    "`prove` must not report a completed push as absent: {answer:?}"
+                );
                 assert_eq!(
                     repository.read_file(CART_MANIFEST_PATH).unwrap(),
                     cart_manifest(2, 3)
@@ -128,7 +131,7 @@ async fn proof_is_correct_after_crash_at_any_point() {
                 repository.commit_count(&[CART_MANIFEST_PATH])
             ),
             state,
-            "nothing lands after the proof, and nothing twice"
+            "executing the claim again after `prove` must not change the manifest"
         );
         assert_eq!(
             repository
@@ -167,7 +170,7 @@ async fn executes_from_fresh_mirror() {
         .unwrap();
     assert_eq!(
         again, receipt,
-        "the same commit, bit for bit, is there already"
+        "a repeated push must create the same commit and return the same receipt"
     );
 }
 
@@ -323,7 +326,7 @@ async fn protected_branch_refuses_with_reason() {
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("main is frozen")),
         "{answer:?}"
     );
-    // The server refuses the fence too, so the proof must be retried.
+    // The server refuses the fence commit too, so `prove` must return an error that can be retried.
     let proof = repository
         .executor()
         .prove(

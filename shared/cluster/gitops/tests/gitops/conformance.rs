@@ -37,7 +37,8 @@ impl ExecutorFixture for ActionFixture {
     }
 
     async fn state(&self) -> Value {
-        // A lifted policy has no effect.
+        // A NetworkPolicy whose quarantine was undone has no effect, so it counts as a missing
+        // file.
         json!(
             self.repository
                 .read_file(self.file())

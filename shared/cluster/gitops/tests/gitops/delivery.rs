@@ -115,7 +115,8 @@ async fn syncs_argo_cd_and_reads_status() {
             Some(old),
             false,
         ),
-        // The observer evaluates the health, so it must not matter here.
+        // Argo CD's health status must not affect the result, because the observer evaluates health
+        // itself.
         (
             json!({"sync": {"status": "Synced", "revision": commit}, "health": {"status": "Degraded"}}),
             Some(commit.as_str()),
@@ -233,7 +234,7 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
     assert_ne!(
         repository.read_file(CART_MANIFEST_PATH).unwrap(),
         cart_manifest(2, 5),
-        "the merge is the effect"
+        "the commit must stay on the branch although the sync request failed"
     );
 }
 

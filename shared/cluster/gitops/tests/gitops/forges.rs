@@ -1,4 +1,4 @@
-//! Tests that requests are opened once, and merged only when their checks have succeeded.
+//! Tests that pull requests are opened once, and merged only when their checks have succeeded.
 
 use crate::repository::{
     CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, cart_work, scale_work,
@@ -47,7 +47,7 @@ fn head_of(bare: &PathBuf, branch: &str) -> String {
         .unwrap();
     assert!(
         output.status.success(),
-        "a request for a branch that is not there: {branch}"
+        "the pull request's branch must exist: {branch}"
     );
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
@@ -62,7 +62,7 @@ fn handle_github_request(
     assert_eq!(asked.header("x-github-api-version"), "2022-11-28");
     assert!(
         !asked.header("user-agent").is_empty(),
-        "GitHub refuses requests without"
+        "GitHub requires a User-Agent header"
     );
     if asked.matches("GET", "/repos/team/deploy/pulls") {
         assert!(
@@ -248,7 +248,7 @@ impl MockForge {
         assert_eq!(
             self.repository.head(),
             head,
-            "opening a request has no effect"
+            "opening a pull request must not move the deployed branch"
         );
     }
 
@@ -300,7 +300,7 @@ async fn opens_request_once_and_merges_after_checks() {
         let branch = forge.request_branch_name(&scale_work(5));
         let requested = forge.repository.git_bare(&["rev-parse", &branch]);
         forge.pass_checks();
-        // A change of another file does not invalidate the request.
+        // A change of another file does not invalidate the pull request.
         forge
             .repository
             .commit("by hand", &[("README.md", "two carts\n")]);
@@ -317,7 +317,7 @@ async fn opens_request_once_and_merges_after_checks() {
                 .repository
                 .git_bare(&["log", "-1", "--format=%P", "main"]),
             format!("{head} {requested}"),
-            "a merge of the request"
+            "the new head must be a merge commit of the pull request"
         );
         assert_eq!(
             forge.repository.read_file(CART_MANIFEST_PATH).unwrap(),
@@ -392,7 +392,11 @@ async fn rebuilds_request_after_file_change() {
             .git_bare(&["show", &format!("{second}:{CART_MANIFEST_PATH}")]),
         cart_manifest(3, 5).trim_end()
     );
-    assert_eq!(forge.request_count(), 1, "the request follows its branch");
+    assert_eq!(
+        forge.request_count(),
+        1,
+        "the existing pull request must be reused after its branch is rebuilt"
+    );
     // Commits that others add to the request's branch must not be merged.
     forge.pass_checks();
     let work_tree = forge.repository.path().join("other");

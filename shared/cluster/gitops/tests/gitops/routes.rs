@@ -184,7 +184,7 @@ async fn git_route_only_reads_the_cluster() {
         repository
             .commit_message("main")
             .contains("ns:east/shop 20"),
-        "git is fenced too"
+        "the fence must also be committed to git"
     );
 }
 
@@ -292,7 +292,7 @@ async fn fences_every_possible_route() {
     let away = routed_executor(&repository, Route::Fallback, cluster);
     assert!(
         away.fence(&scale_work(5), FencingToken(9)).await.is_err(),
-        "the action may have used the direct route"
+        "the fence must fail if the cluster, which the action may have used, is down"
     );
     let elsewhere = Work::Do {
         action: Action {
@@ -303,7 +303,7 @@ async fn fences_every_possible_route() {
     assert_eq!(
         away.prepare(&elsewhere).await.unwrap().object,
         MockClusterExecutor::target_ref(),
-        "a namespace that is not named goes directly"
+        "a namespace without a GitOps entry must use the Kubernetes API"
     );
 }
 

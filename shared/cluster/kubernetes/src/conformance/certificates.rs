@@ -1,4 +1,5 @@
-//! Tests when certificates are renewed, and the proofs of a renewal's two writes.
+//! Tests when certificates are renewed, and what `prove` reports after each of a renewal's two
+//! writes.
 
 use super::conditions::refusal_reason;
 use super::*;

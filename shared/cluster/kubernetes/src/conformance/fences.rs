@@ -117,7 +117,7 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
     assert_eq!(
         fenced["spec"],
         untouched.map_or_else(lifted_policy_spec, |object| object["spec"].clone()),
-        "the fence and nothing else"
+        "raising a fence must not change the spec"
     );
     executor.fence(&work, FencingToken(8)).await.unwrap();
     executor.fence(&work, FencingToken(9)).await.unwrap();
@@ -140,7 +140,7 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
     assert_eq!(
         proof,
         EffectProof::Absence,
-        "{remediation:?}: absence can still be proven from the journal"
+        "{remediation:?}: `prove` must still report that the write did not land"
     );
     let before = executor.prepare(&work).await.unwrap();
     executor

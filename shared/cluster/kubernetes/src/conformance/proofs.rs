@@ -1,4 +1,4 @@
-//! Tests the proofs of effect and absence.
+//! Tests that `prove` reports correctly whether a write landed.
 
 use super::*;
 
@@ -20,12 +20,12 @@ pub(super) async fn proves_effect_after_lost_response<W: TestCluster>(
     assert_eq!(
         proof,
         EffectProof::Effect(answer),
-        "{remediation:?}: the proof must equal the lost receipt"
+        "{remediation:?}: `prove` must return the same receipt as `execute`"
     );
     assert_eq!(
         world.read(&before.object).unwrap(),
         made,
-        "proving an effect writes nothing"
+        "`prove` must not change the object after a write has landed"
     );
 }
 
@@ -56,7 +56,7 @@ pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
     assert_eq!(
         prove().await.unwrap(),
         EffectProof::Absence,
-        "{remediation:?}: the answer of the first proof may be lost too"
+        "{remediation:?}: a second call of `prove` must return the same result"
     );
     let late = executor
         .execute(&signed_claim("act-1", &work, 7), &before, NOW)
@@ -69,9 +69,9 @@ pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
     assert_eq!(
         (annotation(&after, ACTION_ID), &after["spec"]),
         (None, &fenced["spec"]),
-        "the late write changed nothing"
+        "the delayed write must not change the object"
     );
-    // The next claim's token is at least the fence.
+    // The fence must not block the next claim, which has a higher token.
     let before = executor.prepare(&work).await.unwrap();
     executor
         .execute(&signed_claim("act-2", &work, 8), &before, NOW)
@@ -118,13 +118,13 @@ pub(super) async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W
         .unwrap();
     assert!(
         matches!(proof, EffectProof::Neither(_)),
-        "{proof:?}: their change may have come after ours"
+        "the outcome must be unknown after another client changed the spec: {proof:?}"
     );
     let late = executor
         .execute(&signed_claim("act-2", &work, 8), &before, NOW)
         .await;
     assert!(
         matches!(late, Err(PortError::Conflict { .. })),
-        "{late:?}: but nothing more can land"
+        "a delayed write must conflict even if the outcome is unknown: {late:?}"
     );
 }

@@ -59,7 +59,8 @@ async fn assert_write_lands_once<W: TestCluster>(
         assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     }
     assert_eq!(executor.refresh(work, &before, 1).await, Ok(None));
-    // After a crash, the journal has only the read before the claim.
+    // After a crash, `prove` gets only the snapshot from before the claim, because the journal has
+    // no later one.
     let proof = executor
         .prove(claim.entry(), claim.token(), work, &before, NOW)
         .await;

@@ -41,7 +41,8 @@ pub(super) struct ClusterMirror {
     /// The time up to which each watch is known to have reported every change.
     as_of: BTreeMap<WatchKey, Instant>,
     guards: Option<Arc<CriticalServices>>,
-    /// The services of namespaces that have not changed since they were computed.
+    /// The cached service states of each namespace whose objects have not changed since they were
+    /// computed.
     services: BTreeMap<String, Vec<ServiceState>>,
     /// The objects from which problems and names are derived.
     view: LiveInventory,
@@ -83,7 +84,7 @@ impl ClusterMirror {
                 ref access,
             } if kinds_needed_for_facts().any(|of_facts| of_facts == kind) => {
                 if *access == KindAccess::Refused {
-                    // Objects that are no longer watched would give outdated facts.
+                    // Drop the objects that are no longer watched, because they would become stale.
                     self.retain(kind, |known| {
                         namespace.as_ref().is_some_and(|name| known.0 != *name)
                     });
@@ -283,7 +284,8 @@ impl ClusterMirror {
             .iter()
             .filter(|(name, _)| !direct.contains_key(*name))
         {
-            // Only actions have reservations, and the namespaces of their targets are in `direct`.
+            // Disruption budget reservations can be ignored here, because the namespaces of all
+            // targets of actions are in `direct`.
             let known = self.services.entry(name.clone()).or_insert_with(|| {
                 reader.compute_service_states(namespace, &guards, &BTreeMap::new())
             });

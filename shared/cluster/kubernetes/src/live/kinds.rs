@@ -72,7 +72,11 @@ pub(super) async fn changes_reach_pods_and_are_undone(scene: &Fixture) {
         .execute_action("act-2", 2, &Work::Undo { action, receipt })
         .await;
     scene.assert_pod_limits("512Mi").await;
-    assert_eq!(scene.apply("600Mi", false).await.0, 200, "without force");
+    assert_eq!(
+        scene.apply("600Mi", false).await.0,
+        200,
+        "server-side apply must succeed without force"
+    );
 
     let at = workload::ref_for_service(&scene.service);
     for (client, token) in [(scene.actuator.clone(), "1"), (scene.admin_objects(), "99")] {

@@ -96,7 +96,7 @@ async fn caps_replicas_and_labels() {
             .labels
             .keys()
             .all(|key| key.starts_with("rule-") || key == SCALE_TO_ZERO_LABEL),
-        "without the prefix, and without picket's own: {:?}",
+        "only the rule labels and scale-to-zero must remain, without the prefix: {:?}",
         facts.labels
     );
 }
@@ -122,7 +122,7 @@ async fn uses_strictest_disruption_budget() {
     assert_eq!(
         read(&objects).await.1.disruptions_allowed,
         Some(0),
-        "the budget selects all pods and has no status yet"
+        "a matching budget without a status must allow no disruptions"
     );
 }
 

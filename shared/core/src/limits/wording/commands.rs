@@ -1,4 +1,5 @@
-//! Messages about authorization, leases, epochs, members and restores.
+//! Messages about authorization, leases, outdated senders, Raft membership and restores from
+//! backup.
 
 messages! {
     leader_changed() {

@@ -113,7 +113,8 @@ impl TrackedIncident {
             .map(|a| &a.service)
             .collect();
         let graded = match &self.subject {
-            // The severity of a standalone risk does not depend on other faults of its service.
+            // A risk with its own incident, such as an expiring certificate, gets a severity that
+            // does not depend on other faults of its service.
             Some((symptom, _)) => {
                 if has_impact(*symptom) {
                     Severity::Three

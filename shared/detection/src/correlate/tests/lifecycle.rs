@@ -55,7 +55,7 @@ fn reopens_only_within_dedup_window() {
     assert_eq!(
         other[0].incident().id.as_str(),
         "inc-east-2",
-        "another symptom is another incident"
+        "a different symptom must open a new incident"
     );
     bench.ingest_as_seen_at(200, &[]);
     assert_eq!(
@@ -79,14 +79,18 @@ fn number_of_open_incidents_is_limited() {
     assert_eq!(
         bench.ingest_as_seen_at(0, &rules).len(),
         5,
-        "five per service"
+        "one service must have at most five open incidents"
     );
     assert_eq!(bench.correlator.suppressed_incident_count(), 45);
     let others: Vec<_> = (0..50)
         .map(|i| anomaly(&format!("s{i}"), Symptom::LatencyHigh, 0))
         .collect();
     bench.ingest_as_seen_at(5, &others);
-    assert_eq!(bench.open_incidents().len(), 8, "and eight in all");
+    assert_eq!(
+        bench.open_incidents().len(),
+        8,
+        "the cluster must have at most eight open incidents"
+    );
 }
 
 /// The caller reports once a minute, and its callee 30 seconds after it.
@@ -113,6 +117,6 @@ fn timeouts_adapt_to_reporting_interval() {
     assert_eq!(
         incidents(5_000),
         [""; 0],
-        "every five seconds it would have been over long ago"
+        "with a reporting interval of 5 s, the incident must already be resolved"
     );
 }

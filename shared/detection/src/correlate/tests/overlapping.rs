@@ -24,7 +24,7 @@ fn two_faults_are_two_incidents_even_under_one_caller() {
             .open_incidents()
             .iter()
             .all(|i| i.services.contains(&service_id("web"))),
-        "the caller suffers from both"
+        "both incidents must include the common caller"
     );
 }
 
@@ -42,7 +42,11 @@ fn caller_gets_own_incident_only_after_quiet_period() {
     );
     for s in [15, 20, 25, 30] {
         bench.ingest_as_seen_at(s, &caller);
-        assert_eq!(bench.open_incidents().len(), 1, "at {s} s");
+        assert_eq!(
+            bench.open_incidents().len(),
+            1,
+            "the caller must not have its own incident yet at {s} s"
+        );
     }
     bench.ingest_as_seen_at(35, &caller);
     assert_eq!(
@@ -132,8 +136,8 @@ fn sibling_fault_is_separate_incident() {
     ];
     bench.ingest_as_seen_at(10, &cause);
     bench.ingest_as_seen_at(15, &cause);
-    // The crash loop ends. search, whose high CPU was only context so far, now has a fault of its
-    // own.
+    // The crash loop ends. The service `search`, which so far only had high CPU use, now has a
+    // fault of its own.
     bench.ingest_as_seen_at(
         20,
         &[
@@ -180,14 +184,22 @@ fn recent_rollout_can_make_caller_a_root() {
             .map(|i| i.service.name.clone())
             .collect::<Vec<_>>()
     };
-    assert_eq!(incidents(0.33, None), ["db"], "inherited");
+    assert_eq!(
+        incidents(0.33, None),
+        ["db"],
+        "without a rollout, the caller's errors must be attributed to the callee"
+    );
     assert_eq!(incidents(0.33, Some(98)), ["db", "cart"]);
     assert_eq!(
         incidents(0.05, Some(98)),
         ["db"],
-        "it passes some of the callee's failures on, no more"
+        "a caller with far fewer errors than its callee must not get its own incident"
     );
-    assert_eq!(incidents(0.33, Some(-60)), ["db"], "a change of long ago");
+    assert_eq!(
+        incidents(0.33, Some(-60)),
+        ["db"],
+        "an old rollout must not give the caller its own incident"
+    );
 }
 
 #[test]
@@ -224,21 +236,25 @@ fn caller_worse_than_callee_gets_own_incident() {
             .map(|i| i.service.name.clone())
             .collect::<Vec<_>>()
     };
-    assert_eq!(incidents(vec![slow("cart", 60.0, 40)]), ["db"], "inherited");
+    assert_eq!(
+        incidents(vec![slow("cart", 60.0, 40)]),
+        ["db"],
+        "the caller's latency must be attributed to the slow callee"
+    );
     assert_eq!(
         incidents(vec![failing("cart", 0.3, 40)]),
         ["db", "cart"],
-        "db is a little slow: that fails no request"
+        "a slightly slow callee must not explain the caller's errors"
     );
     assert_eq!(
         incidents(vec![failing("db", 0.2, 35), failing("cart", 0.3, 40)]),
         ["db"],
-        "that may be passed on"
+        "the callee's errors must explain a similar error ratio in the caller"
     );
     assert_eq!(
         incidents(vec![calls_fail(0.5, 40), failing("cart", 0.3, 40)]),
         ["db", "cart"],
-        "db does not know of those calls"
+        "failed calls that the callee does not report must be blamed on the caller"
     );
     assert_eq!(
         incidents(vec![
@@ -247,7 +263,7 @@ fn caller_worse_than_callee_gets_own_incident() {
             failing("cart", 0.3, 40)
         ]),
         ["db"],
-        "it was down"
+        "a callee that restarted must explain failed calls to it"
     );
     // The callee is so slow that calls to it time out.
     let mut stuck = CorrelatorFixture::new();
@@ -271,6 +287,6 @@ fn caller_worse_than_callee_gets_own_incident() {
             .map(|i| i.service.name.as_str())
             .collect::<Vec<_>>(),
         ["cart", "db"],
-        "the network to db is slow"
+        "a caller that waits far longer than its callee measures must get its own incident"
     );
 }

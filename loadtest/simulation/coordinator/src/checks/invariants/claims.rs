@@ -10,7 +10,8 @@ use picket_core::time::Timestamp;
 use picket_state_machine::State;
 
 impl InvariantChecker<'_> {
-    /// Checks I4, I5, I7, I9 and I11 at the moment of the claim.
+    /// Checks that a claim respects the disruption budget (I4), the cooldown (I5), the autonomy
+    /// phase (I7), its permit (I9), and the age limits of evidence and facts (I11).
     pub(super) fn check_claim(
         &self,
         state: &State,

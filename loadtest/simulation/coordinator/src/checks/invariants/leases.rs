@@ -29,7 +29,8 @@ impl InvariantChecker<'_> {
         }
     }
 
-    /// Checks I1 and I2 for leases taken by principals.
+    /// Checks that a lease granted directly to a client overlaps no other lease (I1) and has a
+    /// higher fencing token than the previous one (I2).
     pub(super) fn check_lease(
         &mut self,
         state: &State,

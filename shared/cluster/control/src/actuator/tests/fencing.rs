@@ -1,4 +1,5 @@
-//! Tests fencing for unprovable claims and for STOP.
+//! Tests the fences that the actuator raises for a STOP and for claims whose outcome it cannot
+//! determine.
 
 use super::*;
 
@@ -81,12 +82,12 @@ async fn unconfirmed_fences_are_not_reported_and_do_not_block() {
     assert_eq!(
         world.ledger.lock().unwrap().stop.fences_missing.len(),
         1,
-        "still stopping"
+        "the STOP must still be waiting for this cluster's fences"
     );
     assert_eq!(
         world.entry_state("act-1"),
         EntryState::Observing,
-        "only the coordinator decides what is permitted"
+        "a failure to raise the fences must not block a valid permit"
     );
     world.targets_unavailable.store(false, Ordering::SeqCst);
     world.step(&mut actuator).await.unwrap();
@@ -161,7 +162,7 @@ async fn fences_manually_resolved_entry() {
         assert_eq!(
             world.take_calls(),
             ["fence 4, unlocked", "report, unlocked"],
-            "{state:?}: once"
+            "{state:?}: the claim must be fenced and reported exactly once"
         );
         assert_eq!(
             (world.entry_state("act-1"), world.is_fenced("act-1")),
@@ -170,7 +171,8 @@ async fn fences_manually_resolved_entry() {
     }
 }
 
-/// The ledger granted another process's claim, which was based on a different reading.
+/// The ledger granted another process's claim, which was based on a different snapshot of the
+/// target.
 #[tokio::test]
 async fn claim_by_another_process_ends_indeterminate_despite_own_journal_record() {
     let world = FakePorts::new();
@@ -186,7 +188,7 @@ async fn claim_by_another_process_ends_indeterminate_despite_own_journal_record(
     assert_eq!(
         world.take_calls(),
         ["fence 4, locked", "report, locked"],
-        "not proven on its own reading"
+        "the actuator must not use its own journal entry for another process's claim"
     );
     assert_eq!(world.entry_state("act-1"), EntryState::Indeterminate);
 }

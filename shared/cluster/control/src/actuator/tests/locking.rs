@@ -1,4 +1,4 @@
-//! Tests claims under an outer lock.
+//! Tests claims when the actuator must also hold an outer (etcd or Redis) lock.
 
 use super::*;
 
@@ -21,7 +21,7 @@ async fn holds_lock_from_claim_until_resolution() {
     assert_eq!(
         world.locks.holder(&scope()),
         None,
-        "the ledger says that the claim is resolved"
+        "the lock must be released once the ledger shows the claim as resolved"
     );
     let intent = world.audit.read(1, 1).await.unwrap().remove(0).entry;
     assert_eq!(
@@ -48,7 +48,7 @@ async fn unavailable_lock_blocks_only_its_permit() {
             "write, foreign",
             "report, foreign"
         ],
-        "act-2 went on alone"
+        "act-2 must run while act-1 waits for its lock"
     );
     assert_eq!(
         (world.entry_state("act-1"), world.entry_state("act-2")),
@@ -104,7 +104,7 @@ async fn lock_server_outage_delays_claim() {
     assert_eq!(
         [world.entry_state("act-1"), world.entry_state("act-2")],
         [EntryState::Observing; 2],
-        "a failed step forgets no permit"
+        "both permits must be carried out after the failed step"
     );
 }
 
@@ -159,7 +159,11 @@ async fn retries_claim_only_under_original_lock() {
     );
     world.advance_time_ms(LOCK_TTL_MS * 2 / 3);
     world.step(&mut actuator).await.unwrap_err();
-    assert_eq!(world.take_calls(), ["claim, locked"], "the steps renew it");
+    assert_eq!(
+        world.take_calls(),
+        ["claim, locked"],
+        "each step must renew the lock, so that the claim can be resent"
+    );
     world.locks.revoke(&scope());
     let _lock = lock_as_other_client(&world, "shop").await;
     world.advance_time_ms(LOCK_TTL_MS * 2 / 3);
@@ -169,7 +173,7 @@ async fn retries_claim_only_under_original_lock() {
     assert_eq!(
         world.take_calls(),
         Vec::<String>::new(),
-        "losing it blocks the claim"
+        "the claim must not be resent after the lock was lost"
     );
     world.set_claim_response(ClaimResponse::Confirmed);
     world.set_entry_state("act-1", EntryState::Expired);
@@ -249,14 +253,14 @@ async fn crash_recovery_proves_claim_and_waits_for_lock_ttl() {
     assert_eq!(
         world.take_calls(),
         ["prove, locked", "report, locked"],
-        "proving needs no lock: it writes nothing but the fence"
+        "`prove` must run without acquiring the lock, because it writes only a fence"
     );
     world.add_permit("act-2", "shop");
     world.step(&mut actuator).await.unwrap();
     assert_eq!(
         world.take_calls(),
         Vec::<String>::new(),
-        "the crashed process's lock also blocks its successor"
+        "the restarted actuator must wait for the crashed process's lock to expire"
     );
     world.advance_time_ms(LOCK_TTL_MS);
     world.step(&mut actuator).await.unwrap();

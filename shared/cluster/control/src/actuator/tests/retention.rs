@@ -74,7 +74,7 @@ async fn retains_action_until_backup() {
         assert_eq!(
             world.journal_entry_ids().await,
             ["act-1"],
-            "the backup has the claim but not its result"
+            "the journal entry must stay while the backup lacks the claim's result"
         );
     }
     world.set_backup_revision(reported);
@@ -111,7 +111,7 @@ async fn the_journal_is_bounded_in_length_and_age() {
     assert_eq!(
         world.journal_entry_ids().await,
         ["act-3", "act-4", "act-5"],
-        "the oldest are dropped"
+        "the oldest journal entries must be dropped first"
     );
     world.advance_time_ms(DAY_MS.unsigned_abs());
     world.step(&mut actuator).await.unwrap();
@@ -169,6 +169,6 @@ async fn restore_proves_fences_and_uploads_journal_once() {
     assert_eq!(
         world.journal_entry_ids().await.len(),
         2,
-        "until the new ledger is backed up"
+        "the journal entries must stay until the restored ledger is backed up"
     );
 }

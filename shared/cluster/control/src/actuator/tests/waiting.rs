@@ -16,7 +16,11 @@ async fn unready_target_does_not_block_others() {
     world.step(&mut actuator).await.unwrap_err();
     assert_eq!(states(), [EntryState::Permitted, EntryState::Observing]);
     world.step(&mut actuator).await.unwrap();
-    assert_eq!(states(), [EntryState::Observing; 2], "it was not forgotten");
+    assert_eq!(
+        states(),
+        [EntryState::Observing; 2],
+        "the delayed permit must be carried out once its target is ready"
+    );
 }
 
 #[tokio::test]
@@ -34,7 +38,7 @@ async fn cleans_up_after_cancelled_action() {
     assert_eq!(
         world.take_calls(),
         Vec::<String>::new(),
-        "a new proposal will reuse the preparation"
+        "an expired action must not be cleaned up, because it will be proposed again"
     );
     // The work is proposed again and cancelled before the actuator sees a permit.
     world.add_permit("act-2", "shop");
@@ -44,12 +48,16 @@ async fn cleans_up_after_cancelled_action() {
     assert_eq!(
         world.take_calls(),
         Vec::<String>::new(),
-        "a STOP may have caused the cancellation, and its fences come first"
+        "cleanup must wait one step, in case a STOP needs its fences raised first"
     );
     for _ in 0..2 {
         world.step(&mut actuator).await.unwrap();
     }
-    assert_eq!(world.take_calls(), ["abandon, unlocked"], "once");
+    assert_eq!(
+        world.take_calls(),
+        ["abandon, unlocked"],
+        "the cancelled action must be cleaned up exactly once"
+    );
 }
 
 #[tokio::test]
@@ -68,7 +76,7 @@ async fn retries_failed_cleanup_after_pause() {
     assert_eq!(
         world.take_calls(),
         ["abandon, unlocked"],
-        "not at every step"
+        "a failed cleanup must not be retried before the retry delay has passed"
     );
     world.targets_unavailable.store(false, Ordering::SeqCst);
     world.advance_time_ms(30_000);
@@ -95,7 +103,7 @@ async fn skips_cleanup_of_work_permitted_again() {
             .take_calls()
             .iter()
             .any(|calls| calls.starts_with("abandon")),
-        "the same work, under another entry"
+        "an action that another entry permits again must not be cleaned up"
     );
     assert_eq!(world.entry_state("act-2"), EntryState::Observing);
 }

@@ -129,7 +129,7 @@ async fn opens_and_resolves_incident_per_problem() {
             .await
             .unwrap()
             .is_empty(),
-        "nothing has changed"
+        "unchanged incidents must not be republished"
     );
     // A restarted observer finds all problems already present.
     let mut next = ProblemIncidents::default();
@@ -153,7 +153,7 @@ async fn waits_for_agent_diagnosis_when_telemetry_exists() {
     update_incidents(&mut incidents, &bus, &found, true, 5_000).await;
     assert!(
         open_incidents(&bus).await.is_empty(),
-        "an agent may still find the cause"
+        "no incident may open while agents still have time to find the cause"
     );
     update_incidents(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS).await;
     assert_eq!(open_incidents(&bus).await.len(), 1);
@@ -168,19 +168,19 @@ async fn waits_for_agent_diagnosis_when_telemetry_exists() {
     .await;
     assert!(
         open_incidents(&bus).await.is_empty(),
-        "the agent names the cause"
+        "no incident may stay open once an agent's incident names the cause"
     );
     assert_eq!(
         published_pages(&bus).await,
         [("cart".to_owned(), false, false)],
-        "it is broken as before"
+        "the on-call page must stay open while the workload still has the problem"
     );
     let services = [found[0].workload.clone()];
     assert!(
         has_open_page(&bus, &"east".into(), &services)
             .await
             .unwrap(),
-        "the agent need not page"
+        "the agent must find the open on-call page, so that it sends no second one"
     );
     update_incidents(&mut incidents, &bus, &[], true, DIAGNOSIS_GRACE_MS + 10_000).await;
     assert!(
@@ -227,7 +227,7 @@ async fn ignores_oom_kill_that_agent_resolved() {
         .await;
         assert!(
             open_incidents(&bus).await.is_empty(),
-            "the API still shows the last kill"
+            "an OOM kill that an agent has resolved must not open an incident"
         );
         update_incidents(
             &mut observer,
@@ -237,7 +237,11 @@ async fn ignores_oom_kill_that_agent_resolved() {
             205_000,
         )
         .await;
-        assert_eq!(open_incidents(&bus).await.len(), 1, "a pod is missing");
+        assert_eq!(
+            open_incidents(&bus).await.len(),
+            1,
+            "an incident must open if a pod is missing after the resolved OOM kill"
+        );
         update_incidents(&mut observer, &bus, &[], true, 210_000).await;
         update_incidents(
             &mut observer,
@@ -247,7 +251,11 @@ async fn ignores_oom_kill_that_agent_resolved() {
             300_000,
         )
         .await;
-        assert_eq!(open_incidents(&bus).await.len(), 1, "it was killed again");
+        assert_eq!(
+            open_incidents(&bus).await.len(),
+            1,
+            "a new OOM kill must open an incident"
+        );
         update_incidents(&mut observer, &bus, &[], true, 310_000).await;
     }
 }
@@ -282,7 +290,7 @@ async fn pages_once_for_new_severe_problem() {
             .await
             .unwrap()
             .is_empty(),
-        "no second page"
+        "a restarted observer must not page again for the same problem"
     );
     found.retain(|problem| problem.workload.name != "new");
     update_incidents(&mut next, &bus, &found, false, 10_000).await;
@@ -333,6 +341,6 @@ async fn does_not_repeat_agent_page() {
         !has_open_page(&bus, &"east".into(), &[found[0].workload.clone()])
             .await
             .unwrap(),
-        "the agent's own page counts"
+        "an on-call page that an agent sent must count as open"
     );
 }
