@@ -8,11 +8,11 @@ use picket_core::claim::ClaimedAction;
 use picket_core::config::Cluster;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{EffectProof, PortResult, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{ActionEffectStatus, PortResult, RemediationExecutor, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
-use picket_gitops::{DeliveryWatch, GitOpsExecutor, NamespaceRoutes, RoutingExecutor};
+use picket_gitops::{GitOpsExecutor, NamespaceRoutes, RoutingExecutor, SyncStatusPoller};
 use picket_kubernetes::KubernetesExecutor;
 
 /// All executors for one cluster. The target of an action decides which one is used.
@@ -73,10 +73,10 @@ impl ClusterExecutor {
 
     /// Returns a monitor for the GitOps controllers that sync commits to the cluster. `None` if no
     /// namespace is changed by commits.
-    pub fn delivery_watch(&self) -> Option<DeliveryWatch> {
+    pub fn delivery_watch(&self) -> Option<SyncStatusPoller> {
         match &self.cluster {
             ClusterRoute::Direct(_) => None,
-            ClusterRoute::Routed(routed) => Some(routed.gitops_executor().delivery_watch()),
+            ClusterRoute::Routed(routed) => Some(routed.gitops_executor().sync_status_poller()),
         }
     }
 }
@@ -111,7 +111,7 @@ impl RemediationExecutor for ClusterExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         dispatch!(self, work, executor => executor.prove(entry, token, work, before, now).await)
     }
 

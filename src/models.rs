@@ -111,7 +111,7 @@ pub fn build_compressor(config: &Config) -> anyhow::Result<Option<Compressor>> {
     // All agents of a process share the tokenizer, because loading it verifies the whole model.
     static SHARED_TOKEN_COUNTER: OnceLock<Option<TokenCounter>> = OnceLock::new();
     if SHARED_TOKEN_COUNTER.get().is_none() {
-        if let Some(note) = compress::startup_note(rag.context_compression) {
+        if let Some(note) = compress::llmlingua_startup_note(rag.context_compression) {
             tracing::warn!("{note}");
         }
         _ = SHARED_TOKEN_COUNTER.set(match model::locate() {

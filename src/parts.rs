@@ -3,11 +3,11 @@
 use crate::side_files;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
-use picket_adapters::work_report::{BusReporter, record_last_success};
+use picket_adapters::work_report::{BusProgressReporter, record_last_success};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Config;
 use picket_core::parts::{
-    HealthTracker, Part, PartHealth, PartReport, PartState, PartStatesProvider,
+    ComponentHealthProvider, HealthTracker, Part, PartHealth, PartReport, PartState,
 };
 use picket_core::ports::{Bus as _, PortError, PortResult};
 use picket_nats::JetStreamBus;
@@ -56,9 +56,13 @@ pub fn expected_components(config: &Config) -> BTreeSet<Part> {
 /// Returns a reporter for the component `part`. It uses the given connection to the bus. Without
 /// one, it connects by itself, and the component's work does not wait for that.
 #[must_use]
-pub fn health_reporter(wiring: &Wiring, part: Part, bus: Option<JetStreamBus>) -> BusReporter {
+pub fn health_reporter(
+    wiring: &Wiring,
+    part: Part,
+    bus: Option<JetStreamBus>,
+) -> BusProgressReporter {
     let url = wiring.config.mesh.nats_url.clone();
-    BusReporter::start(part, process_instance_id(), move || {
+    BusProgressReporter::start(part, process_instance_id(), move || {
         let (bus, url) = (bus.clone(), url.clone());
         async move {
             match bus {
@@ -82,7 +86,7 @@ pub fn watch_health_reports(
     wiring: &Wiring,
     bus: JetStreamBus,
     coordinator: CoordinatorClient,
-) -> PartStatesProvider {
+) -> ComponentHealthProvider {
     let clock = wiring.clock;
     let mut roll = HealthTracker::new(expected_components(&wiring.config), wall_clock());
     let (sender, receiver) = watch::channel(Vec::new());

@@ -21,7 +21,7 @@ pub fn is_sandbox(wiring: &Wiring) -> anyhow::Result<bool> {
 ///
 /// # Errors
 /// Returns an error if only one of the cluster and the CA is meant for a sandbox.
-pub fn check_membership(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<()> {
+pub fn check_cluster_matches_ca(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<()> {
     let (name, folder) = (&cluster.name, wiring.pki_dir().display());
     match (
         cluster.sandbox,

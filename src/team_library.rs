@@ -3,12 +3,12 @@
 use picket_core::ports::PortError;
 use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamLibrary};
 use picket_nats::JetStreamBus;
-use picket_store::{Answer, QUERY_SUBJECT, Question};
+use picket_store::{QUERY_SUBJECT, StoreRequest, StoreResponse};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Maximum time that a diagnosis waits for the store.
-pub const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(2);
+pub const DIAGNOSIS_SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time until the store is asked again after a failure, so that its absence does not slow down each
 /// diagnosis.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
@@ -44,8 +44,8 @@ impl StoreRunbookLibrary {
         };
         let answer = answer.map_err(|error| error.to_string())?;
         match serde_json::from_slice(&answer) {
-            Ok(Answer::Passages { passages }) => Ok(passages),
-            Ok(Answer::Failed { why }) => Err(why),
+            Ok(StoreResponse::Passages { passages }) => Ok(passages),
+            Ok(StoreResponse::Failed { why }) => Err(why),
             _ => Err("the dashboard runs a different release".to_owned()),
         }
     }
@@ -61,7 +61,7 @@ impl TeamLibrary for StoreRunbookLibrary {
         if failed_at().is_some_and(|at| at.elapsed() < RETRY_DELAY) {
             return Vec::new();
         }
-        let question = Question::Passages {
+        let question = StoreRequest::Passages {
             query: query.to_owned(),
             embedding: embedding.cloned(),
         };

@@ -76,7 +76,7 @@ pub fn is_planted(fault: Fault) -> bool {
 
 /// Returns the next number of a counter that is not replicated.
 #[must_use]
-pub fn next_local_number() -> u64 {
+pub fn next_unreplicated_counter_value() -> u64 {
     LOCAL_COUNTER.set(LOCAL_COUNTER.get() + 1);
     LOCAL_COUNTER.get()
 }

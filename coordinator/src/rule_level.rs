@@ -26,7 +26,7 @@ pub async fn raise_when_supported<C: NodeEnvironment>(node: Arc<Node<C>>, boot: 
         if now >= RuleLevel::NEWEST || !node.raft.is_leader() {
             continue;
         }
-        let Some(level) = newest_common_level(&node)
+        let Some(level) = newest_common_rule_level(&node)
             .await
             .filter(|level| *level > now)
         else {
@@ -64,7 +64,7 @@ fn log_result(RuleLevel(level): RuleLevel, effect: &ApplyOutcome) {
 }
 
 /// Returns the newest level that every member supports. `None` if one of them does not answer.
-async fn newest_common_level<C: NodeEnvironment>(node: &Node<C>) -> Option<RuleLevel> {
+async fn newest_common_rule_level<C: NodeEnvironment>(node: &Node<C>) -> Option<RuleLevel> {
     let membership = node
         .raft
         .server_metrics()

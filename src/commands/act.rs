@@ -11,7 +11,7 @@ use picket_core::ports::Coordinator as _;
 use std::time::Duration;
 
 /// Number of finished ledger entries to fetch in addition to the unfinished ones.
-const SETTLED_ENTRIES_MAX: usize = 50;
+const FINISHED_ENTRIES_MAX: usize = 50;
 /// How long `picket stop` reports progress.
 const STOP_PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum time for which `picket approve` waits for the action to start or end. It covers the
@@ -86,7 +86,7 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
     let (command, message, json) = match command {
         ActCommand::Approve { id, json } => {
             let client = user_client(wiring)?;
-            let entries = client.entries(SETTLED_ENTRIES_MAX).await?;
+            let entries = client.entries(FINISHED_ENTRIES_MAX).await?;
             let entry = entries
                 .into_iter()
                 .find(|e| e.id.as_str() == id)
@@ -207,7 +207,7 @@ async fn wait_for_start(wiring: &Wiring, id: &EntryId) -> anyhow::Result<String>
         // Ignore errors, because the approval is already recorded and the coordinator may be
         // unavailable only briefly.
         let entries = client
-            .entries(SETTLED_ENTRIES_MAX)
+            .entries(FINISHED_ENTRIES_MAX)
             .await
             .unwrap_or_default();
         if let Some(message) = entries

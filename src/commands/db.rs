@@ -8,9 +8,9 @@ use crate::wiring::Wiring;
 use anyhow::bail;
 use picket_core::config::Span;
 use picket_store::{
-    Answer, AnyStore, CopiedTable, KEEP_BASELINES_MS, NEWEST_SCHEMA_VERSION, OwnerStatus,
-    PostgresStore, Question, RolePrivileges, SqliteStore, Store as _, StoreLocation, StoreStatus,
-    TableStatus, format_utc,
+    AnyStore, CopiedTable, KEEP_BASELINES_MS, NEWEST_SCHEMA_VERSION, PostgresStore, RolePrivileges,
+    SqliteStore, Store as _, StoreLocation, StoreRequest, StoreResponse, StoreServiceStatus,
+    StoreStatus, TableStatus, format_utc,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -65,8 +65,8 @@ pub enum DbCommand {
 /// Sends a query to the dashboard process, which runs the store, and returns the response.
 pub async fn connect_and_query_store(
     wiring: &Wiring,
-    question: &Question,
-) -> anyhow::Result<Answer> {
+    question: &StoreRequest,
+) -> anyhow::Result<StoreResponse> {
     store::client::query_store(&wiring.connect_bus().await?, question).await
 }
 
@@ -82,8 +82,8 @@ pub fn unexpected_response_error<T>() -> anyhow::Result<T> {
 pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
     match command {
         DbCommand::Status { json } => {
-            let Answer::Status { status } =
-                connect_and_query_store(wiring, &Question::Status).await?
+            let StoreResponse::Status { status } =
+                connect_and_query_store(wiring, &StoreRequest::Status).await?
             else {
                 return unexpected_response_error();
             };
@@ -108,14 +108,14 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
             let grants: Vec<_> = writers.chain(readers).collect();
             migrate_schema(wiring, to.unwrap_or(NEWEST_SCHEMA_VERSION), &grants, *json).await
         }
-        DbCommand::Measures(args) => history::print_measures(wiring, args).await,
+        DbCommand::Measures(args) => history::print_stored_metrics(wiring, args).await,
         DbCommand::Audit(args) => history::print_audit_records(wiring, args).await,
         DbCommand::Copy { from, json } => {
             copy_sqlite_to_postgres(wiring, from.as_deref(), *json).await
         }
         DbCommand::Prune { json } => {
-            let Answer::Pruned { pruned } =
-                connect_and_query_store(wiring, &Question::Prune).await?
+            let StoreResponse::Pruned { pruned } =
+                connect_and_query_store(wiring, &StoreRequest::Prune).await?
             else {
                 return unexpected_response_error();
             };
@@ -157,7 +157,7 @@ async fn migrate_schema(
     }
     // A running dashboard would migrate the schema to its own version again.
     if to < NEWEST_SCHEMA_VERSION
-        && connect_and_query_store(wiring, &Question::Status)
+        && connect_and_query_store(wiring, &StoreRequest::Status)
             .await
             .is_ok()
     {
@@ -229,7 +229,7 @@ async fn copy_sqlite_to_postgres(
     Ok(())
 }
 
-fn print_store_status(status: &OwnerStatus) -> anyhow::Result<()> {
+fn print_store_status(status: &StoreServiceStatus) -> anyhow::Result<()> {
     println!("{}", status.place);
     if let Some(store) = &status.store {
         println!(
@@ -259,7 +259,7 @@ fn print_store_status(status: &OwnerStatus) -> anyhow::Result<()> {
     }
 }
 
-fn print_table_stats(status: &OwnerStatus, store: &StoreStatus) {
+fn print_table_stats(status: &StoreServiceStatus, store: &StoreStatus) {
     let span = |ms| Span::from_ms(ms).to_string();
     let tables = [
         (

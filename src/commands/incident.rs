@@ -15,7 +15,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
-use picket_store::{Answer, GRADE_TOPIC_PREFIX, Question, incident_matches_search};
+use picket_store::{GRADE_TOPIC_PREFIX, StoreRequest, StoreResponse, incident_matches_search};
 
 /// Inspect incidents.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -106,9 +106,9 @@ async fn read_incidents_from_store(
     let bus = wiring.connect_bus().await?;
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let Answer::Incidents { records, next } = query_store(
+        let StoreResponse::Incidents { records, next } = query_store(
             &bus,
-            &Question::Incidents {
+            &StoreRequest::Incidents {
                 since_ms,
                 id: id.clone(),
                 after,

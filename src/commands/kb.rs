@@ -14,7 +14,7 @@ use picket_coordinator::tls::TlsIdentity;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
-use picket_store::{Answer, Question, RunbookConfirmation, TeamDocument};
+use picket_store::{RunbookConfirmation, RunbookMetadata, StoreRequest, StoreResponse};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -188,7 +188,7 @@ async fn list_documents(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()
     Ok(())
 }
 
-fn confirmation_label(document: &TeamDocument) -> String {
+fn confirmation_label(document: &RunbookMetadata) -> String {
     match &document.confirmed_by {
         _ if document.supports.is_empty() => "only cited".to_owned(),
         Some(person) => format!("confirmed by {person}"),
@@ -215,11 +215,11 @@ fn describe_supported_causes(supports: &[(Cause, Vec<RemediationKind>)]) -> Stri
 }
 
 /// Fetches all documents that users have added to the store.
-async fn fetch_documents(wiring: &Wiring) -> anyhow::Result<Vec<TeamDocument>> {
+async fn fetch_documents(wiring: &Wiring) -> anyhow::Result<Vec<RunbookMetadata>> {
     let (mut all, mut after) = (Vec::new(), DocumentId::default());
     loop {
-        let Answer::Documents { documents, next } =
-            connect_and_query_store(wiring, &Question::Documents { after }).await?
+        let StoreResponse::Documents { documents, next } =
+            connect_and_query_store(wiring, &StoreRequest::Documents { after }).await?
         else {
             return unexpected_response_error();
         };
@@ -243,9 +243,9 @@ async fn confirm_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyho
             document.with_context(|| format!("your team has no document {id}"))?,
         );
         let signature = identity.sign(&confirmation.bytes_to_sign())?;
-        let Answer::Document { document } = connect_and_query_store(
+        let StoreResponse::Document { document } = connect_and_query_store(
             wiring,
-            &Question::ConfirmDocument {
+            &StoreRequest::ConfirmDocument {
                 confirmation,
                 signature,
             },
@@ -288,7 +288,7 @@ async fn remove_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyhow
         bail!("your team has no document {id}");
     }
     for id in &meant {
-        connect_and_query_store(wiring, &Question::RemoveDocument { id: id.clone() }).await?;
+        connect_and_query_store(wiring, &StoreRequest::RemoveDocument { id: id.clone() }).await?;
         if !json {
             println!("removed {id}");
         }

@@ -125,7 +125,7 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
             }
             let policy = coordinator.policy().await?;
             status.phases.iter().for_each(|(agent, view)| {
-                warn_if_phase_is_capped(&policy, *agent, view.state.phase)
+                warn_if_policy_limits_autonomy(&policy, *agent, view.state.phase)
             });
             Ok(())
         }
@@ -142,7 +142,7 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
             };
             submit_and_print(wiring, command, format!("{agent} is in {phase}"), *json).await?;
             if !json {
-                warn_if_phase_is_capped(&coordinator.policy().await?, *agent, phase);
+                warn_if_policy_limits_autonomy(&coordinator.policy().await?, *agent, phase);
             }
             Ok(())
         }
@@ -174,7 +174,7 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
 }
 
 /// Prints a note if the policy limits the agent to a lower autonomy phase than `phase`.
-fn warn_if_phase_is_capped(policy: &Policy, agent: AgentKind, phase: Phase) {
+fn warn_if_policy_limits_autonomy(policy: &Policy, agent: AgentKind, phase: Phase) {
     let highest = policy.highest_phase(agent);
     if highest < phase {
         println!(

@@ -267,7 +267,7 @@ caps: []
 ";
 
     #[test]
-    fn rejects_ineffective_freeze_or_cap_with_line() {
+    fn rejects_ineffective_freeze_or_autonomy_limit_with_line() {
         let freeze = |namespace: &str, when: &str| {
             read_from_text(&format!(
                 "{POLICY_YAML_PREFIX}freezes:\n  - why: release night\n    namespace: {namespace}\n    when: {{ {when} }}\n"

@@ -9,8 +9,8 @@ use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;
 use picket_nats::JetStreamBus;
 use picket_store::{
-    AgentSummary, Answer, EntryContribution, Question, ShadowedAction, format_times, format_utc,
-    render_shadow_csv, render_shadow_html, summarize_by_agent,
+    AgentSummary, EntryContribution, ShadowedAction, StoreRequest, StoreResponse,
+    format_occurrence_count, format_utc, render_shadow_csv, render_shadow_html, summarize_by_agent,
 };
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -64,7 +64,7 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
         print!("{}", render_shadow_csv(&acts));
         return Ok(());
     }
-    let Answer::Status { status } = query_store(&bus, &Question::Status).await? else {
+    let StoreResponse::Status { status } = query_store(&bus, &StoreRequest::Status).await? else {
         return unexpected_response_error();
     };
     let known_since = status.store.and_then(|store| store.since);
@@ -91,9 +91,9 @@ async fn fetch_shadow_actions(
 ) -> anyhow::Result<Vec<ShadowedAction>> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let Answer::ShadowedActs { acts, next } = query_store(
+        let StoreResponse::ShadowedActs { acts, next } = query_store(
             bus,
-            &Question::ShadowedActs {
+            &StoreRequest::ShadowedActs {
                 since_ms,
                 agent,
                 after,
@@ -171,10 +171,13 @@ fn describe_source_entries(entries: &[EntryContribution]) -> String {
 }
 
 fn describe_summary(summary: &AgentSummary) -> String {
-    let acted = format!("would have acted {}", format_times(summary.acts));
+    let acted = format!("would have acted {}", format_occurrence_count(summary.acts));
     if summary.same + summary.other == 0 {
         return acted;
     }
-    let (same, other) = (format_times(summary.same), format_times(summary.other));
+    let (same, other) = (
+        format_occurrence_count(summary.same),
+        format_occurrence_count(summary.other),
+    );
     format!("{acted}; operators made the same change {same} and a different change {other}")
 }

@@ -15,7 +15,7 @@ use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::ports::{AuditLog, Coordinator, Journal, RemediationExecutor};
 use picket_core::time::Clock;
-use picket_gitops::DeliveryWatch;
+use picket_gitops::SyncStatusPoller;
 use picket_sqlite::SqliteAuditLog;
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ pub async fn run_with_wrapped_ports<
     wrap: impl FnOnce(ProductionActuatorPorts) -> ActuatorPorts<C, X, A, J>,
 ) -> anyhow::Result<()> {
     let known = wiring.cluster_config(cluster)?;
-    crate::sandbox::check_membership(wiring, known)?;
+    crate::sandbox::check_cluster_matches_ca(wiring, known)?;
     let timing = &wiring.config.timing;
     let settings = ActuatorSettings {
         cluster: cluster.into(),
@@ -85,7 +85,7 @@ pub async fn run_with_wrapped_ports<
     let cluster_executor = ClusterExecutor::new(wiring, known)?;
     let clock = wiring.clock_fn();
     if let Some(deliveries) = cluster_executor.delivery_watch() {
-        tokio::spawn(log_delivery_problems(deliveries, clock.clone()));
+        tokio::spawn(log_gitops_sync_problems(deliveries, clock.clone()));
     }
     let ports = wrap(ActuatorPorts {
         coordinator: InstrumentedPort(
@@ -129,7 +129,7 @@ pub async fn run_with_wrapped_ports<
 
 /// Logs a warning when a GitOps controller has trouble syncing Picket's commits to the cluster.
 /// Runs as long as the process.
-async fn log_delivery_problems(mut deliveries: DeliveryWatch, clock: Clock) {
+async fn log_gitops_sync_problems(mut deliveries: SyncStatusPoller, clock: Clock) {
     let mut ticks = tokio::time::interval(GITOPS_POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {

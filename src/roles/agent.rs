@@ -18,7 +18,7 @@ use picket_core::parts::Part;
 use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError};
-use picket_diagnosis::model::{AdvisedEngine, ModelPanel};
+use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
 use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
 use picket_models::HttpModel;
@@ -181,7 +181,8 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let retriever =
         tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
     let bus = wiring.connect_bus().await?;
-    let team_runbooks = StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_TIMEOUT);
+    let team_runbooks =
+        StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_SEARCH_TIMEOUT);
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
     let (mut members, mut rule_updates) = (Vec::new(), Vec::new());
     for (&kind, panel) in kinds.iter().zip(panels) {
@@ -194,7 +195,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         let ports = AgentPorts {
             bus: bus.clone(),
             coordinator: InstrumentedPort(coordinator),
-            engine: InstrumentedPort(AdvisedEngine::new(evidence, panel)),
+            engine: InstrumentedPort(ModelAssistedEngine::new(evidence, panel)),
             policy,
             notifier: InstrumentedPort(Pager::new(&wiring.config.mesh.page_url)),
         };

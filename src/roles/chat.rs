@@ -7,12 +7,12 @@ use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::answerer::NotifierIntervals;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::people::PersonName;
-use picket_chatops::service::{AnswerContext, ChatOps, ServiceClocks};
+use picket_chatops::service::{AlertReplyContext, ChatOps, ServiceClocks};
 use picket_chatops::settings::ChatOpsSettings;
 use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
-use picket_core::parts::{Part, PartStatesProvider};
+use picket_core::parts::{ComponentHealthProvider, Part};
 use picket_nats::JetStreamBus;
 use picket_otlp::service_of_alert;
 use std::sync::Arc;
@@ -60,12 +60,12 @@ pub async fn start(wiring: &Wiring) -> anyhow::Result<Option<ChatService>> {
 pub fn connect_to_bus(
     wiring: &Wiring,
     chat: ChatService,
-    parts: PartStatesProvider,
+    parts: ComponentHealthProvider,
     bus: JetStreamBus,
 ) -> anyhow::Result<ChatService> {
     let reporter = parts::health_reporter(wiring, Part::Chat, Some(bus.clone()));
     let identity = TlsIdentity::read(wiring.pki_dir(), &Principal::Dashboard)?;
-    let answering = AnswerContext {
+    let answering = AlertReplyContext {
         bus: bus.clone(),
         service_of: Arc::new(service_of_alert),
         signer_of: Arc::new(move |statement, signature| {

@@ -31,7 +31,9 @@ pub fn state_machine_settings(config: &Config, demonstration: bool) -> Settings 
             .chatops
             .two_persons_for_severity
             .clone(),
-        caps: Vec::from_iter(current_phase.and_then(super::site_phase::global_phase_cap)),
+        caps: Vec::from_iter(
+            current_phase.and_then(super::site_phase::autonomy_limit_for_all_agents),
+        ),
         demonstration,
         // Release the namespace's lease while the observer grades an action. Only new actions on
         // the same target have to wait for the grade (see "Succession" in docs/protocol.md).
@@ -131,7 +133,7 @@ mod tests {
     use picket_state_machine::State;
 
     #[test]
-    fn caps_phase_only_if_configured() {
+    fn limits_autonomy_phase_only_if_configured() {
         let reference = include_str!("../../tests/fixtures/sre-agent-config.yaml");
         let with = |phase: &str| reference.replace("current_phase: \"observe\"", phase);
         for (phase, highest) in [

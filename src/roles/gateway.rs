@@ -5,7 +5,7 @@ use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::config::ProbeDepth;
 use picket_core::parts::Part;
-use picket_core::ports::{PortError, PortResult, TelemetryIngestor, WorkReporter};
+use picket_core::ports::{HealthReporter, PortError, PortResult, TelemetryIngestor};
 use picket_core::signal::SignalBatch;
 use picket_files::TokenFile;
 use picket_otlp::{BusIngestor, GatewayConfig, ServerCertificate, TokenGrant, serve};
@@ -124,7 +124,7 @@ struct ReportingIngestor<I, R> {
     requests: AtomicU64,
 }
 
-impl<I: TelemetryIngestor, R: WorkReporter> TelemetryIngestor for ReportingIngestor<I, R> {
+impl<I: TelemetryIngestor, R: HealthReporter> TelemetryIngestor for ReportingIngestor<I, R> {
     async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let published = self.ingestor.ingest(batches).await;
@@ -133,7 +133,7 @@ impl<I: TelemetryIngestor, R: WorkReporter> TelemetryIngestor for ReportingInges
     }
 }
 
-impl<I, R: WorkReporter> ReportingIngestor<I, R> {
+impl<I, R: HealthReporter> ReportingIngestor<I, R> {
     /// Calls [`Self::report_health`] every few seconds until the future is dropped.
     async fn report_health_while_idle(&self, is_serving: impl Fn() -> bool) {
         let mut before = 0;
@@ -167,7 +167,7 @@ mod tests {
     #[derive(Default)]
     struct RecordingReporter(Mutex<Vec<bool>>);
 
-    impl WorkReporter for RecordingReporter {
+    impl HealthReporter for RecordingReporter {
         fn record_step(&self, outcome: Result<(), &PortError>) {
             self.0.lock().unwrap().push(outcome.is_ok());
         }

@@ -13,7 +13,7 @@ mod site_phase;
 pub mod store;
 mod write_access;
 
-use picket_core::ports::{PortError, WorkReporter};
+use picket_core::ports::{HealthReporter, PortError};
 use picket_core::retry::Backoff;
 use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
@@ -51,7 +51,7 @@ pub async fn shutdown_signal() {
 /// component's health.
 pub async fn run_steps_until_shutdown(
     every_ms: u64,
-    reporter: &dyn WorkReporter,
+    reporter: &dyn HealthReporter,
     mut step: impl AsyncFnMut() -> Result<(), PortError>,
 ) {
     let mut backoff = StepBackoff::new(every_ms);

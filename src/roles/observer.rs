@@ -21,7 +21,7 @@ const STEP_INTERVAL_MS: u64 = 250;
 /// Returns an error if it cannot start.
 pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let configured = wiring.cluster_config(cluster)?;
-    crate::sandbox::check_membership(wiring, configured)?;
+    crate::sandbox::check_cluster_matches_ca(wiring, configured)?;
     let config = &wiring.config;
     let settings = ObserverSettings {
         cluster: cluster.into(),

@@ -15,7 +15,7 @@ const BACKOFF: Backoff = Backoff {
 
 /// Returns the policy entry that limits all agents to the autonomy phase `at_most`. Returns `None`
 /// for the highest phase, which needs no limit.
-pub(super) fn global_phase_cap(at_most: Phase) -> Option<PhaseCap> {
+pub(super) fn autonomy_limit_for_all_agents(at_most: Phase) -> Option<PhaseCap> {
     (at_most < Phase::Autonomous).then_some(PhaseCap {
         agent: None,
         kind: None,
@@ -27,14 +27,18 @@ pub(super) fn global_phase_cap(at_most: Phase) -> Option<PhaseCap> {
 
 /// Replaces the autonomy limit for the `previous` value of `current_phase` with the one for
 /// `wanted`. All other limits stay, so that a restart never removes one that a user has set.
-fn replace_cap(mut caps: Vec<PhaseCap>, previous: Option<Phase>, wanted: Phase) -> Vec<PhaseCap> {
+fn replace_autonomy_limit(
+    mut caps: Vec<PhaseCap>,
+    previous: Option<Phase>,
+    wanted: Phase,
+) -> Vec<PhaseCap> {
     let outdated = previous
         .filter(|phase| *phase != wanted)
-        .and_then(global_phase_cap);
+        .and_then(autonomy_limit_for_all_agents);
     if let Some(index) = caps.iter().position(|cap| Some(cap) == outdated.as_ref()) {
         caps.remove(index);
     }
-    let missing = global_phase_cap(wanted).filter(|cap| !caps.contains(cap));
+    let missing = autonomy_limit_for_all_agents(wanted).filter(|cap| !caps.contains(cap));
     caps.extend(missing);
     caps
 }
@@ -46,14 +50,14 @@ pub(super) async fn apply_configured_phase(wiring: Wiring, person: CoordinatorCl
         return;
     };
     let mut failures = 0;
-    while let Err(error) = try_apply_phase(&wiring, &person, wanted).await {
+    while let Err(error) = try_apply_autonomy_limit(&wiring, &person, wanted).await {
         tracing::warn!("cannot apply current_phase; retrying: {error:#}");
         failures = (failures + 1).min(16);
         tokio::time::sleep(BACKOFF.delay(failures, rand::random())).await;
     }
 }
 
-async fn try_apply_phase(
+async fn try_apply_autonomy_limit(
     wiring: &Wiring,
     person: &CoordinatorClient,
     wanted: Phase,
@@ -67,7 +71,7 @@ async fn try_apply_phase(
         .ok()
         .and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let current = person.policy().await?;
-    let caps = replace_cap(current.caps.clone(), previous, wanted);
+    let caps = replace_autonomy_limit(current.caps.clone(), previous, wanted);
     if caps != current.caps {
         let policy = Box::new(Policy {
             version: current.version + 1,
@@ -86,32 +90,36 @@ mod tests {
     use super::*;
     use Phase::{Assist, Autonomous, Observe};
 
-    fn caps_for_phases(phases: &[Phase]) -> Vec<PhaseCap> {
+    fn autonomy_limits_for_phases(phases: &[Phase]) -> Vec<PhaseCap> {
         phases
             .iter()
             .copied()
-            .filter_map(global_phase_cap)
+            .filter_map(autonomy_limit_for_all_agents)
             .collect()
     }
 
     #[test]
-    fn new_phase_setting_replaces_previous_cap() {
+    fn new_phase_setting_replaces_previous_autonomy_limit() {
         for previous in [Observe, Assist, Autonomous] {
             for wanted in [Observe, Assist, Autonomous] {
                 assert_eq!(
-                    replace_cap(caps_for_phases(&[previous]), Some(previous), wanted),
-                    caps_for_phases(&[wanted])
+                    replace_autonomy_limit(
+                        autonomy_limits_for_phases(&[previous]),
+                        Some(previous),
+                        wanted
+                    ),
+                    autonomy_limits_for_phases(&[wanted])
                 );
             }
         }
     }
 
     #[test]
-    fn keeps_user_defined_cap() {
+    fn keeps_user_defined_autonomy_limit() {
         for previous in [None, Some(Assist), Some(Autonomous)] {
             assert_eq!(
-                replace_cap(caps_for_phases(&[Observe]), previous, Assist),
-                caps_for_phases(&[Observe, Assist])
+                replace_autonomy_limit(autonomy_limits_for_phases(&[Observe]), previous, Assist),
+                autonomy_limits_for_phases(&[Observe, Assist])
             );
         }
     }

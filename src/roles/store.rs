@@ -14,8 +14,8 @@ use picket_core::config::VectorDb;
 use picket_core::ports::Coordinator;
 use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_store::{
-    Answer, AnyStore, Follower, Journal, PostgresSettings, QUERY_SUBJECT, Question, Retention,
-    StoreLocation, StoreOwner,
+    AnyStore, BatchJournal, LedgerAndBusReader, PostgresSettings, QUERY_SUBJECT, Retention,
+    StoreLocation, StoreRequest, StoreResponse, StoreService,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -107,7 +107,7 @@ pub async fn run(
     ledger: &impl Coordinator,
 ) {
     let retention = Retention::from(&wiring.config.store);
-    let journal = Journal::new(
+    let journal = BatchJournal::new(
         store_directory(wiring).join("waiting.jsonl"),
         JOURNAL_BYTES_MAX,
     );
@@ -126,7 +126,7 @@ pub async fn run(
             .map_err(|error| error.to_string())
     };
     let store = AnyStore::from_location(place.clone(), wiring.clock_fn());
-    let owner = StoreOwner::new(
+    let owner = StoreService::new(
         store,
         place.to_string(),
         retention,
@@ -134,7 +134,7 @@ pub async fn run(
         wiring.clock_fn(),
         Arc::new(signer_of),
     );
-    let mut follower = Follower::default();
+    let mut follower = LedgerAndBusReader::default();
     tokio::select! {
         () = super::run_steps_until_shutdown(POLL_INTERVAL_MS, &(), async || follower.step(ledger, bus, &owner).await) => {}
         () = serve_queries(&owner, bus) => {}
@@ -143,7 +143,7 @@ pub async fn run(
     }
 }
 
-async fn serve_queries(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
+async fn serve_queries(owner: &StoreService<AnyStore>, bus: &JetStreamBus) {
     loop {
         match bus.subscribe_to_questions(QUERY_SUBJECT).await {
             Ok(questions) => {
@@ -160,10 +160,10 @@ async fn serve_queries(owner: &StoreOwner<AnyStore>, bus: &JetStreamBus) {
     }
 }
 
-async fn answer_query(owner: &StoreOwner<AnyStore>, asked: IncomingQuestion) {
-    let answer = match serde_json::from_slice::<Question>(&asked.text) {
+async fn answer_query(owner: &StoreService<AnyStore>, asked: IncomingQuestion) {
+    let answer = match serde_json::from_slice::<StoreRequest>(&asked.text) {
         Ok(question) => owner.answer(&question).await,
-        Err(error) => Answer::Failed {
+        Err(error) => StoreResponse::Failed {
             why: format!("this release does not support the request: {error}"),
         },
     };
@@ -173,7 +173,7 @@ async fn answer_query(owner: &StoreOwner<AnyStore>, asked: IncomingQuestion) {
     }
 }
 
-async fn prune_periodically(owner: &StoreOwner<AnyStore>) {
+async fn prune_periodically(owner: &StoreService<AnyStore>) {
     let mut hours = tokio::time::interval(PRUNE_INTERVAL);
     hours.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {

@@ -1,7 +1,7 @@
 //! Checks regularly whether the cluster accepts the actuator's credentials. Otherwise an actuator
 //! without actions would not notice that they are refused.
 
-use picket_core::ports::{PortError, PortResult, WorkReporter};
+use picket_core::ports::{HealthReporter, PortError, PortResult};
 use picket_kubernetes::KubernetesExecutor;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -16,7 +16,7 @@ pub struct WriteAccessReporter<R> {
     last_error: Mutex<Option<PortError>>,
 }
 
-impl<R: WorkReporter> WriteAccessReporter<R> {
+impl<R: HealthReporter> WriteAccessReporter<R> {
     /// Creates a reporter that assumes valid credentials until the first check.
     pub const fn new(reporter: R) -> Self {
         Self {
@@ -43,7 +43,7 @@ impl<R: WorkReporter> WriteAccessReporter<R> {
     }
 }
 
-impl<R: WorkReporter> WorkReporter for WriteAccessReporter<R> {
+impl<R: HealthReporter> HealthReporter for WriteAccessReporter<R> {
     fn record_step(&self, outcome: Result<(), &PortError>) {
         let last_error = self
             .last_error
@@ -62,7 +62,7 @@ mod tests {
     #[derive(Default)]
     struct RecordingReporter(Mutex<Vec<bool>>);
 
-    impl WorkReporter for &RecordingReporter {
+    impl HealthReporter for &RecordingReporter {
         fn record_step(&self, outcome: Result<(), &PortError>) {
             self.0.lock().unwrap().push(outcome.is_ok());
         }

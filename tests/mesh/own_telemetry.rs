@@ -54,16 +54,16 @@ fn record_metric_and_spans(exporter: &Exporter, spans: usize) {
 async fn collector_outage_drops_only_spans_over_the_queue_limit() {
     let (servers, address) = ScriptedServers::start().await;
     let exporter = Exporter::new(&address.to_string(), "picket-agent").unwrap();
-    servers.script().is_collector_down = true;
+    servers.lock_state().is_collector_down = true;
     record_metric_and_spans(&exporter, 10);
     exporter.export().await.unwrap_err();
     record_metric_and_spans(&exporter, 2041);
-    servers.script().is_collector_down = false;
+    servers.lock_state().is_collector_down = false;
     exporter.export().await.unwrap();
     exporter.export().await.unwrap();
 
     assert_eq!(servers.spans().len(), 2048);
-    let sent = servers.script().metrics.resource_metrics.pop().unwrap();
+    let sent = servers.lock_state().metrics.resource_metrics.pop().unwrap();
     let data = Vec::from_iter(
         sent.scope_metrics[0]
             .metrics
@@ -89,13 +89,13 @@ async fn gateway_ignores_own_telemetry_that_a_collector_forwards() {
     record_metric_and_spans(&exporter, 1);
     exporter.export().await.unwrap();
     let batches = || {
-        let (script, cluster) = (servers.script(), "east".into());
+        let (script, cluster) = (servers.lock_state(), "east".into());
         let (traces, _) = normalise_traces(&script.traces, &cluster, wall_clock());
         let (metrics, _) = normalise_metrics(&script.metrics, &cluster, wall_clock());
         (traces.len(), metrics.len())
     };
     assert_eq!(batches(), (0, 0));
-    servers.script().traces.resource_spans[0].resource = None;
-    servers.script().metrics.resource_metrics[0].resource = None;
+    servers.lock_state().traces.resource_spans[0].resource = None;
+    servers.lock_state().metrics.resource_metrics[0].resource = None;
     assert_eq!(batches(), (1, 1));
 }

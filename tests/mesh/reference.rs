@@ -66,7 +66,7 @@ async fn observe_phase_records_the_decision() {
 #[tokio::test(flavor = "multi_thread")]
 async fn assist_phase_acts_after_approval_despite_a_retired_model() {
     let run = start_with_oom_fault(&with_assist_phase(REFERENCE_CONFIG)).await;
-    run.servers.script().is_claude_retired = true;
+    run.servers.lock_state().is_claude_retired = true;
     let waiting = assert_assist_phase_asks_for_approval(&run).await;
     assert_approval_applies_the_change(&run, &waiting).await;
     collector_has_the_trace_and_metrics(&run).await;
@@ -195,7 +195,7 @@ async fn assert_assist_phase_asks_for_approval(run: &ReferenceRun) -> LedgerEntr
     );
     assert!(retired.contains("it serves claude-sonnet-4-5"), "{retired}");
     let question = run.wait_until("Slack has the question", async || {
-        let messages = run.servers.script().slack.clone();
+        let messages = run.servers.lock_state().slack.clone();
         messages
             .into_iter()
             .find(|message| message.contains(entry.id.as_str()))
@@ -243,7 +243,7 @@ async fn collector_has_the_trace_and_metrics(run: &ReferenceRun) {
             .iter()
             .any(|span| span.name == "diagnose")
     );
-    let metrics = format!("{:?}", run.servers.script().metrics);
+    let metrics = format!("{:?}", run.servers.lock_state().metrics);
     for role in [
         "gateway",
         "observer",

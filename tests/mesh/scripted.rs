@@ -46,7 +46,7 @@ impl ScriptedServers {
             .add_service(MetricsServiceServer::new(servers.clone()));
         let served = Json(json!({ "data": [{ "id": "claude-sonnet-4-5" }] }));
         let slack = async |State(servers): State<Self>, body: String| {
-            servers.script().slack.push(body);
+            servers.lock_state().slack.push(body);
             "ok"
         };
         let routes = Router::new()
@@ -61,12 +61,12 @@ impl ScriptedServers {
         )
     }
 
-    pub fn script(&self) -> MutexGuard<'_, ScriptedServerState> {
+    pub fn lock_state(&self) -> MutexGuard<'_, ScriptedServerState> {
         self.0.lock().unwrap()
     }
 
     pub fn spans(&self) -> Vec<Span> {
-        let resources = self.script().traces.resource_spans.clone();
+        let resources = self.lock_state().traces.resource_spans.clone();
         resources
             .into_iter()
             .flat_map(|one| one.scope_spans)
@@ -74,8 +74,8 @@ impl ScriptedServers {
             .collect()
     }
 
-    fn script_if_collector_is_up(&self) -> Result<MutexGuard<'_, ScriptedServerState>, Status> {
-        let script = Some(self.script()).filter(|script| !script.is_collector_down);
+    fn lock_state_if_collector_is_up(&self) -> Result<MutexGuard<'_, ScriptedServerState>, Status> {
+        let script = Some(self.lock_state()).filter(|script| !script.is_collector_down);
         script.ok_or_else(|| Status::unavailable("down"))
     }
 }
@@ -106,7 +106,7 @@ async fn handle_anthropic_request(
     State(servers): State<ScriptedServers>,
     Json(request): Json<Value>,
 ) -> Result<Json<Value>, StatusCode> {
-    if servers.script().is_claude_retired {
+    if servers.lock_state().is_claude_retired {
         return Err(StatusCode::NOT_FOUND);
     }
     let call =
@@ -128,7 +128,7 @@ impl TraceService for ScriptedServers {
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
         let sent = request.into_inner().resource_spans;
-        self.script_if_collector_is_up()?
+        self.lock_state_if_collector_is_up()?
             .traces
             .resource_spans
             .extend(sent);
@@ -143,7 +143,7 @@ impl MetricsService for ScriptedServers {
         request: Request<ExportMetricsServiceRequest>,
     ) -> Result<Response<ExportMetricsServiceResponse>, Status> {
         let sent = request.into_inner().resource_metrics;
-        self.script_if_collector_is_up()?
+        self.lock_state_if_collector_is_up()?
             .metrics
             .resource_metrics
             .extend(sent);

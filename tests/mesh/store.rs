@@ -12,7 +12,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::phase::Phase;
 use picket_core::ports::{AuditLog as _, Bus as _, Coordinator as _};
 use picket_sqlite::SqliteAuditLog;
-use picket_store::{Answer, Baselines, Question};
+use picket_store::{Baselines, StoreRequest, StoreResponse};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -89,7 +89,7 @@ async fn fills_and_uses_the_store(run: &DemoRun, database: &str) {
     let record = assert_reports_shadowed_actions(run, database).await;
     let service = record.incident.service.to_string();
     wait_for_output(run, &["db", "measures", &service], "container.memory").await;
-    assert_reports_grades(run, record.incident.id.as_str()).await;
+    assert_shadow_report_includes_adjudication(run, record.incident.id.as_str()).await;
     copies_audit_records(run, &record).await;
     finds_earlier_incidents(run, record.incident.id.as_str()).await;
     restarted_agents_use_baselines(run).await;
@@ -196,7 +196,7 @@ async fn assert_reports_shadowed_actions(run: &DemoRun, database: &str) -> Incid
         .unwrap()
 }
 
-async fn assert_reports_grades(run: &DemoRun, incident: &str) {
+async fn assert_shadow_report_includes_adjudication(run: &DemoRun, incident: &str) {
     assert!(stdout_of(run, &["shadow", "report"]).contains("precision: not known"));
     stdout_of(run, &["incident", "adjudicate", incident, "--correct"]);
     wait_for_output(
@@ -233,8 +233,9 @@ async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<
     let (agent, mut after) = (AgentKind::FinOps, None);
     loop {
         let answer =
-            connect_and_query_store(&load_wiring(run), &Question::Baselines { agent, after }).await;
-        let Answer::Baselines { services, next } = answer.ok()? else {
+            connect_and_query_store(&load_wiring(run), &StoreRequest::Baselines { agent, after })
+                .await;
+        let StoreResponse::Baselines { services, next } = answer.ok()? else {
             return None;
         };
         let is_wanted = |one: &Baselines| service.is_none_or(|service| *service == one.service);
@@ -287,7 +288,7 @@ async fn restarted_agents_use_baselines(run: &DemoRun) {
     let (agent, services) = (AgentKind::FinOps, vec![stored.clone()]);
     connect_and_query_store(
         &load_wiring(run),
-        &Question::PutBaselines { agent, services },
+        &StoreRequest::PutBaselines { agent, services },
     )
     .await
     .unwrap();

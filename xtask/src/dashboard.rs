@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use step::Step;
+use step::BuildStep;
 
 const UI_PACKAGE: &str = "picket-dashboard-ui";
 const WASM_FILE_STEM: &str = "picket_dashboard_ui";
@@ -39,7 +39,7 @@ pub fn build() -> Result<PathBuf> {
     if fs::read_to_string(dist.join(SOURCE_DIGEST_FILE)).is_ok_and(|made_from| made_from == wanted)
         && dist.join(format!("{WASM_FILE_STEM}_bg.wasm")).exists()
     {
-        Step::begin("dashboard page").done("up to date");
+        BuildStep::begin("dashboard page").done("up to date");
         return Ok(dist);
     }
     let toolchain = toolchain::find()?;
@@ -99,7 +99,7 @@ fn target_dir(root: &Path, given: Option<PathBuf>) -> PathBuf {
 }
 
 fn compile(root: &Path, target_dir: &Path, toolchain: &toolchain::Toolchain) -> Result<()> {
-    let step = Step::begin("compile the page to WebAssembly");
+    let step = BuildStep::begin("compile the page to WebAssembly");
     let mut cargo = toolchain.cargo();
     cargo
         .current_dir(root)
@@ -121,7 +121,7 @@ fn compile(root: &Path, target_dir: &Path, toolchain: &toolchain::Toolchain) -> 
 }
 
 fn generate_bindings(module: &Path, out: &Path) -> Result<()> {
-    let step = Step::begin("generate JavaScript bindings");
+    let step = BuildStep::begin("generate JavaScript bindings");
     let mut command = cargo();
     command
         .args(["run", "--locked", "--package", "xtask"])
@@ -132,7 +132,7 @@ fn generate_bindings(module: &Path, out: &Path) -> Result<()> {
 
 /// Shrinks the module with `wasm-opt` if it is installed; the page also works without this step.
 fn shrink_wasm_module(module: &Path) -> Result<()> {
-    let step = Step::begin("shrink the page");
+    let step = BuildStep::begin("shrink the page");
     if Command::new("wasm-opt")
         .arg("--version")
         .output()

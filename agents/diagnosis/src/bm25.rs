@@ -60,7 +60,7 @@ impl Bm25 {
 
     /// Scores a text that is not in the index, using the index's term statistics.
     #[must_use]
-    pub fn score_of(&self, query: &str, text: &str) -> f64 {
+    pub fn score_unindexed_text(&self, query: &str, text: &str) -> f64 {
         let words = split_into_terms(text);
         let score = |word: String| {
             let count = words.iter().filter(|other| **other == word).count() as u32;
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn weighs_rare_terms_and_matches_plurals() {
+    fn rare_terms_score_higher_and_plurals_match() {
         let index = Bm25::new([
             "the volume fills up",
             "the pod restarts, the pod waits",
@@ -109,9 +109,11 @@ mod tests {
         let scores = index.scores("pod memory");
         assert!(scores[2] > scores[1] && scores[1] > scores[0]);
         assert!(
-            (index.score_of("pod memory", "the pod is killed for memory") - scores[2]).abs() < 1e-9
+            (index.score_unindexed_text("pod memory", "the pod is killed for memory") - scores[2])
+                .abs()
+                < 1e-9
         );
-        assert!(index.score_of("pod", "nothing").abs() < 1e-9);
+        assert!(index.score_unindexed_text("pod", "nothing").abs() < 1e-9);
         assert!(Bm25::new([]).scores("x").is_empty());
     }
 }

@@ -7,7 +7,7 @@ use crate::circumstances::{
     reason_to_wait, unsupported_workload_kind_reason, warnings_for_approver,
 };
 use crate::experience::{describe_post_mortem, find_post_mortem, reject_repeated_failure};
-use crate::intervals::window_ms;
+use crate::intervals::window_for_reports_ms;
 use crate::obstacle::{may_stop_all_pods, why_remedy_would_fail};
 use crate::rank::rank_services;
 use crate::reason::{ScoredCause, cause_description, score_all_causes};
@@ -290,7 +290,9 @@ impl EvidenceEngine {
     /// stable.
     fn without_stale_anomalies(&self, incident: &Incident, context: &DiagnosisContext) -> Incident {
         let mut fresh = incident.clone();
-        let ttl_ms = |a: &Anomaly| window_ms(self.settings.evidence_ttl_ms, 3, &a.service, context);
+        let ttl_ms = |a: &Anomaly| {
+            window_for_reports_ms(self.settings.evidence_ttl_ms, 3, &a.service, context)
+        };
         let measured = incident
             .anomalies
             .iter()

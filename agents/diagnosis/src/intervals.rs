@@ -10,7 +10,7 @@ const CONTAINER_SAMPLE_INTERVAL_MS: i64 = 20_000;
 
 /// Returns the time that `reports` samples of the service's container metrics take, but at least
 /// `least_ms`.
-pub(crate) fn container_window_ms(
+pub(crate) fn window_for_container_samples_ms(
     least_ms: i64,
     reports: i64,
     service: &ServiceId,
@@ -26,7 +26,7 @@ pub(crate) fn container_window_ms(
 }
 
 /// Returns `reports` times the service's reporting interval, but at least `least_ms`.
-pub(crate) fn window_ms(
+pub(crate) fn window_for_reports_ms(
     least_ms: i64,
     reports: i64,
     service: &ServiceId,

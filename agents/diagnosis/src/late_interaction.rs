@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const QUERY_TOKENS_MAX: usize = 32;
 
 /// The tokens of every passage, and how many passages contain each token.
-pub struct LateInteraction {
+pub struct LateInteractionIndex {
     passages: Vec<TokenVectors>,
     passages_with: BTreeMap<u32, usize>,
 }
@@ -20,7 +20,7 @@ pub struct WeightedQuery {
     weights: Vec<f32>,
 }
 
-impl LateInteraction {
+impl LateInteractionIndex {
     /// Builds the index. Passages are identified by their index in `passages`.
     pub fn new(passages: Vec<TokenVectors>) -> Self {
         let mut passages_with = BTreeMap::new();
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn a_rare_token_counts_more_than_a_frequent_one() {
-        let late = LateInteraction::new(
+        let late = LateInteractionIndex::new(
             ["pod memory", "pod disk", "pod network", ""]
                 .map(embed_test_tokens)
                 .to_vec(),
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn long_query_uses_rarest_tokens() {
-        let late = LateInteraction::new(vec![embed_test_tokens("pod"); 3]);
+        let late = LateInteractionIndex::new(vec![embed_test_tokens("pod"); 3]);
         let long: String = (0..2 * QUERY_TOKENS_MAX)
             .map(|n| format!("pod w{n} "))
             .collect();

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn classifies_words_by_form() {
+    fn recognises_numbers_and_identifiers() {
         for word in [
             "65%", ">=65%", "15m", "0.05s", "24h", "99th", "v1.8.2", "-5", "10,000", "7.0", "9000",
             ">10ms", "500m",

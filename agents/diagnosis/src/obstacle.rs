@@ -7,7 +7,7 @@ use picket_core::precondition::MEMORY_MIN_BYTES;
 
 const MIB: f64 = 1_048_576.0;
 /// Two values of a memory limit count as equal if their relative difference is at most this.
-const LIMIT_TOLERANCE: f64 = 0.01;
+const MEMORY_LIMIT_RELATIVE_TOLERANCE: f64 = 0.01;
 
 /// Returns the container that was OOM-killed: the one that the symptom names, or else the only one
 /// with a memory limit.
@@ -84,7 +84,7 @@ fn describe_mistyped_limit(limit: f64) -> Option<String> {
 }
 
 fn describe_overridden_limit(limit: f64, given: f64) -> Option<String> {
-    ((given - limit).abs() > LIMIT_TOLERANCE * limit).then(|| {
+    ((given - limit).abs() > MEMORY_LIMIT_RELATIVE_TOLERANCE * limit).then(|| {
         let (given, limit) = (given / MIB, limit / MIB);
         format!(
             "its pods have a memory limit of {given:.0} MiB but the workload specifies {limit:.0} \
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
     use picket_core::ports::ContainerRole;
 
-    fn obstacle_text(readings: &Readings, named: Option<&str>) -> String {
+    fn why_raising_limit_would_fail(readings: &Readings, named: Option<&str>) -> String {
         why_remedy_would_fail(Cause::MemoryLimitTooLow, readings, named).unwrap_or_default()
     }
 
@@ -119,12 +119,14 @@ mod tests {
             ..Readings::default()
         };
         assert_eq!(
-            obstacle_text(&limit(0.5), None),
+            why_raising_limit_would_fail(&limit(0.5), None),
             "its memory limit of 500m is 0.5 bytes, which looks like a typo: 500M or 500Mi was \
              probably meant"
         );
-        assert!(obstacle_text(&limit(512.0), None).contains("512Mi was probably meant"));
-        assert_eq!(obstacle_text(&limit(64.0 * MIB), None), "");
+        assert!(
+            why_raising_limit_would_fail(&limit(512.0), None).contains("512Mi was probably meant")
+        );
+        assert_eq!(why_raising_limit_would_fail(&limit(64.0 * MIB), None), "");
     }
 
     #[test]
@@ -134,14 +136,14 @@ mod tests {
             memory_limit_in_pods_bytes: Some(mib * MIB),
             ..Readings::default()
         };
-        assert!(obstacle_text(&pods(16.0), None).starts_with(
+        assert!(why_raising_limit_would_fail(&pods(16.0), None).starts_with(
             "its pods have a memory limit of 16 MiB but the workload specifies 256 MiB"
         ));
-        assert_eq!(obstacle_text(&pods(256.0), None), "");
+        assert_eq!(why_raising_limit_would_fail(&pods(256.0), None), "");
     }
 
     #[test]
-    fn needs_to_know_killed_container() {
+    fn raising_memory_limit_requires_known_killed_container() {
         let container = |name: &str, limit: Option<f64>| ContainerReading {
             name: name.to_owned(),
             role: ContainerRole::Main,
@@ -151,10 +153,17 @@ mod tests {
             containers: vec![container("proxy", proxy), container("cart", Some(256.0))],
             ..Readings::default()
         };
-        assert!(obstacle_text(&with(Some(64.0)), None).contains("it is unknown which one"));
-        assert_eq!(obstacle_text(&with(Some(64.0)), Some("proxy")), "");
         assert!(
-            obstacle_text(&with(Some(64.0)), Some("other")).contains("it is unknown which one")
+            why_raising_limit_would_fail(&with(Some(64.0)), None)
+                .contains("it is unknown which one")
+        );
+        assert_eq!(
+            why_raising_limit_would_fail(&with(Some(64.0)), Some("proxy")),
+            ""
+        );
+        assert!(
+            why_raising_limit_would_fail(&with(Some(64.0)), Some("other"))
+                .contains("it is unknown which one")
         );
         assert_eq!(
             killed_container(&with(None), None).unwrap().name,

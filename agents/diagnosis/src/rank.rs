@@ -5,7 +5,7 @@
 //! calls another slow one is probably its victim. Services that deviated first or were changed
 //! shortly before get a bonus.
 
-use crate::intervals::window_ms;
+use crate::intervals::window_for_reports_ms;
 use crate::signs::{is_local_symptom, latest_change_before};
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
@@ -104,7 +104,7 @@ pub fn rank_services(incident: &Incident, context: &DiagnosisContext) -> Vec<Ran
             }
             if let (Some(first), Some(earliest)) = (onset.get(service), earliest) {
                 let late = first.since_ms(earliest) as f64
-                    / window_ms(ONSET_BONUS_DECAY_MS, 3, service, context) as f64;
+                    / window_for_reports_ms(ONSET_BONUS_DECAY_MS, 3, service, context) as f64;
                 score += EARLIEST_ONSET_BONUS * (1.0 - late).max(0.0);
                 if late <= 0.0 {
                     reasons.push("it was the first to deviate".to_owned());

@@ -3,8 +3,8 @@
 
 use crate::rank::RankedService;
 use crate::signs::{
-    Observation, Sign, SignEvaluator, callees_of, callers_of, is_independent_of_request_metrics,
-    symptom_description,
+    DiagnosticSign, DiagnosticSignEvaluator, Observation, callees_of, callers_of,
+    is_independent_of_request_metrics, symptom_description,
 };
 use crate::weights::{self, CauseProfile, cause_profile};
 use picket_core::anomaly::Symptom;
@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of services to examine, best ranked first. In a large outage, more
 /// would only take more time.
-const SERVICES_MAX: usize = 24;
+const EXAMINED_SERVICES_MAX: usize = 24;
 /// Observations with a smaller log-odds weight are not listed as evidence.
 const EVIDENCE_WEIGHT_MIN: f64 = 0.1;
 
@@ -88,10 +88,10 @@ pub fn score_all_causes(
         .collect();
     let mut weighed = Vec::new();
     let mut reach = BTreeMap::new();
-    for place in ranked.iter().take(SERVICES_MAX) {
+    for place in ranked.iter().take(EXAMINED_SERVICES_MAX) {
         let service = &place.service;
-        let observer = SignEvaluator::new(service, incident, context);
-        let mut answers: BTreeMap<Sign, Observation> = BTreeMap::new();
+        let observer = DiagnosticSignEvaluator::new(service, incident, context);
+        let mut answers: BTreeMap<DiagnosticSign, Observation> = BTreeMap::new();
         let near = ServiceNeighbourhood {
             callers: callers_of(service, incident, context),
             callees: callees_of(service, incident, context),
@@ -157,15 +157,15 @@ fn failed_node(service: &ServiceId, incident: &Incident) -> Option<String> {
 fn score_cause_on_service<'a>(
     cause: Cause,
     place: &'a RankedService,
-    observer: &SignEvaluator<'a>,
-    answers: &mut BTreeMap<Sign, Observation>,
+    observer: &DiagnosticSignEvaluator<'a>,
+    answers: &mut BTreeMap<DiagnosticSign, Observation>,
     shown: &BTreeSet<(&ServiceId, Symptom)>,
     near: &ServiceNeighbourhood,
     context: &DiagnosisContext,
 ) -> Option<ScoredCause> {
     let service = &place.service;
     let profile = cause_profile(cause);
-    let mut answer = |sign: Sign| {
+    let mut answer = |sign: DiagnosticSign| {
         answers
             .entry(sign)
             .or_insert_with(|| observer.observe(sign))
@@ -223,7 +223,7 @@ fn score_cause_on_service<'a>(
     if score < weights::UNKNOWN_CAUSE_SCORE - 7.0 {
         return None;
     }
-    let key = key_symptoms(profile, service, shown);
+    let key = symptoms_supporting_cause(profile, service, shown);
     evidence.sort_by(|a, b| b.weight.abs().total_cmp(&a.weight.abs()));
     Some(ScoredCause {
         cause,
@@ -239,7 +239,10 @@ fn score_cause_on_service<'a>(
 
 /// Returns the summary of the strongest observation that supports the cause, excluding those
 /// inferred from the call graph. On a tie, the first one wins.
-fn main_reason(profile: &CauseProfile, answers: &BTreeMap<Sign, Observation>) -> Option<String> {
+fn main_reason(
+    profile: &CauseProfile,
+    answers: &BTreeMap<DiagnosticSign, Observation>,
+) -> Option<String> {
     use EvidenceSource::{Anomaly, Change, Facts};
     profile
         .rows
@@ -253,7 +256,7 @@ fn main_reason(profile: &CauseProfile, answers: &BTreeMap<Sign, Observation>) ->
         .map(|(_, seen)| seen.summary.clone())
 }
 
-fn key_symptoms(
+fn symptoms_supporting_cause(
     profile: &CauseProfile,
     service: &ServiceId,
     shown: &BTreeSet<(&ServiceId, Symptom)>,
@@ -261,10 +264,12 @@ fn key_symptoms(
     let mut key = BTreeSet::new();
     for sign in profile.key.iter().flat_map(|group| group.iter()) {
         let of_sign: &[Symptom] = match sign {
-            Sign::Shows(symptom) => std::slice::from_ref(symptom),
-            Sign::TrafficAbove => &[Symptom::TrafficHigh],
-            Sign::CpuNearLimit => &[Symptom::CpuHigh],
-            Sign::Degraded | Sign::CallersSlow => &[Symptom::LatencyHigh, Symptom::ErrorRateHigh],
+            DiagnosticSign::Shows(symptom) => std::slice::from_ref(symptom),
+            DiagnosticSign::TrafficAbove => &[Symptom::TrafficHigh],
+            DiagnosticSign::CpuNearLimit => &[Symptom::CpuHigh],
+            DiagnosticSign::Degraded | DiagnosticSign::CallersSlow => {
+                &[Symptom::LatencyHigh, Symptom::ErrorRateHigh]
+            }
             _ => &[],
         };
         key.extend(

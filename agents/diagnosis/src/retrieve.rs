@@ -8,7 +8,7 @@ use crate::semantic_index::{PassageToDocumentMap, SemanticIndex, z_scores_with_m
 use crate::team::{FoundPassage, QuantisedVector, TeamLibrary};
 use picket_core::ids::DocumentId;
 use picket_core::knowledge::{Document, Passage};
-use picket_core::ports::{Embedder, PairScorer, PortError, PortResult};
+use picket_core::ports::{Embedder, PassageReranker, PortError, PortResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ const QUERY_MAX_CHARS: usize = 1000;
 /// Maximum number of passages of one document in a result. Otherwise one document could fill the
 /// result and hide others that support a remedy.
 const PASSAGES_PER_DOCUMENT_MAX: usize = 2;
-/// Number of top passages that the [`PairScorer`] reranks. Each takes a few milliseconds.
+/// Number of top passages that the [`PassageReranker`] reranks. Each takes a few milliseconds.
 const RERANKED_PASSAGES_MAX: usize = 24;
 
 /// Compares the query with single passages.
@@ -39,7 +39,7 @@ pub struct Retriever {
     /// sections.
     words: Bm25,
     passage_index: PassageIndex,
-    scorer: Option<Arc<dyn PairScorer>>,
+    scorer: Option<Arc<dyn PassageReranker>>,
     team: Option<Arc<dyn TeamLibrary>>,
 }
 
@@ -105,7 +105,7 @@ impl Retriever {
 
     /// Sets the scorer that reranks the top passages of each search.
     #[must_use]
-    pub fn with_reranker(self, scorer: Arc<dyn PairScorer>) -> Self {
+    pub fn with_reranker(self, scorer: Arc<dyn PassageReranker>) -> Self {
         Self {
             scorer: Some(scorer),
             ..self
@@ -225,7 +225,7 @@ impl Retriever {
         near: (f64, f64),
     ) -> f64 {
         let text = found.passage.text_to_index(&found.title);
-        let score = self.words.score_of(query, &text);
+        let score = self.words.score_unindexed_text(query, &text);
         // The standard deviation is 0 if no built-in document contains a word of the query.
         let words = if of_documents.1 > 0.0 {
             z_score(score, of_documents)
@@ -237,7 +237,7 @@ impl Retriever {
             asked.zip(found.passage.embedding.as_ref()),
         ) {
             (PassageIndex::Words(passages), _) => {
-                words + z_score(passages.score_of(query, &text), near)
+                words + z_score(passages.score_unindexed_text(query, &text), near)
             }
             (PassageIndex::Semantic(_), Some((asked, own))) => {
                 words + 2.0 * z_score(own.cosine(asked), near)
@@ -246,11 +246,11 @@ impl Retriever {
         }
     }
 
-    /// Adds the [`PairScorer`]'s normalised scores to the scores of the top passages. All other
+    /// Adds the [`PassageReranker`]'s normalised scores to the scores of the top passages. All other
     /// passages get its lowest score.
     fn rerank(
         &self,
-        scorer: &dyn PairScorer,
+        scorer: &dyn PassageReranker,
         query: &str,
         order: &[usize],
         team: &[FoundPassage],
@@ -364,7 +364,7 @@ mod tests {
         asked: Mutex<Vec<usize>>,
     }
 
-    impl PairScorer for MockScorer {
+    impl PassageReranker for MockScorer {
         fn score(&self, _: &str, passages: &[&str]) -> PortResult<Vec<f32>> {
             self.asked.lock().unwrap().push(passages.len());
             Ok(passages

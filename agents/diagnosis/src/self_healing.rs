@@ -1,7 +1,7 @@
 //! Recognises self-healing incidents. Picket must not act on these, even if their cause is clear.
 
 use crate::engine::EngineSettings;
-use crate::intervals::{reporting_interval_ms, window_ms};
+use crate::intervals::{reporting_interval_ms, window_for_reports_ms};
 use crate::signs::{
     SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS, is_independent_of_request_metrics,
     latest_change_before,
@@ -17,34 +17,34 @@ use picket_core::severity::has_impact;
 
 /// Errors and latency count as recovering once they fall below this share of the last minute's
 /// peak.
-const RECEDING_SHARE_OF_PEAK: f64 = 0.65;
-/// Replaces `RECEDING_SHARE_OF_PEAK` for the errors of a service with a long reporting interval.
+const RECOVERING_SHARE_OF_PEAK: f64 = 0.65;
+/// Replaces `RECOVERING_SHARE_OF_PEAK` for the errors of a service with a long reporting interval.
 /// They are compared over at least three minutes, so they are less noisy.
-const RECEDING_SHARE_OF_PEAK_LONG_INTERVAL: f64 = 0.75;
+const RECOVERING_SHARE_OF_PEAK_IF_REPORTS_ARE_RARE: f64 = 0.75;
 /// A reporting interval of at least this length counts as long.
 const LONG_REPORTING_INTERVAL_MS: i64 = 10_000;
 /// Load counts as falling once it is below this share of the last minute's peak.
-const LOAD_FALLING_SHARE: f64 = 0.9;
+const FALLING_LOAD_SHARE_OF_PEAK: f64 = 0.9;
 /// Time after a rollout in which a crash loop may still end by itself.
-const CRASH_GRACE_MS: i64 = 30_000;
+const CRASH_LOOP_GRACE_AFTER_ROLLOUT_MS: i64 = 30_000;
 /// Picket waits for a service to recover by itself only while its rollout is younger than this, or
-/// than `RECEDING_WAIT_REPORTS` reporting intervals. Caches may take ten minutes to fill, and an
+/// than `RECOVERY_WAIT_REPORTING_INTERVALS` reporting intervals. Caches may take ten minutes to fill, and an
 /// incident stays open for a few reports after the recovery.
-const RECEDING_WAIT_MAX_MS: i64 = 90_000;
-/// Replaces `RECEDING_WAIT_MAX_MS` for a service with a long reporting interval.
-const RECEDING_WAIT_MAX_LONG_INTERVAL_MS: i64 = 1_000_000;
-const RECEDING_WAIT_REPORTS: i64 = 20;
+const RECOVERY_WAIT_MAX_MS: i64 = 90_000;
+/// Replaces `RECOVERY_WAIT_MAX_MS` for a service with a long reporting interval.
+const RECOVERY_WAIT_MAX_IF_REPORTS_ARE_RARE_MS: i64 = 1_000_000;
+const RECOVERY_WAIT_REPORTING_INTERVALS: i64 = 20;
 /// An incident counts as ended after this many reports without impact.
 const HEALTHY_REPORTS_TO_END_INCIDENT: i64 = 2;
 /// Minimum number of reports before a rollout can be blamed. The trend compares the last two
 /// reports with earlier ones, the first of which still include the old pods.
-const ROLLOUT_GRACE_REPORTS: i64 = 7;
+const REPORTS_BEFORE_BLAMING_ROLLOUT: i64 = 7;
 /// Minimum age of a rollout before it can be blamed, for a service with a long reporting interval.
 /// A cache that fills slowly shows no trend before then.
-const ROLLOUT_GRACE_LONG_INTERVAL_MS: i64 = 180_000;
+const ROLLOUT_GRACE_IF_REPORTS_ARE_RARE_MS: i64 = 180_000;
 /// Minimum duration of high load before it can be blamed, for a service with a long reporting
 /// interval. A load peak takes minutes to pass, however often the service reports.
-const SUSTAINED_LOAD_LONG_INTERVAL_MS: i64 = 400_000;
+const SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS: i64 = 400_000;
 /// Load below this multiple of the usual load no longer counts as a surge.
 const SURGE_RATIO_MIN: f64 = 1.2;
 
@@ -61,9 +61,9 @@ pub fn self_healing_reason(
         return None;
     }
     symptoms_ended_reason(incident, context, settings)
-        .or_else(|| transient_load_reason(incident, context, leading))
-        .or_else(|| settling_rollout_reason(incident, context, leading, settings))
-        .or_else(|| receding_impact_reason(incident, context, leading))
+        .or_else(|| reason_to_wait_for_load_to_fall(incident, context, leading))
+        .or_else(|| reason_to_wait_for_recent_rollout(incident, context, leading, settings))
+        .or_else(|| reason_to_wait_for_recovery(incident, context, leading))
 }
 
 /// Returns a reason to wait if no symptom was seen recently. Ignores OOM kills and crash loops,
@@ -102,7 +102,7 @@ fn symptoms_ended_reason(
     let quiet_ms = context.now.since_ms(newest.last_seen);
     (has_reported
         && quiet_ms
-            > window_ms(
+            > window_for_reports_ms(
                 settings.fading_ms,
                 HEALTHY_REPORTS_TO_END_INCIDENT,
                 &newest.service,
@@ -112,7 +112,7 @@ fn symptoms_ended_reason(
 }
 
 /// Returns a reason to wait if the increased load is harmless or already falling.
-fn transient_load_reason(
+fn reason_to_wait_for_load_to_fall(
     incident: &Incident,
     context: &DiagnosisContext,
     leading: Option<Cause>,
@@ -146,7 +146,7 @@ fn transient_load_reason(
     if let Some(of_peak) = readings
         .receding
         .request_rate
-        .filter(|share| *share < LOAD_FALLING_SHARE)
+        .filter(|share| *share < FALLING_LOAD_SHARE_OF_PEAK)
     {
         return Some(format!(
             "the load on {name} is falling: it is at {:.0} % of its recent peak",
@@ -155,13 +155,13 @@ fn transient_load_reason(
     }
     let since_ms = context.now.since_ms(loaded.onset);
     let least_ms = if reports_rarely(&loaded.service, context) {
-        SUSTAINED_LOAD_LONG_INTERVAL_MS
+        SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS
     } else {
         SUSTAINED_TRAFFIC_MIN_MS
     };
     (leading.is_some()
         && since_ms
-            < window_ms(
+            < window_for_reports_ms(
                 least_ms,
                 SUSTAINED_TRAFFIC_MIN_REPORTS,
                 &loaded.service,
@@ -177,7 +177,7 @@ fn transient_load_reason(
 
 /// Returns a reason to wait if a rollout is so recent that unavailable pods and a few errors are
 /// normal.
-fn settling_rollout_reason(
+fn reason_to_wait_for_recent_rollout(
     incident: &Incident,
     context: &DiagnosisContext,
     leading: Option<Cause>,
@@ -190,17 +190,18 @@ fn settling_rollout_reason(
         return None;
     }
     incident.services.iter().find_map(|service| {
-        let reported_ms = |least_ms, reports| window_ms(least_ms, reports, service, context);
+        let reported_ms =
+            |least_ms, reports| window_for_reports_ms(least_ms, reports, service, context);
         let least_ms = if reports_rarely(service, context) {
             settings
                 .rollout_grace_ms
-                .max(ROLLOUT_GRACE_LONG_INTERVAL_MS)
+                .max(ROLLOUT_GRACE_IF_REPORTS_ARE_RARE_MS)
         } else {
             settings.rollout_grace_ms
         };
         let longest_ms = reported_ms(
             settings.rollout_settles_ms.max(least_ms),
-            ROLLOUT_GRACE_REPORTS,
+            REPORTS_BEFORE_BLAMING_ROLLOUT,
         );
         let change = latest_change_before(
             service,
@@ -216,8 +217,10 @@ fn settling_rollout_reason(
         let grace_ms = match (moving, symptoms.contains(&Symptom::CrashLoop)) {
             (true, _) => reported_ms(settings.rollout_settles_ms, 1),
             // A container that does not start will not get better with time.
-            (false, true) => settings.rollout_grace_ms.min(CRASH_GRACE_MS),
-            (false, false) => reported_ms(least_ms, ROLLOUT_GRACE_REPORTS),
+            (false, true) => settings
+                .rollout_grace_ms
+                .min(CRASH_LOOP_GRACE_AFTER_ROLLOUT_MS),
+            (false, false) => reported_ms(least_ms, REPORTS_BEFORE_BLAMING_ROLLOUT),
         };
         (age_ms < grace_ms).then(|| {
             format!(
@@ -231,7 +234,7 @@ fn settling_rollout_reason(
 
 /// Returns a reason to wait if errors or latency are falling after a recent rollout, as they do
 /// while caches fill and pods become ready.
-fn receding_impact_reason(
+fn reason_to_wait_for_recovery(
     incident: &Incident,
     context: &DiagnosisContext,
     leading: Option<Cause>,
@@ -241,11 +244,16 @@ fn receding_impact_reason(
     }
     incident.services.iter().find_map(|service| {
         let least_ms = if reports_rarely(service, context) {
-            RECEDING_WAIT_MAX_LONG_INTERVAL_MS
+            RECOVERY_WAIT_MAX_IF_REPORTS_ARE_RARE_MS
         } else {
-            RECEDING_WAIT_MAX_MS
+            RECOVERY_WAIT_MAX_MS
         };
-        let within_ms = window_ms(least_ms, RECEDING_WAIT_REPORTS, service, context);
+        let within_ms = window_for_reports_ms(
+            least_ms,
+            RECOVERY_WAIT_REPORTING_INTERVALS,
+            service,
+            context,
+        );
         latest_change_before(
             service,
             ChangeKind::Deployment,
@@ -253,7 +261,11 @@ fn receding_impact_reason(
             within_ms,
             context,
         )?;
-        let shares = remaining_impact(service, has_errors_and_is_slow(service, incident), context);
+        let shares = impact_shares_and_recovery_thresholds(
+            service,
+            error_and_latency_flags(service, incident),
+            context,
+        );
         let recedes = shares
             .iter()
             .all(|(share, receded)| share.is_some_and(|share| share < *receded));
@@ -291,14 +303,14 @@ pub(crate) fn manual_rollback_reason(
             .iter()
             .any(|a| a.peer.as_ref() == Some(service) && a.symptom == symptom)
     };
-    let harm = match has_errors_and_is_slow(service, incident) {
+    let harm = match error_and_latency_flags(service, incident) {
         (false, false) => (
             complaint(Symptom::DependencyErrorsHigh),
             complaint(Symptom::DependencyLatencyHigh),
         ),
         own => own,
     };
-    let shares = remaining_impact(service, harm, context);
+    let shares = impact_shares_and_recovery_thresholds(service, harm, context);
     let lasts = shares
         .iter()
         .any(|(share, receded)| share.is_some_and(|share| share >= *receded));
@@ -328,7 +340,7 @@ fn reports_rarely(service: &ServiceId, context: &DiagnosisContext) -> bool {
 }
 
 /// Returns whether the service fails requests, and whether it is slow.
-fn has_errors_and_is_slow(service: &ServiceId, incident: &Incident) -> (bool, bool) {
+fn error_and_latency_flags(service: &ServiceId, incident: &Incident) -> (bool, bool) {
     let shown = incident.symptoms_of(service);
     (
         shown.contains(&Symptom::ErrorRateHigh),
@@ -338,7 +350,7 @@ fn has_errors_and_is_slow(service: &ServiceId, incident: &Incident) -> (bool, bo
 
 /// Returns one pair for errors and one for latency, if the service has that symptom: the current
 /// level as a share of its peak, and the share below which the service counts as recovering.
-fn remaining_impact(
+fn impact_shares_and_recovery_thresholds(
     service: &ServiceId,
     (fails, is_slow): (bool, bool),
     context: &DiagnosisContext,
@@ -347,14 +359,14 @@ fn remaining_impact(
     let errors = (
         readings.and_then(|r| r.receding.errors),
         if reports_rarely(service, context) {
-            RECEDING_SHARE_OF_PEAK_LONG_INTERVAL
+            RECOVERING_SHARE_OF_PEAK_IF_REPORTS_ARE_RARE
         } else {
-            RECEDING_SHARE_OF_PEAK
+            RECOVERING_SHARE_OF_PEAK
         },
     );
     let latency = (
         readings.and_then(|r| r.receding.latency),
-        RECEDING_SHARE_OF_PEAK,
+        RECOVERING_SHARE_OF_PEAK,
     );
     fails
         .then_some(errors)

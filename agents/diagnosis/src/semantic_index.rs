@@ -1,7 +1,7 @@
 //! Compares the meaning of a query with the passages: first by the cosine of embeddings over all
 //! passages, then by late interaction on the passages of the best documents.
 
-use crate::late_interaction::LateInteraction;
+use crate::late_interaction::LateInteractionIndex;
 use crate::retrieve::{mean_and_deviation, z_scores};
 use picket_core::ports::{Embedder, Embedding, PortError, PortResult};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const PASSAGES_PER_CANDIDATE_MAX: usize = 6;
 pub struct SemanticIndex {
     embedder: Arc<dyn Embedder>,
     vectors: Vec<Vec<f32>>,
-    late: LateInteraction,
+    late: LateInteractionIndex,
 }
 
 /// Maps passages to documents. The passages of a document are adjacent, and
@@ -46,7 +46,7 @@ impl SemanticIndex {
         Ok(Self {
             embedder,
             vectors,
-            late: LateInteraction::new(tokens),
+            late: LateInteractionIndex::new(tokens),
         })
     }
 

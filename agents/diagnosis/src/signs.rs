@@ -16,7 +16,7 @@ pub use rollouts::{
 };
 pub use traffic::{SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS};
 
-use crate::intervals::window_ms;
+use crate::intervals::window_for_reports_ms;
 pub use crate::reach::{callees_of, callers_of};
 use crate::words::describe_expiry;
 pub use crate::words::{describe_idle_time, describe_measured_and_usual, symptom_description};
@@ -32,7 +32,7 @@ pub(crate) const SERIOUS_FINDING_SCORE: f64 = 5.0;
 
 /// A condition of a service that counts as evidence for or against a cause.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Sign {
+pub enum DiagnosticSign {
     Shows(Symptom),
     /// Its requests are slow or fail, according to its own metrics or its callers'.
     Degraded,
@@ -124,7 +124,7 @@ pub const fn is_independent_of_request_metrics(symptom: Symptom) -> bool {
 /// Determines which [`Sign`]s, such as a recent rollout, are present for one service in an
 /// incident.
 #[derive(Debug)]
-pub struct SignEvaluator<'a> {
+pub struct DiagnosticSignEvaluator<'a> {
     incident: &'a Incident,
     context: &'a DiagnosisContext,
     service: &'a ServiceId,
@@ -133,7 +133,7 @@ pub struct SignEvaluator<'a> {
     related: BTreeSet<ServiceId>,
 }
 
-impl<'a> SignEvaluator<'a> {
+impl<'a> DiagnosticSignEvaluator<'a> {
     #[must_use]
     pub fn new(
         service: &'a ServiceId,
@@ -169,7 +169,7 @@ impl<'a> SignEvaluator<'a> {
             .filter(move |a| &a.service == service)
     }
 
-    fn own_anomaly(&self, symptom: Symptom) -> Option<&'a Anomaly> {
+    fn earliest_anomaly_with_symptom(&self, symptom: Symptom) -> Option<&'a Anomaly> {
         // Ignore the anomaly if the latest metrics show no full connection pool. An anomaly stays
         // reported for two measurement windows after its cause has ended.
         if symptom == Symptom::ConnectionsSaturated
@@ -199,40 +199,42 @@ impl<'a> SignEvaluator<'a> {
             .min()
     }
 
-    fn window_ms(&self, least_ms: i64, reports: i64) -> i64 {
-        window_ms(least_ms, reports, self.service, self.context)
+    fn window_for_reports_ms(&self, least_ms: i64, reports: i64) -> i64 {
+        window_for_reports_ms(least_ms, reports, self.service, self.context)
     }
 
     #[must_use]
-    pub fn observe(&self, sign: Sign) -> Observation {
+    pub fn observe(&self, sign: DiagnosticSign) -> Observation {
         match sign {
-            Sign::Shows(symptom) => self.observe_symptom(symptom),
-            Sign::Degraded => self.observe_degradation(),
-            Sign::CallersComplain => self.observe_slow_or_failing_inbound_calls(),
-            Sign::CallersSlow => self.observe_slow_inbound_calls(),
-            Sign::Unmeasured => self.observe_missing_request_metrics(),
-            Sign::RequestsWait => self.observe_requests_waiting(),
-            Sign::OneNodeOnly => self.observe_full_pools_on_one_node(),
-            Sign::CalleeUnhealthy => self.observe_unhealthy_callee(),
-            Sign::OwnResourceProblem => self.observe_own_resource_problem(),
-            Sign::KnownPeer => self.observe_monitored_workload(),
-            Sign::RolloutJustBefore => {
+            DiagnosticSign::Shows(symptom) => self.observe_symptom(symptom),
+            DiagnosticSign::Degraded => self.observe_degradation(),
+            DiagnosticSign::CallersComplain => self.observe_slow_or_failing_inbound_calls(),
+            DiagnosticSign::CallersSlow => self.observe_slow_inbound_calls(),
+            DiagnosticSign::Unmeasured => self.observe_missing_request_metrics(),
+            DiagnosticSign::RequestsWait => self.observe_requests_waiting(),
+            DiagnosticSign::OneNodeOnly => self.observe_full_pools_on_one_node(),
+            DiagnosticSign::CalleeUnhealthy => self.observe_unhealthy_callee(),
+            DiagnosticSign::OwnResourceProblem => self.observe_own_resource_problem(),
+            DiagnosticSign::KnownPeer => self.observe_monitored_workload(),
+            DiagnosticSign::RolloutJustBefore => {
                 self.observe_rollout_before_harm(SUSPICIOUS_ROLLOUT_AGE_MAX_MS)
             }
-            Sign::RolloutRecent => self.observe_rollout_before_harm(RECENT_ROLLOUT_AGE_MAX_MS),
-            Sign::MemoryForecast => self.observe_memory_forecast(),
-            Sign::MemoryRampLong => self.observe_long_memory_rise(),
-            Sign::MemoryRampShort => self.observe_short_memory_rise(),
-            Sign::WorkingSetAtLimit => self.observe_working_set_at_limit(),
-            Sign::TrafficAbove => self.observe_high_traffic(),
-            Sign::TrafficSustained => self.observe_sustained_traffic(),
-            Sign::NoTraffic => self.observe_no_traffic(),
-            Sign::ScaledToZero => self.observe_scaled_to_zero(),
-            Sign::CpuNearLimit => self.observe_cpu_near_limit(),
-            Sign::CpuModest => self.observe_low_cpu_use(),
-            Sign::FirstToShow => self.observe_earliest_onset(),
-            Sign::SpreadUnrelated => self.observe_unrelated_services_deviating(),
-            Sign::SeriousFinding => self.observe_serious_security_finding(),
+            DiagnosticSign::RolloutRecent => {
+                self.observe_rollout_before_harm(RECENT_ROLLOUT_AGE_MAX_MS)
+            }
+            DiagnosticSign::MemoryForecast => self.observe_memory_forecast(),
+            DiagnosticSign::MemoryRampLong => self.observe_long_memory_rise(),
+            DiagnosticSign::MemoryRampShort => self.observe_short_memory_rise(),
+            DiagnosticSign::WorkingSetAtLimit => self.observe_working_set_at_limit(),
+            DiagnosticSign::TrafficAbove => self.observe_high_traffic(),
+            DiagnosticSign::TrafficSustained => self.observe_sustained_traffic(),
+            DiagnosticSign::NoTraffic => self.observe_no_traffic(),
+            DiagnosticSign::ScaledToZero => self.observe_scaled_to_zero(),
+            DiagnosticSign::CpuNearLimit => self.observe_cpu_near_limit(),
+            DiagnosticSign::CpuModest => self.observe_low_cpu_use(),
+            DiagnosticSign::FirstToShow => self.observe_earliest_onset(),
+            DiagnosticSign::SpreadUnrelated => self.observe_unrelated_services_deviating(),
+            DiagnosticSign::SeriousFinding => self.observe_serious_security_finding(),
         }
     }
 
@@ -251,7 +253,7 @@ impl<'a> SignEvaluator<'a> {
 
     fn observe_symptom(&self, symptom: Symptom) -> Observation {
         let (name, words) = (&self.service.name, symptom_description(symptom));
-        match self.own_anomaly(symptom) {
+        match self.earliest_anomaly_with_symptom(symptom) {
             Some(anomaly) => Observation {
                 summary: describe_expiry(anomaly).unwrap_or_else(|| words.to_owned()),
                 ..self.observation_from_anomaly(anomaly, format!("{name}: {words}"))

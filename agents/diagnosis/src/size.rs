@@ -13,7 +13,7 @@ const MIB: f64 = 1_048_576.0;
 const GIB: f64 = 1_073_741_824.0;
 /// The new memory limit is at least this multiple of the peak working set. The real demand may be
 /// higher than that peak, because the old limit capped it.
-const MEMORY_HEADROOM: f64 = 1.25;
+const MEMORY_LIMIT_HEADROOM_FACTOR: f64 = 1.25;
 /// Minimum factor for raising a memory limit. With a smaller step, the container
 /// would soon be killed again.
 const MEMORY_GROWTH_FACTOR_MIN: f64 = 1.5;
@@ -127,7 +127,8 @@ fn higher_memory_limit(
             filter_finite_positive(readings.memory_working_set_max_bytes),
         ),
     };
-    let bytes = (seen.unwrap_or(limit) * MEMORY_HEADROOM).max(limit * MEMORY_GROWTH_FACTOR_MIN);
+    let bytes = (seen.unwrap_or(limit) * MEMORY_LIMIT_HEADROOM_FACTOR)
+        .max(limit * MEMORY_GROWTH_FACTOR_MIN);
     Some(Remediation::SetMemoryLimit {
         container,
         limit_bytes: round_up(bytes, MIB),
@@ -380,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn rollback_without_a_record_goes_to_the_revision_before() {
+    fn rollback_targets_previous_revision_if_none_is_known_healthy() {
         let back = |revision| {
             remediation_for_readings(
                 Cause::BadDeployment,
@@ -399,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn expands_volume_for_a_week_within_bounds() {
+    fn expands_volume_for_a_week_of_growth_within_bounds() {
         let grow = |growth: f64| {
             remediation_for_readings(
                 Cause::DiskFilling,
@@ -428,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn rightsizing_has_floors() {
+    fn rightsizing_respects_minimum_requests() {
         let to = |cpu: f64, mib: f64| {
             remediation_for_readings(
                 Cause::OverRequested,
@@ -463,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_other_remedies() {
+    fn computes_parameters_of_other_remedies() {
         assert_eq!(
             remediation_for_readings(
                 Cause::IdleService,

@@ -1,9 +1,11 @@
 //! Validates the hypotheses of all reasoners. A hypothesis is accepted only if it agrees with the
 //! call graph, the order of events, the evidence that its cause requires, and the runbooks (I12).
 
-use crate::intervals::window_ms;
+use crate::intervals::window_for_reports_ms;
 use crate::reason::ScoredCause;
-use crate::signs::{SignEvaluator, callees_of, callers_of, is_independent_of_request_metrics};
+use crate::signs::{
+    DiagnosticSignEvaluator, callees_of, callers_of, is_independent_of_request_metrics,
+};
 use crate::weights::cause_profile;
 use picket_core::action::Action;
 use picket_core::cause::Cause;
@@ -33,14 +35,14 @@ pub enum HypothesisRejection {
 }
 
 /// A hypothesis is rejected if a mutually exclusive cause has at least this probability.
-const RIVAL_SHARE_MIN: f64 = 0.25;
+const COMPETING_CAUSE_PROBABILITY_MIN: f64 = 0.25;
 
-/// Rejects a cause if a mutually exclusive cause has a probability of `RIVAL_SHARE_MIN` or more.
+/// Rejects a cause if a mutually exclusive cause has a probability of `COMPETING_CAUSE_PROBABILITY_MIN` or more.
 ///
 /// The default confidence thresholds already rule this out. The check matters if they were lowered.
 pub fn check_no_competing_cause(weighed: &ScoredCause) -> Result<(), HypothesisRejection> {
     match weighed.rival {
-        Some((rival, share)) if share >= RIVAL_SHARE_MIN => {
+        Some((rival, share)) if share >= COMPETING_CAUSE_PROBABILITY_MIN => {
             Err(HypothesisRejection::Rivalled(rival))
         }
         _ => Ok(()),
@@ -69,7 +71,7 @@ pub fn validate_hypothesis(
     if !is_part_of_incident(service, incident) {
         return contradicted(format!("{service} is not part of the incident"));
     }
-    check_key_evidence(cause, service, incident, context)?;
+    check_required_evidence(cause, service, incident, context)?;
     if !cause_profile(cause).standalone {
         check_call_path(cause, service, incident, context)?;
         check_onset_order(service, incident, context)?;
@@ -126,13 +128,13 @@ fn is_part_of_incident(service: &ServiceId, incident: &Incident) -> bool {
             .any(|(caller, callee)| caller == service || callee == service)
 }
 
-fn check_key_evidence(
+fn check_required_evidence(
     cause: Cause,
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Result<(), HypothesisRejection> {
-    let observer = SignEvaluator::new(service, incident, context);
+    let observer = DiagnosticSignEvaluator::new(service, incident, context);
     for group in cause_profile(cause).key {
         let seen: Vec<_> = group.iter().map(|sign| observer.observe(*sign)).collect();
         if !seen.iter().any(|s| s.present == Some(true)) {
@@ -207,7 +209,7 @@ fn check_onset_order(
         return Ok(());
     };
     let late = began.since_ms(latest);
-    if late > window_ms(CAUSE_LAG_MAX_MS, 2, service, context) {
+    if late > window_for_reports_ms(CAUSE_LAG_MAX_MS, 2, service, context) {
         return Err(HypothesisRejection::Contradicted(format!(
             "{service} degraded {} s after its caller {caller}, too late to be the cause",
             late / 1000

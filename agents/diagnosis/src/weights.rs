@@ -5,7 +5,7 @@
 //! for one that is absent. A sign without data adds nothing. The unknown cause has score 0, so a
 //! cause needs a higher score to be named.
 
-use crate::signs::Sign;
+use crate::signs::DiagnosticSign;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 
@@ -46,25 +46,25 @@ pub const CONFIDENCE_MAX: f64 = 0.99;
 /// The log-odds that one condition of a service, such as a recent rollout, adds to a cause's score
 /// when it holds and when it does not.
 #[derive(Copy, Clone, Debug)]
-pub struct SignWeights {
-    pub sign: Sign,
+pub struct DiagnosticSignWeights {
+    pub sign: DiagnosticSign,
     /// Log-odds added if the condition holds.
     pub present: f64,
     /// Log-odds added if the condition does not hold.
     pub absent: f64,
 }
 
-const fn sign_weights(sign: Sign, present: f64, absent: f64) -> SignWeights {
-    SignWeights {
+const fn sign_weights(sign: DiagnosticSign, present: f64, absent: f64) -> DiagnosticSignWeights {
+    DiagnosticSignWeights {
         sign,
         present,
         absent,
     }
 }
 
-const fn symptom_weights(symptom: Symptom, present: f64, absent: f64) -> SignWeights {
-    SignWeights {
-        sign: Sign::Shows(symptom),
+const fn symptom_weights(symptom: Symptom, present: f64, absent: f64) -> DiagnosticSignWeights {
+    DiagnosticSignWeights {
+        sign: DiagnosticSign::Shows(symptom),
         present,
         absent,
     }
@@ -75,10 +75,10 @@ const fn symptom_weights(symptom: Symptom, present: f64, absent: f64) -> SignWei
 pub struct CauseProfile {
     /// Log-odds before any evidence.
     pub prior: f64,
-    pub rows: &'static [SignWeights],
+    pub rows: &'static [DiagnosticSignWeights],
     /// The required evidence: at least one condition of each group must hold, or the validator
     /// rejects the cause.
-    pub key: &'static [&'static [Sign]],
+    pub key: &'static [&'static [DiagnosticSign]],
     /// Symptoms of the faulty service that this cause explains, in addition to
     /// [`EFFECTS_ON_SERVICE`].
     pub explains: &'static [Symptom],
@@ -87,7 +87,7 @@ pub struct CauseProfile {
     pub standalone: bool,
 }
 
-use Sign::{
+use DiagnosticSign::{
     CalleeUnhealthy, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, Degraded, FirstToShow,
     KnownPeer, MemoryForecast, MemoryRampLong, MemoryRampShort, NoTraffic, OneNodeOnly,
     OwnResourceProblem, RequestsWait, RolloutJustBefore, RolloutRecent, ScaledToZero,

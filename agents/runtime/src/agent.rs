@@ -142,7 +142,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         round: StepInputs<'_>,
     ) -> PortResult<()> {
         self.follow_ledger(entries, round).await?;
-        for id in self.due_cases(round.now) {
+        for id in self.incidents_due_for_diagnosis(round.now) {
             self.process_case(&id, round).await?;
         }
         Ok(())
@@ -164,10 +164,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.ports.bus.put(&IncidentRecord::topic(id), value).await
     }
 
-    pub(crate) fn due_cases(&self, now: Timestamp) -> Vec<IncidentId> {
+    pub(crate) fn incidents_due_for_diagnosis(&self, now: Timestamp) -> Vec<IncidentId> {
         self.cases
             .iter()
-            .filter(|(_, case)| case.is_due(now))
+            .filter(|(_, case)| case.is_diagnosis_due(now))
             .map(|(id, _)| id.clone())
             .collect()
     }
@@ -289,7 +289,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             ));
         }
         let busy = self.cases.iter().find(|(other, case)| {
-            *other != id && &case.incident.service.cluster == cluster && case.is_in_flight()
+            *other != id && &case.incident.service.cluster == cluster && case.has_action_in_flight()
         });
         busy.map(|(_, case)| format!("waiting for the action on {}", case.incident.service))
     }
@@ -321,7 +321,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             agent: self.profile.kind,
             incident: id.clone(),
             cause: *cause,
-            severity: proposal_severity(case.severity_for(*cause), &action, readings),
+            severity: proposal_severity(case.proposal_severity(*cause), &action, readings),
             confidence: *confidence,
             services_degraded: case.degraded_service_count(),
             evidence_echo: round.evidence_time(&action),
@@ -483,16 +483,20 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         entries.iter().for_each(|entry| self.denials.record(entry));
         let kind = self.profile.kind;
         for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
-            self.handle_entry(entry, round).await?;
+            self.handle_ledger_entry_change(entry, round).await?;
         }
         Ok(())
     }
 
-    async fn handle_entry(&mut self, entry: &LedgerEntry, round: StepInputs<'_>) -> PortResult<()> {
+    async fn handle_ledger_entry_change(
+        &mut self,
+        entry: &LedgerEntry,
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
         let now = round.now;
         let id = entry.proposal.incident.clone();
         if entry.state == EntryState::Approved {
-            return self.refresh_or_withdraw_approved(entry, round).await;
+            return self.refresh_or_withdraw_approved_entry(entry, round).await;
         }
         let ours = |case: &IncidentCase| case.entry.as_ref() == Some(&entry.id);
         if !self.cases.get(&id).is_some_and(ours) {
@@ -500,7 +504,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
         let attempts_max = self.settings.attempts_max;
         if let Some(case) = self.cases.get_mut(&id) {
-            case.apply_entry(entry, now, attempts_max);
+            case.apply_ledger_entry(entry, now, attempts_max);
         }
         if let Some(one) = self
             .cases
@@ -519,7 +523,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     ///
     /// This does not depend on a new diagnosis, which might choose another remedy or none. The
     /// approver would then never learn why the action did not run.
-    async fn refresh_or_withdraw_approved(
+    async fn refresh_or_withdraw_approved_entry(
         &mut self,
         entry: &LedgerEntry,
         round: StepInputs<'_>,

@@ -114,13 +114,13 @@ impl IncidentCase {
     /// Schedules a new diagnosis when a resolved incident opens again. The list of remedies that
     /// were tried is kept.
     pub(super) fn reopen(&mut self, next_at: Timestamp, now: Timestamp) {
-        if self.has_ended() {
+        if self.agent_has_finished() {
             (self.stage, self.next_at, self.since) = (CaseStage::Diagnose, next_at, now);
             (self.needs_person_since, self.paged) = (None, false);
         }
     }
 
-    const fn has_ended(&self) -> bool {
+    const fn agent_has_finished(&self) -> bool {
         matches!(self.stage, CaseStage::Helped | CaseStage::Done)
     }
 
@@ -140,7 +140,7 @@ impl IncidentCase {
         let back = self.incident.anomalies.iter().any(|a| {
             !matches!(a.symptom, Symptom::TrafficHigh) && a.last_seen.since_ms(at) >= echo_ms
         });
-        if self.has_ended() && back {
+        if self.agent_has_finished() && back {
             self.tried.insert(kind);
             (self.recovered, self.stage, self.next_at, self.since) =
                 (None, CaseStage::Diagnose, now, now);
@@ -148,12 +148,12 @@ impl IncidentCase {
     }
 
     /// Returns whether an action for this incident is pending, running or waiting to be graded.
-    pub(super) const fn is_in_flight(&self) -> bool {
+    pub(super) const fn has_action_in_flight(&self) -> bool {
         matches!(self.stage, CaseStage::Waiting)
     }
 
     pub(super) fn should_keep(&self, now: Timestamp) -> bool {
-        let kept_ms = if self.is_in_flight() {
+        let kept_ms = if self.has_action_in_flight() {
             IN_FLIGHT_CASE_RETENTION_MS
         } else {
             RESOLVED_CASE_RETENTION_MS
@@ -163,7 +163,7 @@ impl IncidentCase {
 
     /// Returns the severity of a proposal. A release whose only harm is unavailable pods may just
     /// start slowly, so its rollback gets severity 2, which always needs approval (I7).
-    pub(super) fn severity_for(&self, cause: Cause) -> Severity {
+    pub(super) fn proposal_severity(&self, cause: Cause) -> Severity {
         let anomalies = self.incident.anomalies.iter();
         let mut harm = anomalies.filter(|a| has_impact(a.symptom));
         if cause == Cause::BadDeployment && harm.all(|a| a.symptom == Symptom::ReplicasUnavailable)
@@ -174,7 +174,7 @@ impl IncidentCase {
         }
     }
 
-    pub(super) fn is_due(&self, now: Timestamp) -> bool {
+    pub(super) fn is_diagnosis_due(&self, now: Timestamp) -> bool {
         self.is_open() && self.stage == CaseStage::Diagnose && now >= self.next_at
     }
 
@@ -235,7 +235,12 @@ impl IncidentCase {
     }
 
     /// Updates the case after its ledger entry has changed.
-    pub(super) fn apply_entry(&mut self, entry: &LedgerEntry, now: Timestamp, attempts_max: u32) {
+    pub(super) fn apply_ledger_entry(
+        &mut self,
+        entry: &LedgerEntry,
+        now: Timestamp,
+        attempts_max: u32,
+    ) {
         use EntryState as S;
         let has_rule = |rule| {
             entry

@@ -1,6 +1,6 @@
 //! The view of one cluster that the agents of a process share.
 
-use super::facts_cache::FactsCache;
+use super::facts_cache::ClusterStateCache;
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
 use super::rollouts::unreported_rollout;
 use super::{AgentProfile, AgentSettings};
@@ -37,7 +37,7 @@ pub(super) struct ClusterView {
     /// of the other agents.
     correlators: Vec<(AgentProfile, Correlator)>,
     graph: Arc<ServiceGraph>,
-    facts_cache: FactsCache,
+    facts_cache: ClusterStateCache,
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
@@ -79,7 +79,7 @@ impl ClusterView {
             detector: Detector::new(settings.detection.clone()),
             correlators: correlators.collect(),
             graph: Arc::default(),
-            facts_cache: FactsCache::default(),
+            facts_cache: ClusterStateCache::default(),
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
@@ -243,8 +243,12 @@ impl ClusterView {
             if let Some(findings) = profile.findings {
                 let services: Vec<_> = self.detector.services().cloned().collect();
                 for service in services {
-                    let readings =
-                        merged_readings(&self.detector, &self.facts_cache, &service, now);
+                    let readings = merge_telemetry_and_api_readings(
+                        &self.detector,
+                        &self.facts_cache,
+                        &service,
+                        now,
+                    );
                     anomalies.extend(findings(&mut self.detector, &service, &readings, seen));
                 }
             }
@@ -325,7 +329,12 @@ impl ClusterView {
                 .map(|s| {
                     (
                         s.clone(),
-                        merged_readings(&self.detector, &self.facts_cache, &s, now),
+                        merge_telemetry_and_api_readings(
+                            &self.detector,
+                            &self.facts_cache,
+                            &s,
+                            now,
+                        ),
                     )
                 })
                 .collect(),
@@ -337,9 +346,9 @@ impl ClusterView {
 }
 
 /// Returns a service's metrics from telemetry, completed with values from the cluster's API.
-fn merged_readings(
+fn merge_telemetry_and_api_readings(
     detector: &Detector,
-    facts_cache: &FactsCache,
+    facts_cache: &ClusterStateCache,
     service: &ServiceId,
     now: Timestamp,
 ) -> Readings {
@@ -400,7 +409,7 @@ mod tests {
     use picket_core::workload_names::WorkloadNames;
 
     #[test]
-    fn ticks_as_soon_as_report_arrives() {
+    fn baseline_update_is_due_as_soon_as_report_arrives() {
         let last = BaselineUpdateTime {
             at: Timestamp(10_600),
             newest: Timestamp(10_000),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// The latest state of a cluster and its services, as published by its observer.
 #[derive(Debug, Default)]
-pub(super) struct FactsCache {
+pub(super) struct ClusterStateCache {
     /// `None` until the observer has read the cluster once.
     pub facts: Option<Arc<ClusterFacts>>,
     pub readings: BTreeMap<ServiceId, Readings>,
@@ -19,7 +19,7 @@ pub(super) struct FactsCache {
     services_revision: u64,
 }
 
-impl FactsCache {
+impl ClusterStateCache {
     /// Applies new values from the bus. If a value is invalid, the previous one is kept.
     pub async fn refresh<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
         for value in bus
@@ -116,8 +116,8 @@ mod tests {
     }
 
     #[test]
-    fn buffers_services_until_first_cluster_facts() {
-        let mut known = FactsCache::default();
+    fn buffers_service_updates_until_cluster_state_arrives() {
+        let mut known = ClusterStateCache::default();
         known.apply_service_update(published_service("cart", true));
         known.apply_service_update(published_service("pay", true));
         assert!(
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn accepts_legacy_single_topic_format() {
-        let mut known = FactsCache::default();
+        let mut known = ClusterStateCache::default();
         known.apply_cluster_facts(published_facts(7, &["cart", "pay"], false));
         assert_eq!(known.facts.unwrap().services.len(), 2);
     }

@@ -129,7 +129,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             || self
                 .agents
                 .iter()
-                .any(|agent| !agent.due_cases(now).is_empty());
+                .any(|agent| !agent.incidents_due_for_diagnosis(now).is_empty());
         // The status contains the agents' autonomy phases and the coordinator's time. Read it
         // before the telemetry, so that a proposal never claims that its evidence is newer than it
         // is [M9].

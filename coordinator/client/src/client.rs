@@ -1,7 +1,7 @@
 //! Calls to the coordinator. Each call has a deadline and is retried on other nodes
 //! under the same request id.
 
-use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, command_connector};
+use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, tls_connector_for_commands};
 use crate::errors::FailedAttempt;
 use crate::identity;
 use crate::once::SingleUseIds;
@@ -120,7 +120,7 @@ impl CoordinatorClient {
             ));
         }
         let tls = identity::mutual_tls_config(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
-        let connector = command_connector(&tls);
+        let connector = tls_connector_for_commands(&tls);
         // Build the HTTP client directly: `picket_http::client` would install a TLS provider for
         // the whole process of every program that links this library.
         let http = reqwest::Client::builder()

@@ -41,7 +41,7 @@ pub(crate) struct NodeConnection {
 
 impl NodeConnection {
     /// Connects to `address` (`host:port`) on first use. `tls` must come from
-    /// [`command_connector`].
+    /// [`tls_connector_for_commands`].
     pub(crate) fn new(address: &str, tls: TlsConnector) -> Self {
         Self {
             address: address.to_owned(),
@@ -136,7 +136,7 @@ impl Drop for NodeConnection {
 }
 
 /// Returns a connector with the given TLS configuration and the ALPN name of the command protocol.
-pub(crate) fn command_connector(tls: &rustls::ClientConfig) -> TlsConnector {
+pub(crate) fn tls_connector_for_commands(tls: &rustls::ClientConfig) -> TlsConnector {
     let mut tls = tls.clone();
     tls.alpn_protocols = vec![ALPN.to_vec()];
     TlsConnector::from(Arc::new(tls))

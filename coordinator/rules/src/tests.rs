@@ -13,7 +13,7 @@ use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
 /// Returns the rules' input for a sample action that is proposed at 01:00 on a Saturday.
-fn sample_question() -> RuleQuestion {
+fn sample_rule_input() -> RuleQuestion {
     RuleQuestion {
         agent: AgentKind::Sre,
         kind: RemediationKind::SetMemoryLimit,
@@ -58,7 +58,7 @@ fn forbidden_when(condition: &str, question: &RuleQuestion) -> bool {
 
 #[test]
 fn rules_can_read_schema_attributes() {
-    let q = sample_question();
+    let q = sample_rule_input();
     for (condition, holds) in [
         ("resource.tier == 1", true),
         ("resource.name == \"cart\"", true),
@@ -104,7 +104,7 @@ fn rules_can_read_schema_attributes() {
 
 #[test]
 fn denies_by_default_and_on_error() {
-    let answer = parse_rules("").evaluate(&sample_question());
+    let answer = parse_rules("").evaluate(&sample_rule_input());
     assert!(
         !answer.allowed
             && answer
@@ -119,7 +119,7 @@ fn denies_by_default_and_on_error() {
         "{PERMIT_ALL_RULE} forbid (principal, action, resource) when {{ resource.dependants * \
          9223372036854775807 > 0 }};"
     );
-    let answer = parse_rules(&overflow).evaluate(&sample_question());
+    let answer = parse_rules(&overflow).evaluate(&sample_rule_input());
     assert!(
         !answer.allowed
             && !answer.errors.is_empty()
@@ -137,7 +137,7 @@ fn invalid_confidence_counts_as_zero() {
                 "context.confidence == 0",
                 &RuleQuestion {
                     confidence,
-                    ..sample_question()
+                    ..sample_rule_input()
                 }
             ),
             "{confidence}"
@@ -187,7 +187,7 @@ fn default_rules_forbid_expected_actions() {
                     agent,
                     tier: 2,
                     dependants: 1,
-                    ..sample_question()
+                    ..sample_rule_input()
                 })
                 .allowed,
             "{agent}"
@@ -197,7 +197,7 @@ fn default_rules_forbid_expected_actions() {
         parse_rules(default_rules(agent))
             .evaluate(&change(RuleQuestion {
                 agent,
-                ..sample_question()
+                ..sample_rule_input()
             }))
             .by
     };
@@ -243,7 +243,7 @@ fn default_rules_forbid_expected_actions() {
         parse_rules(default_rules(AgentKind::Sre))
             .evaluate(&RuleQuestion {
                 agent: AgentKind::FinOps,
-                ..sample_question()
+                ..sample_rule_input()
             })
             .by,
         Vec::<String>::new()

@@ -187,7 +187,7 @@ fn dispatch_call(
             return ready_answer_future(PartialSnapshot::add_chunk(receiving, &body));
         }
         call_kind::SNAPSHOT_END => {
-            let whole = PartialSnapshot::require_complete(receiving.take());
+            let whole = PartialSnapshot::require_complete_snapshot(receiving.take());
             let node = node.clone();
             return Box::pin(
                 async move { encode_result(install_snapshot(&node, caller, whole).await) },
@@ -335,7 +335,7 @@ impl PartialSnapshot {
         Ok(())
     }
 
-    fn require_complete(receiving: Option<Self>) -> CallResult<Self> {
+    fn require_complete_snapshot(receiving: Option<Self>) -> CallResult<Self> {
         let whole = receiving.filter(|of| of.bytes.len() as u64 == of.head.len_bytes);
         whole.ok_or_else(|| Problem::bad_request("snapshot", "the snapshot is incomplete"))
     }

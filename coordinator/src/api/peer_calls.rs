@@ -45,7 +45,7 @@ pub trait PeerCalls: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Answer, Problem>> + Send;
 }
 
-fn frame_or_problem(
+fn answer_frame_or_error(
     what: &str,
     answer: Result<network::PeerAnswer, CallError>,
 ) -> Result<Frame, Problem> {
@@ -58,7 +58,7 @@ fn frame_or_problem(
 
 impl PeerCalls for PeerConnections {
     async fn read_index(&self, leader: u64, timeout: Duration) -> Result<ReadIndex, Problem> {
-        let frame = frame_or_problem(
+        let frame = answer_frame_or_error(
             "read",
             self.call(leader, call_kind::READ_INDEX, &[], timeout).await,
         )?;
@@ -66,7 +66,7 @@ impl PeerCalls for PeerConnections {
     }
 
     async fn members(&self, node: u64, timeout: Duration) -> Result<MembersView, Problem> {
-        let frame = frame_or_problem(
+        let frame = answer_frame_or_error(
             "members",
             self.call(node, call_kind::MEMBERS, &[], timeout).await,
         )?;
@@ -75,7 +75,7 @@ impl PeerCalls for PeerConnections {
     }
 
     async fn rule_level(&self, node: u64, timeout: Duration) -> Result<RuleLevel, Problem> {
-        let frame = frame_or_problem(
+        let frame = answer_frame_or_error(
             "rule level",
             self.call(node, call_kind::RULE_LEVEL, &[], timeout).await,
         )?;
@@ -95,7 +95,7 @@ impl PeerCalls for PeerConnections {
         });
         let mut body = header.map_err(|e| Problem::internal("submit", e.to_string()))?;
         body.extend_from_slice(encoded.text());
-        let frame = frame_or_problem(
+        let frame = answer_frame_or_error(
             "submit",
             self.call(leader, call_kind::FORWARD, &body, timeout).await,
         )?;

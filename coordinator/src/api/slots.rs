@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn one_caller_cannot_take_all_slots() {
+    fn one_caller_cannot_take_all_connections() {
         let slots = ConnectionSlots::default();
         let held: Vec<_> = (0..CONNECTIONS_PER_CALLER_MAX)
             .map(|_| slots.try_reserve(&human_principal(0)).unwrap())

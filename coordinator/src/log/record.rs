@@ -91,7 +91,7 @@ pub fn decode(bytes: &[u8]) -> Result<Record<'_>, &'static str> {
 /// Returns true if a valid record after `offset` was written when the bytes at `offset` were
 /// already durable.
 #[must_use]
-pub fn was_durable(file: &[u8], offset: usize) -> bool {
+pub fn later_record_shows_offset_was_synced(file: &[u8], offset: usize) -> bool {
     let mut at = offset + 1;
     while let Some(found) = file
         .get(at..)

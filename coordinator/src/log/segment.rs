@@ -73,7 +73,9 @@ pub async fn open(
             // update its length. If a record is missing here, the index of the next record reveals
             // it.
             Err(_) if is_preallocated(&bytes[at..]) => break,
-            Err(why) if !last || record::was_durable(&bytes, at) => return Err(damaged(at, why)),
+            Err(why) if !last || record::later_record_shows_offset_was_synced(&bytes, at) => {
+                return Err(damaged(at, why));
+            }
             Err(_) => break,
         }
     }

@@ -253,7 +253,7 @@ async fn distinguishes_preallocated_space_from_damage() {
 }
 
 #[tokio::test]
-async fn rejects_log_without_its_committed_tail() {
+async fn rejects_log_that_lacks_committed_entries() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = DiskLog::open(dir.path()).unwrap();
     log.blocking_append(sample_entries(0..10)).await.unwrap();

@@ -61,7 +61,7 @@ struct AppendBatch<C: NodeEnvironment> {
 
 impl<C: NodeEnvironment> AppendBatch<C> {
     /// Moves queued appends and commit hints into the batch. Returns the first job of another kind.
-    fn drain_queued(&mut self, jobs: &mut Receiver<WriterJob<C>>) -> Option<WriterJob<C>> {
+    fn absorb_queued_appends(&mut self, jobs: &mut Receiver<WriterJob<C>>) -> Option<WriterJob<C>> {
         loop {
             match jobs.try_recv() {
                 Ok(WriterJob::Append { records, done }) => {
@@ -135,7 +135,7 @@ impl<D: Disk> LogWriter<D> {
                     continue;
                 }
             };
-            next = batch.drain_queued(&mut jobs);
+            next = batch.absorb_queued_appends(&mut jobs);
             self.write_batch(batch).await;
         }
     }

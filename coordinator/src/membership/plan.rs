@@ -249,7 +249,7 @@ mod tests {
         }
     }
 
-    fn group_with(change: impl FnOnce(&mut MembersView)) -> MembersView {
+    fn modified_test_group(change: impl FnOnce(&mut MembersView)) -> MembersView {
         let mut view = three_voters_and_learner();
         change(&mut view);
         view
@@ -299,20 +299,23 @@ mod tests {
         );
         assert!(
             plan_step(
-                &group_with(|v| v.members[3].behind = Some(LAG_ENTRIES_MAX + 1)),
+                &modified_test_group(|v| v.members[3].behind = Some(LAG_ENTRIES_MAX + 1)),
                 promote()
             )
             .unwrap_err()
             .contains("entries behind")
         );
         assert!(
-            plan_step(&group_with(|v| v.members[3].behind = None), promote())
-                .unwrap_err()
-                .contains("not known yet")
+            plan_step(
+                &modified_test_group(|v| v.members[3].behind = None),
+                promote()
+            )
+            .unwrap_err()
+            .contains("not known yet")
         );
         assert!(
             plan_step(
-                &group_with(|v| v.members[3].answered_ms_ago = None),
+                &modified_test_group(|v| v.members[3].answered_ms_ago = None),
                 promote()
             )
             .unwrap_err()
@@ -327,13 +330,13 @@ mod tests {
 
     #[test]
     fn a_change_that_would_leave_no_majority_is_refused() {
-        let two_away = group_with(|v| {
+        let two_away = modified_test_group(|v| {
             v.members[1].answered_ms_ago = Some(60_000);
             v.members[2].answered_ms_ago = None;
         });
         let why = plan_step(&two_away, MemberChange::Promote { id: 4 }).unwrap_err();
         assert!(why.contains("2, 3 do not answer"), "{why}");
-        let one_away = group_with(|v| v.members[1].answered_ms_ago = Some(60_000));
+        let one_away = modified_test_group(|v| v.members[1].answered_ms_ago = Some(60_000));
         assert_eq!(
             plan_step(&one_away, MemberChange::Remove { id: 2 }),
             Ok(MembershipStep::Voters([1, 3].into())),
@@ -343,7 +346,7 @@ mod tests {
             plan_step(&one_away, MemberChange::Remove { id: 3 }).is_err(),
             "a voter that the quorum needs cannot be removed"
         );
-        let alone = group_with(|v| v.members.truncate(1));
+        let alone = modified_test_group(|v| v.members.truncate(1));
         assert!(
             plan_step(&alone, MemberChange::Remove { id: 1 })
                 .unwrap_err()
@@ -353,7 +356,7 @@ mod tests {
 
     #[test]
     fn leader_transfers_leadership_before_its_removal() {
-        let ahead = group_with(|v| v.members[1].behind = Some(7));
+        let ahead = modified_test_group(|v| v.members[1].behind = Some(7));
         assert_eq!(
             plan_step(&ahead, MemberChange::Remove { id: 1 }),
             Ok(MembershipStep::Lead {
@@ -404,7 +407,7 @@ mod tests {
             .unwrap_err()
             .contains("is not a voter: promote")
         );
-        let late = group_with(|v| v.members[1].behind = Some(LAG_ENTRIES_MAX + 1));
+        let late = modified_test_group(|v| v.members[1].behind = Some(LAG_ENTRIES_MAX + 1));
         assert_eq!(
             plan_step(&late, MemberChange::Transfer { to: None }),
             Ok(MembershipStep::Lead {
@@ -421,7 +424,7 @@ mod tests {
             plan_step(&three_voters_and_learner(), MemberChange::Remove { id: 4 }),
             Ok(MembershipStep::DropLearner(4))
         );
-        let five = group_with(|v| v.members.push(member_view(5, MemberRole::Learner)));
+        let five = modified_test_group(|v| v.members.push(member_view(5, MemberRole::Learner)));
         assert!(
             plan_step(&five, MemberChange::Replace { old: 5, new: 4 })
                 .unwrap_err()

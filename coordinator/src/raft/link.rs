@@ -143,7 +143,7 @@ impl Dialer {
 }
 
 #[derive(Default)]
-struct FailedAttempts {
+struct ReconnectBackoffState {
     count: u32,
     not_before: Option<(Instant, String)>,
 }
@@ -154,13 +154,13 @@ pub struct PeerLink {
     dialer: Arc<Dialer>,
     current: RwLock<Option<Arc<Connection>>>,
     /// State of the reconnect back-off. Its lock also allows only one attempt to connect at a time.
-    backoff: Mutex<FailedAttempts>,
+    backoff: Mutex<ReconnectBackoffState>,
 }
 
 impl PeerLink {
     /// Creates the link without connecting.
     pub fn new(node: u64, dialer: Arc<Dialer>) -> Self {
-        let backoff = Mutex::new(FailedAttempts::default());
+        let backoff = Mutex::new(ReconnectBackoffState::default());
         Self {
             node,
             dialer,
@@ -201,7 +201,7 @@ impl PeerLink {
         let dialed = tokio::time::timeout(DIAL_TIMEOUT, self.dialer.dial(self.node)).await;
         match dialed.unwrap_or_else(|_| Err(format!("no connection within {DIAL_TIMEOUT:?}"))) {
             Ok(connection) => {
-                *backoff = FailedAttempts::default();
+                *backoff = ReconnectBackoffState::default();
                 *self.current.write().unwrap_or_else(PoisonError::into_inner) =
                     Some(connection.clone());
                 Ok(connection)

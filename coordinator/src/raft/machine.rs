@@ -7,7 +7,7 @@ use super::{
 };
 use crate::disk::{Disk, RealDisk};
 use crate::log::{LogError, durable};
-use crate::planted::{Fault, is_planted, next_local_number};
+use crate::planted::{Fault, is_planted, next_unreplicated_counter_value};
 use futures::executor::block_on;
 use futures::{Stream, StreamExt as _};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -315,6 +315,6 @@ fn corrupt_tokens(reply: &mut Reply) {
     if let Reply::Leased { tokens, .. } = reply {
         tokens
             .values_mut()
-            .for_each(|token| *token = FencingToken(next_local_number()));
+            .for_each(|token| *token = FencingToken(next_unreplicated_counter_value()));
     }
 }

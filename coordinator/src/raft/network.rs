@@ -236,12 +236,12 @@ impl PeerClient {
         };
         in_flight.push_back(connection.send(call_kind::SNAPSHOT_CHUNK, write)?);
         while in_flight.len() >= CHUNKS_IN_FLIGHT_MAX {
-            self.await_oldest_chunk(in_flight).await?;
+            self.wait_for_oldest_chunk_ack(in_flight).await?;
         }
         Ok(())
     }
 
-    async fn await_oldest_chunk(
+    async fn wait_for_oldest_chunk_ack(
         &self,
         in_flight: &mut VecDeque<PendingCall>,
     ) -> Result<(), CallFailure> {
@@ -280,7 +280,7 @@ impl PeerClient {
                 .map_err(lost)?;
         }
         while !in_flight.is_empty() {
-            self.await_oldest_chunk(&mut in_flight)
+            self.wait_for_oldest_chunk_ack(&mut in_flight)
                 .await
                 .map_err(lost)?;
         }

@@ -16,7 +16,7 @@ use picket_core::severity::{Severity, assess_severity};
 
 /// Returns the method for counting the pods that a rollout takes down. It depends on the group's
 /// rule level.
-fn rollout_cost(state: &State) -> RolloutCost {
+fn rollout_cost_method(state: &State) -> RolloutCost {
     if state.rule_level() < RuleLevel::THIRD {
         RolloutCost::Quarter
     } else {
@@ -36,7 +36,9 @@ pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
         .get(entry.cluster())
         .and_then(|b| b.facts.as_ref())
         .and_then(|f| f.services.get(&action.service));
-    known.map_or(0, |facts| cost_pods(rollout_cost(state), action, facts))
+    known.map_or(0, |facts| {
+        cost_pods(rollout_cost_method(state), action, facts)
+    })
 }
 
 /// Returns the highest of three severities: the agent's assessment, the coordinator's own from the
@@ -183,7 +185,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         rules,
         facts,
         action,
-        rollout_cost(state),
+        rollout_cost_method(state),
         state.wording(),
     ));
     // Leave the entry's own reserved pods out of the total, so that they are not counted twice.
@@ -194,7 +196,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     };
     broken.extend(check_budget(
         rules,
-        budget::fleet_at_level(state.rule_level(), facts),
+        budget::fleet_totals_at_rule_level(state.rule_level(), facts),
         action,
         entry.view.cost_pods,
         &reserved,

@@ -78,11 +78,13 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
         Err(violation) => Reply::Refused {
             violations: vec![violation],
         },
-        Ok(()) if state.tokens.is_exhausted() && needs_token(command) => bounds::capacity_refusal(
-            state
-                .wording()
-                .tokens_exhausted(COUNTER_MAX as usize, COUNTER_MAX as usize),
-        ),
+        Ok(()) if state.tokens.is_exhausted() && needs_fencing_token(command) => {
+            bounds::capacity_refusal(
+                state
+                    .wording()
+                    .tokens_exhausted(COUNTER_MAX as usize, COUNTER_MAX as usize),
+            )
+        }
         Ok(()) => dispatch(state, attributed),
     };
     queue::grant_free_scopes(state);
@@ -98,7 +100,7 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
     }
 }
 
-const fn needs_token(command: &Command) -> bool {
+const fn needs_fencing_token(command: &Command) -> bool {
     matches!(
         command,
         Command::Propose { .. }
@@ -131,9 +133,9 @@ fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
             why,
         } => withdraw::withdraw(state, who, entry, *actuator_epoch, why),
         Command::Register => epochs::register(state, who),
-        Command::PostFacts { facts } => facts::store_full_reading(state, facts),
+        Command::PostFacts { facts } => facts::store_full_cluster_facts(state, facts),
         Command::PostChanges { facts, since, gone } => {
-            facts::store_incremental_reading(state, facts, *since, gone)
+            facts::apply_cluster_facts_update(state, facts, *since, gone)
         }
         Command::Claim { claim } => claim::claim_permit(state, claim),
         Command::Report {
@@ -149,13 +151,15 @@ fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
             entry,
             observer_epoch,
             evidence,
-        } => foreign::record_evidence(state, entry, *observer_epoch, evidence),
+        } => foreign::record_manual_change_evidence(state, entry, *observer_epoch, evidence),
         Command::Grade {
             entry,
             observer_epoch,
             outcome,
         } => grade::record_grade(state, entry, *observer_epoch, outcome),
-        Command::Undo { entry, stop_epoch } => undo::begin_on_request(state, entry, *stop_epoch),
+        Command::Undo { entry, stop_epoch } => {
+            undo::begin_undo_on_request(state, entry, *stop_epoch)
+        }
         Command::Resolve { entry, resolution } => undo::resolve_entry(state, entry, *resolution),
         Command::Stop { keep_undos } => stop::set_stop(state, who, *keep_undos),
         Command::Resume { stop_epoch } => stop::resume(state, who, *stop_epoch),

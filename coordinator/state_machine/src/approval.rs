@@ -13,7 +13,7 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
 use picket_core::time::Timestamp;
 
-fn require_state(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply> {
+fn require_entry_state(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply> {
     match state.entries.get(id) {
         None => Err(Reply::Refused {
             violations: vec![authority::unknown_entry_violation(id)],
@@ -35,7 +35,7 @@ pub(crate) fn approve(
     digest: &Digest,
     stop_epoch: u64,
 ) -> Reply {
-    if let Err(refused) = require_state(state, id, EntryState::AwaitingApproval) {
+    if let Err(refused) = require_entry_state(state, id, EntryState::AwaitingApproval) {
         return refused;
     }
     if let Err(violation) = authority::check_shown_stop_epoch(state, stop_epoch) {
@@ -140,7 +140,7 @@ pub(crate) fn decide_after_evidence_refresh(
     digest: &Digest,
     evidence_echo: Timestamp,
 ) -> Reply {
-    if let Err(refused) = require_state(state, id, EntryState::Approved) {
+    if let Err(refused) = require_entry_state(state, id, EntryState::Approved) {
         return refused;
     }
     let Some(mut entry) = state.entries.get(id).cloned() else {

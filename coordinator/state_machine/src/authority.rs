@@ -40,7 +40,9 @@ pub(crate) fn authorize(
             (Principal::Agent(kind), Some(known)) if known.agent() == *kind && !known.is_undo() => {
                 Ok(())
             }
-            (Principal::Actuator(cluster), Some(_)) => require_cluster(state, entry, cluster),
+            (Principal::Actuator(cluster), Some(_)) => {
+                require_entry_in_cluster(state, entry, cluster)
+            }
             _ => refuse("the agent that proposed it, or the actuator of its cluster"),
         },
         Command::Register => match who {
@@ -52,15 +54,15 @@ pub(crate) fn authorize(
             _ => refuse(&format!("observer:{}", facts.cluster)),
         },
         Command::Grade { entry, .. } | Command::ForeignEvidence { entry, .. } => match who {
-            Principal::Observer(cluster) => require_cluster(state, entry, cluster),
+            Principal::Observer(cluster) => require_entry_in_cluster(state, entry, cluster),
             _ => refuse("the observer of its cluster"),
         },
         Command::Claim { claim } => match who {
-            Principal::Actuator(cluster) => require_cluster(state, &claim.entry, cluster),
+            Principal::Actuator(cluster) => require_entry_in_cluster(state, &claim.entry, cluster),
             _ => refuse("the actuator of its cluster"),
         },
         Command::Report { entry, .. } => match who {
-            Principal::Actuator(cluster) => require_cluster(state, entry, cluster),
+            Principal::Actuator(cluster) => require_entry_in_cluster(state, entry, cluster),
             _ => refuse("the actuator of its cluster"),
         },
         Command::FenceRaised { .. } | Command::UploadJournal { .. } => match who {
@@ -111,7 +113,11 @@ pub(crate) fn authorize(
     }
 }
 
-fn require_cluster(state: &State, entry: &EntryId, cluster: &ClusterName) -> Result<(), Violation> {
+fn require_entry_in_cluster(
+    state: &State,
+    entry: &EntryId,
+    cluster: &ClusterName,
+) -> Result<(), Violation> {
     let known = state
         .entries
         .get(entry)

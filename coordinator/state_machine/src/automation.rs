@@ -201,7 +201,7 @@ fn collect_granted_lease(state: &mut State, id: LeaseId, scopes: &[Scope]) -> Re
 }
 
 /// Returns the lease that has this token, if `who` holds it.
-fn find_own_lease(
+fn find_lease_held_by_caller(
     state: &State,
     who: &Principal,
     scope: &Scope,
@@ -230,7 +230,7 @@ pub(crate) fn renew_lease(
     if let Err(refused) = check_ttl(ttl_ms, state.wording()) {
         return refused;
     }
-    let id = match find_own_lease(state, who, scope, token) {
+    let id = match find_lease_held_by_caller(state, who, scope, token) {
         Ok(id) => id,
         Err(refused) => return refused,
     };
@@ -257,7 +257,7 @@ pub(crate) fn release_lease(
     scope: &Scope,
     token: FencingToken,
 ) -> Reply {
-    match find_own_lease(state, who, scope, token) {
+    match find_lease_held_by_caller(state, who, scope, token) {
         Ok(id) => {
             state.leases.remove(id);
             Reply::Done

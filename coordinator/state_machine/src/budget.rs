@@ -11,7 +11,7 @@ use picket_core::limits::{ReservedBudget, budget_pods};
 
 /// Returns the cluster's pod and service totals, from which the disruption budget is computed.
 /// DaemonSet pods are excluded from rule level 5 on.
-pub(crate) fn fleet_at_level(level: RuleLevel, facts: &ClusterFacts) -> FleetTotals {
+pub(crate) fn fleet_totals_at_rule_level(level: RuleLevel, facts: &ClusterFacts) -> FleetTotals {
     if level < RuleLevel::FIFTH {
         FleetTotals::from_services(facts.services.values())
     } else {
@@ -30,7 +30,7 @@ pub(crate) fn total_reservations(
 }
 
 /// [`stale_reservations`] misses entries that changed state within this time.
-const STALE_BUDGET_AGE_MS: i64 = 500;
+const MISSED_RESERVATION_WINDOW_MS: i64 = 500;
 
 /// Sums the reservations of the disruption budget but misses those of the last moment, to inject
 /// the test fault [`crate::planted::Fault::BudgetOutsideCommand`].
@@ -43,7 +43,7 @@ pub(crate) fn stale_reservations(
         e.view
             .history
             .last()
-            .is_some_and(|(at, _)| state.now().since_ms(*at) > STALE_BUDGET_AGE_MS)
+            .is_some_and(|(at, _)| state.now().since_ms(*at) > MISSED_RESERVATION_WINDOW_MS)
     })
 }
 
@@ -103,7 +103,7 @@ pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
         return;
     }
     book.allowed_pods = book.facts.as_ref().map_or(0, |facts| {
-        let fleet = fleet_at_level(level, facts);
+        let fleet = fleet_totals_at_rule_level(level, facts);
         budget_pods(ratio, fleet.ready).saturating_sub(fleet.disrupted_by_others)
     });
     if pods > book.allowed_pods {
@@ -123,7 +123,7 @@ pub(crate) fn record_journaled_reservation(state: &mut State, cluster: &ClusterN
 
 /// Records that an entry released its share of the disruption budget. If the action was carried out
 /// (`acted`), later claims need cluster facts that were collected after this time [M10].
-pub(crate) fn record_release(state: &mut State, cluster: &ClusterName, acted: bool) {
+pub(crate) fn record_budget_release(state: &mut State, cluster: &ClusterName, acted: bool) {
     let now = state.now();
     let pods = total_reservations(state, cluster, None).pods;
     if let Some(book) = state.clusters.get_mut(cluster) {

@@ -41,13 +41,13 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
         if let Some((scope, token)) = held
             .scopes
             .iter()
-            .find(|(_, token)| *token > state.tokens.highest())
+            .find(|(_, token)| *token > state.tokens.highest_issued_token())
         {
             broken.push((
                 Invariant::I2,
                 format!(
                     "{scope} is held with token {token}, {} is the newest",
-                    state.tokens.highest()
+                    state.tokens.highest_issued_token()
                 ),
             ));
         }

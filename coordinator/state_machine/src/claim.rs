@@ -50,7 +50,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
     check_permit(state, &entry, claim, &mut broken);
     check_phase_and_approval(state, &entry, &mut broken);
     broken.extend(admission::limit_violations(state, &entry));
-    check_facts(state, &entry, &mut broken);
+    check_cluster_facts_age(state, &entry, &mut broken);
     broken.extend(fences::unfenced_violation(state, entry.cluster()));
     if !broken.is_empty() {
         return Reply::Refused { violations: broken };
@@ -84,7 +84,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
     match ledger::transition_with(state, &claim.entry, LedgerEvent::Claim, |e| *e = entry) {
         Ok(_) => {
             history_limits::record_claim(state, &claim.entry);
-            guard::record_claim(state, &claim.entry);
+            guard::count_unapproved_protected_claim(state, &claim.entry);
             budget::record_reservation(state, &cluster);
             let (entry, digest, actuator_epoch) = (
                 claim.entry.clone(),
@@ -199,7 +199,7 @@ fn check_phase_and_approval(state: &State, entry: &Entry, broken: &mut Vec<Viola
 /// Checks the age of the cluster facts. For an undo they must be fresh. For other actions, whose
 /// limits already check that, they must have been collected after disruption budget was last
 /// released [M10].
-fn check_facts(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
+fn check_cluster_facts_age(state: &State, entry: &Entry, broken: &mut Vec<Violation>) {
     let cluster = entry.cluster();
     if entry.is_undo() {
         if !facts::are_fresh(state, cluster) {

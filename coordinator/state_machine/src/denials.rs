@@ -39,7 +39,7 @@ pub(crate) fn record_denial(state: &mut State, id: &EntryId, who: &Principal) {
 
 /// Returns a violation if an operator has denied this action for the incident, and restarts the
 /// denial's retention period.
-pub(crate) fn check_and_refresh(
+pub(crate) fn check_denial_and_extend_retention(
     state: &mut State,
     incident: &IncidentId,
     action: &Action,

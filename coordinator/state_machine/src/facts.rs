@@ -26,10 +26,10 @@ pub(crate) fn get_or_create_cluster<'a>(
 }
 
 /// Stores an observer's complete set of cluster facts, if it is newer than the stored one.
-pub(crate) fn store_full_reading(state: &mut State, facts: &ClusterFacts) -> Reply {
+pub(crate) fn store_full_cluster_facts(state: &mut State, facts: &ClusterFacts) -> Reply {
     let level = state.rule_level();
-    store_if_newer(state, facts, |book, echo| {
-        book.facts = Some(guard::strip_for_level(
+    store_facts_if_newer(state, facts, |book, echo| {
+        book.facts = Some(guard::strip_facts_unknown_at_rule_level(
             level,
             ClusterFacts {
                 echo,
@@ -41,7 +41,7 @@ pub(crate) fn store_full_reading(state: &mut State, facts: &ClusterFacts) -> Rep
 
 /// Applies an incremental update to the stored cluster facts. `since` must be their sequence
 /// number.
-pub(crate) fn store_incremental_reading(
+pub(crate) fn apply_cluster_facts_update(
     state: &mut State,
     changes: &ClusterFacts,
     since: u64,
@@ -81,7 +81,7 @@ pub(crate) fn store_incremental_reading(
             violations: vec![violation],
         };
     }
-    store_if_newer(state, changes, |book, echo| {
+    store_facts_if_newer(state, changes, |book, echo| {
         if let Some(known) = &mut book.facts {
             known.apply_changes(
                 ClusterFacts {
@@ -95,7 +95,7 @@ pub(crate) fn store_incremental_reading(
 }
 
 /// Stores cluster facts if they come from the current observer and are newer than the stored ones.
-fn store_if_newer(
+fn store_facts_if_newer(
     state: &mut State,
     facts: &ClusterFacts,
     keep: impl FnOnce(&mut ClusterRecord, Timestamp),
@@ -138,7 +138,7 @@ fn store_if_newer(
         .as_ref()
         .map(|before| facts.echo.since_ms(before.echo));
     book.recent
-        .record_reading(now, gap_ms, state.settings.limits.facts_ttl_ms);
+        .record_facts_posted(now, gap_ms, state.settings.limits.facts_ttl_ms);
     keep(
         book,
         if is_planted(Fault::FactsAgedByArrival) {

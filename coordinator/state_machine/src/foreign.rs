@@ -1,7 +1,7 @@
 //! Counts changes that operators made on their own as evidence for or against Picket's proposals.
 //! The evidence is independent, because Picket did not prompt the changes.
 
-use crate::phase::{self, EpisodeCountResult, Judgement};
+use crate::phase::{self, DiagnosisVerdict, IncidentCountResult};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{authority, bounds, grade, ledger, sample};
@@ -11,7 +11,7 @@ use picket_core::limits::LimitRule;
 
 /// Records whether an operator's manual change agreed with a proposal. Counts once per entry, and
 /// only if Picket did not carry out the action itself.
-pub(crate) fn record_evidence(
+pub(crate) fn record_manual_change_evidence(
     state: &mut State,
     id: &EntryId,
     observer_epoch: u64,
@@ -38,7 +38,7 @@ pub(crate) fn record_evidence(
         proposal.cause.to_string(),
     );
     let episode = format!("{}|{cause}", entry.view.work.action().service);
-    let judged = Judgement {
+    let judged = DiagnosisVerdict {
         agent,
         episode: &episode,
         cause: &cause,
@@ -47,13 +47,13 @@ pub(crate) fn record_evidence(
         correct: evidence.agrees,
     };
     if matches!(
-        phase::count_episode(state, judged),
-        EpisodeCountResult::Full
+        phase::count_judged_incident(state, judged),
+        IncidentCountResult::Full
     ) {
         let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
         return bounds::capacity_refusal(state.wording().too_many_episodes(have, max));
     }
-    sample::remove_judged(state, &incident);
+    sample::remove_judged_diagnosis(state, &incident);
     let now = state.now();
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.by_others = Some(Box::new(ForeignEvidence {

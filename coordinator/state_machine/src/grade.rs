@@ -81,7 +81,7 @@ fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) ->
         );
     }
     let can_be_undone = entry.undo_receipt().is_some();
-    if let Err(violation) = undo::check_can_undo_settled(state, id)
+    if let Err(violation) = undo::check_can_undo_completed_action(state, id)
         .or_else(|why| if can_be_undone { Err(why) } else { Ok(()) })
     {
         return Reply::Refused {
@@ -94,7 +94,7 @@ fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) ->
         entry.view.paging |= pages;
     }
     if can_be_undone {
-        undo::begin_undo_of_settled(state, id);
+        undo::begin_undo_of_completed_action(state, id);
     } else {
         ledger::append_to_change_log(state, id);
     }

@@ -49,7 +49,7 @@ pub(crate) fn attach_approval_reasons(state: &State, entry: &mut Entry) {
 }
 
 /// Counts a violation if an action on a protected workload was claimed without approval.
-pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
+pub(crate) fn count_unapproved_protected_claim(state: &mut State, id: &EntryId) {
     let Some(entry) = state.entries.get(id) else {
         return;
     };
@@ -62,7 +62,10 @@ pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
 
 /// Below rule level 2, clears the fields of the cluster facts that older releases do not know, so
 /// that old and new nodes store the same state.
-pub(crate) fn strip_for_level(level: RuleLevel, facts: ClusterFacts) -> ClusterFacts {
+pub(crate) fn strip_facts_unknown_at_rule_level(
+    level: RuleLevel,
+    facts: ClusterFacts,
+) -> ClusterFacts {
     if level >= RuleLevel::SECOND {
         return facts;
     }

@@ -38,7 +38,7 @@ pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
         budget::record_reservation(state, &cluster);
     }
     append_to_change_log(state, &id);
-    evict_oldest(state);
+    evict_oldest_entries(state);
     id
 }
 
@@ -118,7 +118,7 @@ pub(crate) fn transition_with(
     }
     append_to_change_log(state, id);
     if let Some(parent) = parent {
-        update_parent(state, &parent, id, to);
+        update_original_action_from_undo(state, &parent, id, to);
     }
     release_resources(state, id, reserved);
     Ok(to)
@@ -144,7 +144,7 @@ fn release_resources(state: &mut State, id: &EntryId, reserved: bool) {
     }
     if released {
         // An action that never started disrupted nothing, so the stored cluster facts remain valid.
-        budget::record_release(state, &cluster, acted);
+        budget::record_budget_release(state, &cluster, acted);
     }
     if !kept {
         release_scopes(state, id);
@@ -164,13 +164,18 @@ pub(crate) fn confirm_fence(state: &mut State, id: &EntryId) {
 }
 
 /// Updates the entry of the original action when its undo changes state [M14].
-fn update_parent(state: &mut State, parent: &EntryId, child: &EntryId, at: EntryState) {
+fn update_original_action_from_undo(
+    state: &mut State,
+    parent: &EntryId,
+    child: &EntryId,
+    at: EntryState,
+) {
     if state
         .entries
         .get(parent)
         .is_some_and(|p| p.view.state == EntryState::Settled)
     {
-        update_settled_parent(state, parent, child, at);
+        update_completed_action_from_undo(state, parent, child, at);
         return;
     }
     if state
@@ -249,7 +254,7 @@ pub(crate) fn append_to_change_log(state: &mut State, id: &EntryId) {
 
 /// Removes the oldest ended entry if there are too many, and likewise the oldest entry that could
 /// not be graded. The audit log keeps all of them.
-fn evict_oldest(state: &mut State) {
+fn evict_oldest_entries(state: &mut State) {
     let ended = state.entries.len().saturating_sub(state.open.len());
     if ended > state.settings.entries_ended_max {
         let oldest = state
@@ -315,7 +320,12 @@ fn release_scopes(state: &mut State, id: &EntryId) {
 
 /// Updates the original action, which is in the terminal state Settled, when its undo changes
 /// state. The action keeps that state, and pages an operator if the undo did not succeed [M14].
-fn update_settled_parent(state: &mut State, id: &EntryId, child: &EntryId, at: EntryState) {
+fn update_completed_action_from_undo(
+    state: &mut State,
+    id: &EntryId,
+    child: &EntryId,
+    at: EntryState,
+) {
     use EntryState as S;
     let pages = match at {
         S::Observing => false,

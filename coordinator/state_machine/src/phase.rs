@@ -57,7 +57,7 @@ pub(crate) fn reset_accuracy_record(
         ..PhaseState::default()
     };
     state.phases.by_agent.insert(agent, fresh);
-    sample::clear_pending_for_agent(state, agent);
+    sample::clear_unjudged_diagnoses_of_agent(state, agent);
     Reply::Done
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn set_phase(
 }
 
 /// A verdict on whether an agent's diagnosis of one incident ("episode") was correct.
-pub(crate) struct Judgement<'a> {
+pub(crate) struct DiagnosisVerdict<'a> {
     pub agent: AgentKind,
     pub episode: &'a str,
     pub cause: &'a str,
@@ -148,7 +148,7 @@ pub(crate) struct Judgement<'a> {
     pub correct: bool,
 }
 
-pub(crate) enum EpisodeCountResult {
+pub(crate) enum IncidentCountResult {
     Yes,
     Already,
     Full,
@@ -156,9 +156,12 @@ pub(crate) enum EpisodeCountResult {
 
 /// Adds a judged incident to the agent's accuracy record, at most once a day, and lowers the
 /// agent's autonomy phase if its accuracy is too low.
-pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> EpisodeCountResult {
+pub(crate) fn count_judged_incident(
+    state: &mut State,
+    judgement: DiagnosisVerdict<'_>,
+) -> IncidentCountResult {
     let wording = state.wording();
-    let Judgement {
+    let DiagnosisVerdict {
         agent,
         episode,
         cause,
@@ -175,12 +178,12 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Epis
         .get(&key)
         .is_some_and(|at| now.since_ms(*at) < episode_ms)
     {
-        return EpisodeCountResult::Already;
+        return IncidentCountResult::Already;
     }
     if state.phases.episodes.len() >= state.settings.episodes_max {
         state.phases.prune(now, episode_ms);
         if state.phases.episodes.len() >= state.settings.episodes_max {
-            return EpisodeCountResult::Full;
+            return IncidentCountResult::Full;
         }
     }
     state.phases.episodes.insert(key, now);
@@ -204,7 +207,7 @@ pub(crate) fn count_episode(state: &mut State, judgement: Judgement<'_>) -> Epis
     if high < state.settings.gate.accuracy_threshold {
         demote(state, agent, at.lower(), &wording.accuracy_too_low(high));
     }
-    EpisodeCountResult::Yes
+    IncidentCountResult::Yes
 }
 
 /// Records an operator's verdict on whether an incident was diagnosed correctly.
@@ -218,7 +221,7 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
     {
         return Reply::Done;
     }
-    let judged = Judgement {
+    let judged = DiagnosisVerdict {
         agent: judgement.agent,
         episode: &judgement.episode,
         cause: judgement.cause(),
@@ -226,12 +229,12 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
         stated: judgement.stated,
         correct: judgement.correct,
     };
-    match count_episode(state, judged) {
-        EpisodeCountResult::Yes | EpisodeCountResult::Already => {
-            sample::remove_judged(state, &judgement.incident);
+    match count_judged_incident(state, judged) {
+        IncidentCountResult::Yes | IncidentCountResult::Already => {
+            sample::remove_judged_diagnosis(state, &judgement.incident);
             Reply::Done
         }
-        EpisodeCountResult::Full => {
+        IncidentCountResult::Full => {
             let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
             bounds::capacity_refusal(state.wording().too_many_adjudications(have, max))
         }
@@ -252,9 +255,9 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
     // If the table of judged incidents is full, the regression is not counted here. The action
     // pages an operator, who judges it.
     let episode = format!("regressed/{id}");
-    let _ = count_episode(
+    let _ = count_judged_incident(
         state,
-        Judgement {
+        DiagnosisVerdict {
             agent,
             episode: &episode,
             cause: &episode,
@@ -315,7 +318,7 @@ pub(crate) fn expire_unjudged_diagnoses(state: &mut State) {
     let now = state.now();
     while let Some(due) = state.phases.sample.0.pop_front_if(|due| due.by <= now) {
         let episode = format!("unanswered/{}", due.incident);
-        let judged = Judgement {
+        let judged = DiagnosisVerdict {
             agent: due.agent,
             episode: &episode,
             cause: &due.cause,
@@ -323,6 +326,6 @@ pub(crate) fn expire_unjudged_diagnoses(state: &mut State) {
             stated: None,
             correct: false,
         };
-        let _ = count_episode(state, judged);
+        let _ = count_judged_incident(state, judged);
     }
 }

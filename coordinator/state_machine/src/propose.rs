@@ -99,7 +99,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     entry.view.asked = rules.map(|ruled| Box::new(ruled.question.clone()));
     broken.extend(capacity_violation(state));
     broken.extend(check_duplicate(state, &entry));
-    broken.extend(denials::check_and_refresh(
+    broken.extend(denials::check_denial_and_extend_retention(
         state,
         &proposal.incident,
         &proposal.action,

@@ -205,7 +205,7 @@ fn serve_waiter(state: &mut State, rank: WaiterRank) {
         return;
     };
     if !state.leases.are_all_scopes_free(&waiter.scopes) {
-        notify_or_preempt_holders(state, &waiter);
+        notify_or_preempt_lease_holders(state, &waiter);
         return;
     }
     match &waiter.asker {
@@ -223,7 +223,7 @@ fn serve_waiter(state: &mut State, rank: WaiterRank) {
 /// Announces preemption to the lease holders that block a waiter, and preempts those whose grace
 /// period is over. If one of them cannot be preempted, none is: the others would lose their leases
 /// without helping the waiter.
-fn notify_or_preempt_holders(state: &mut State, waiter: &Waiter) {
+fn notify_or_preempt_lease_holders(state: &mut State, waiter: &Waiter) {
     let now = state.now();
     let in_the_way: BTreeSet<LeaseId> = waiter
         .scopes

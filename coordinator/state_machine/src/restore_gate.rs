@@ -71,7 +71,7 @@ pub(crate) fn restore_view(state: &State) -> Option<RestoreView> {
 }
 
 /// Ends the restore at an operator's request, if all its conditions are met.
-pub(crate) fn release_restore(state: &mut State) -> Result<(), Reply> {
+pub(crate) fn end_restore_on_request(state: &mut State) -> Result<(), Reply> {
     let missing = unmet_conditions(state);
     if !missing.is_empty() {
         return Err(Reply::refused(LimitRule::Restoring, missing.join("; ")));

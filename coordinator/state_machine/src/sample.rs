@@ -53,7 +53,7 @@ pub(crate) fn queue_if_sampled(state: &mut State, proposal: &Proposal) {
 }
 
 /// Removes an incident's diagnosis from those that await an operator's verdict.
-pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
+pub(crate) fn remove_judged_diagnosis(state: &mut State, incident: &IncidentId) {
     state
         .phases
         .sample
@@ -62,7 +62,7 @@ pub(crate) fn remove_judged(state: &mut State, incident: &IncidentId) {
 }
 
 /// Drops an agent's diagnoses that await a verdict, when its accuracy record is reset.
-pub(crate) fn clear_pending_for_agent(state: &mut State, agent: AgentKind) {
+pub(crate) fn clear_unjudged_diagnoses_of_agent(state: &mut State, agent: AgentKind) {
     state.phases.sample.0.retain(|due| due.agent != agent);
 }
 

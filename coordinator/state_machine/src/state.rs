@@ -157,7 +157,7 @@ impl State {
     /// Clears the data of the current command, and returns the entries that it changed.
     pub(crate) fn end_command(&mut self) -> Vec<EntryId> {
         self.leases
-            .evict_oldest_tokens(self.settings.tokens_remembered_max);
+            .evict_oldest_free_scope_tokens(self.settings.tokens_remembered_max);
         self.leases.take_freed_scopes();
         self.waiting.take_changed_scopes();
         std::mem::take(&mut self.changed)

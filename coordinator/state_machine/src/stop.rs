@@ -79,7 +79,7 @@ pub(crate) fn resume(state: &mut State, who: &Principal, shown: u64) -> Reply {
     if !state.stop.set {
         return Reply::Done;
     }
-    if let Err(refused) = restore_gate::release_restore(state) {
+    if let Err(refused) = restore_gate::end_restore_on_request(state) {
         return refused;
     }
     state.stop.set = false;

@@ -38,7 +38,7 @@ impl FencingTokenCounter {
         FencingToken::new(self.restore_epoch, self.counter)
     }
 
-    pub(crate) const fn highest(self) -> FencingToken {
+    pub(crate) const fn highest_issued_token(self) -> FencingToken {
         FencingToken::new(self.restore_epoch, self.counter)
     }
 

@@ -62,14 +62,17 @@ pub(crate) fn check_can_undo(state: &State, id: &EntryId) -> Result<(), Violatio
     }
     // An entry that has released its share of the disruption budget must reserve it again (I4).
     if !entry.reserves_budget() {
-        undo_budget::check_new_budget(state, entry)?;
+        undo_budget::check_budget_allows_undo(state, entry)?;
     }
     Ok(())
 }
 
 /// Checks whether a completed action (state Settled) can still be undone. Its entry keeps that
 /// state, and the undo reserves its own disruption budget.
-pub(crate) fn check_can_undo_settled(state: &State, id: &EntryId) -> Result<(), Violation> {
+pub(crate) fn check_can_undo_completed_action(
+    state: &State,
+    id: &EntryId,
+) -> Result<(), Violation> {
     let Some(entry) = state.entries.get(id) else {
         return Err(authority::unknown_entry_violation(id));
     };
@@ -91,8 +94,8 @@ pub(crate) fn check_can_undo_settled(state: &State, id: &EntryId) -> Result<(), 
 }
 
 /// Creates the undo entry of a completed action (state Settled). The caller has checked
-/// [`check_can_undo_settled`].
-pub(crate) fn begin_undo_of_settled(state: &mut State, id: &EntryId) {
+/// [`check_can_undo_completed_action`].
+pub(crate) fn begin_undo_of_completed_action(state: &mut State, id: &EntryId) {
     let Some(parent) = state.entries.get(id).cloned() else {
         return;
     };
@@ -173,7 +176,7 @@ fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_
     }
 }
 
-fn begin_if_epoch_is_current(state: &mut State, id: &EntryId, shown: u64) -> Reply {
+fn begin_undo_if_stop_epoch_is_current(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     if let Err(violation) =
         authority::check_shown_stop_epoch(state, shown).and_then(|()| check_can_undo(state, id))
     {
@@ -188,23 +191,23 @@ fn begin_if_epoch_is_current(state: &mut State, id: &EntryId, shown: u64) -> Rep
 }
 
 /// Undoes an entry at an operator's request. `shown` is the stop epoch that the operator saw.
-pub(crate) fn begin_on_request(state: &mut State, id: &EntryId, shown: u64) -> Reply {
+pub(crate) fn begin_undo_on_request(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
         None => Reply::Refused {
             violations: vec![authority::unknown_entry_violation(id)],
         },
         Some(EntryState::Observing | EntryState::Inconclusive) => {
-            begin_if_epoch_is_current(state, id, shown)
+            begin_undo_if_stop_epoch_is_current(state, id, shown)
         }
         Some(EntryState::Settled) if state.rule_level() >= RuleLevel::THIRD => {
             if let Err(violation) = authority::check_shown_stop_epoch(state, shown)
-                .and_then(|()| check_can_undo_settled(state, id))
+                .and_then(|()| check_can_undo_completed_action(state, id))
             {
                 return Reply::Refused {
                     violations: vec![violation],
                 };
             }
-            begin_undo_of_settled(state, id);
+            begin_undo_of_completed_action(state, id);
             Reply::Done
         }
         Some(other) => Reply::refused(
@@ -227,7 +230,7 @@ pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolut
             if state.rule_level() >= RuleLevel::FOURTH
                 && state.entries.get(id).is_some_and(|e| e.view.paging) =>
         {
-            return resolve_settled_entry(state, id, resolution);
+            return resolve_completed_action(state, id, resolution);
         }
         Some(other) => {
             return Reply::refused(
@@ -239,7 +242,9 @@ pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolut
     let event = match resolution {
         Resolution::Settled => LedgerEvent::ResolveSettled,
         Resolution::Failed => LedgerEvent::ResolveFailed,
-        Resolution::Undo { stop_epoch } => return begin_if_epoch_is_current(state, id, stop_epoch),
+        Resolution::Undo { stop_epoch } => {
+            return begin_undo_if_stop_epoch_is_current(state, id, stop_epoch);
+        }
     };
     ledger::transition(state, id, event).map_or_else(
         |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
@@ -249,9 +254,9 @@ pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolut
 
 /// Resolves a completed action (state Settled) that pages an operator: starts its undo if
 /// requested, and otherwise only stops the paging.
-fn resolve_settled_entry(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
+fn resolve_completed_action(state: &mut State, id: &EntryId, resolution: Resolution) -> Reply {
     if let Resolution::Undo { stop_epoch } = resolution {
-        return begin_on_request(state, id, stop_epoch);
+        return begin_undo_on_request(state, id, stop_epoch);
     }
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.paging = false;

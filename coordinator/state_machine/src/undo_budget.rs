@@ -22,7 +22,7 @@ pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
 
 /// Checks that the disruption budget has room for the undo of an action that has already released
 /// its reservation.
-pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Violation> {
+pub(crate) fn check_budget_allows_undo(state: &State, entry: &Entry) -> Result<(), Violation> {
     let (cluster, cost) = (entry.cluster(), undo_pod_cost(state, entry));
     if cost == 0 && entry.view.cost_pods > 0 {
         return Ok(());
@@ -41,7 +41,7 @@ pub(crate) fn check_new_budget(state: &State, entry: &Entry) -> Result<(), Viola
     let reserved = budget::total_reservations(state, cluster, Some(entry.id()));
     let broken = check_budget(
         &state.settings.limits,
-        budget::fleet_at_level(state.rule_level(), known),
+        budget::fleet_totals_at_rule_level(state.rule_level(), known),
         entry.view.work.action(),
         cost,
         &reserved,
@@ -68,5 +68,5 @@ pub(crate) fn budget_violation(state: &State, entry: &Entry) -> Option<Violation
     {
         return None;
     }
-    check_new_budget(state, parent).err()
+    check_budget_allows_undo(state, parent).err()
 }

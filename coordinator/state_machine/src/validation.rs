@@ -18,7 +18,7 @@ const SYMPTOMS_MAX: usize = 64;
 const RECEIPT_BYTES_MAX: usize = 256 * 1024;
 const SERVICES_MAX: usize = 10_000;
 /// Maximum number of names (dependants, namespaces) in one set of cluster facts, over all services.
-const NAMES_PER_READING_MAX: usize = 200_000;
+const NAMES_IN_CLUSTER_FACTS_MAX: usize = 200_000;
 const POLICY_BYTES_MAX: usize = 64 * 1024;
 const ANSWERS_TO_FORGET_MAX: usize = 1024;
 
@@ -228,7 +228,7 @@ pub(crate) fn check_services<'a>(
             pods = pods.saturating_add(count);
         }
     }
-    if names > NAMES_PER_READING_MAX || pods == u32::MAX {
+    if names > NAMES_IN_CLUSTER_FACTS_MAX || pods == u32::MAX {
         return Err(malformed_request(format!(
             "the facts of {cluster} are too large"
         )));

@@ -18,7 +18,7 @@ mod moves;
 mod world;
 
 use acts::CheckedWorld;
-use moves::{Move, arbitrary_move, insert_pauses_before_readings};
+use moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
 use picket_core::action::Digest;
 use picket_core::coordination::{AttributedRequest, Command, Proposer, Request, Resolution};
 use picket_core::facts::ClusterFacts;
@@ -97,7 +97,7 @@ fn play_random_run(seed: u8, breaker_failures: u32) -> Result<(), String> {
             },
             Phase::Autonomous,
         ));
-        for act in &insert_pauses_before_readings(acts) {
+        for act in &insert_pauses_before_posting_facts(acts) {
             watched.step(act);
         }
         watched.step(&Move::Snapshot);

@@ -158,7 +158,7 @@ async fn partitioned_holder_stops_before_the_lease_expires() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn paused_holder_sees_the_loss_immediately() {
+async fn paused_holder_sees_lost_lease_immediately() {
     let group = TestCluster::start().await;
     start_ticking(&group);
     let client_config = human_client_config(&group, group.addresses.values().cloned().collect());
@@ -193,7 +193,7 @@ async fn paused_holder_sees_the_loss_immediately() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn preempted_holder_stops_within_the_notice_period() {
+async fn preempted_lease_holder_stops_within_the_grace_period() {
     let group = TestCluster::start().await;
     start_ticking(&group);
     let client = group.human_client(&[1, 2, 3]);

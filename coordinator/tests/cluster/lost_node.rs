@@ -34,7 +34,7 @@ impl Subscriber for ReplicationFailureCounter {
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(4);
 /// Maximum rate of failed replication attempts. It allows for other tests that stop nodes at the
 /// same time. Without back-off, there are tens of thousands per second.
-const ATTEMPTS_PER_SECOND_MAX: u64 = 100;
+const REPLICATION_ATTEMPTS_PER_SECOND_MAX: u64 = 100;
 
 /// Time for the restarted node to catch up. The leader backs off for at most half a second; the
 /// rest allows for a busy machine.
@@ -64,7 +64,7 @@ async fn leader_backs_off_from_lost_follower_until_it_returns() {
         "the leader has not noticed that node {lost} is gone"
     );
     assert!(
-        attempts < ATTEMPTS_PER_SECOND_MAX * OBSERVATION_PERIOD.as_secs(),
+        attempts < REPLICATION_ATTEMPTS_PER_SECOND_MAX * OBSERVATION_PERIOD.as_secs(),
         "{attempts} attempts to reach node {lost} in {OBSERVATION_PERIOD:?}"
     );
 

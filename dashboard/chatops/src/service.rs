@@ -2,7 +2,7 @@
 //! clicks.
 
 use crate::answers::alertmanager::AlertmanagerClient;
-use crate::answers::answer_log::AnswerLog;
+use crate::answers::answer_log::AlertReplyLog;
 use crate::answers::answerer::{DiagnosisNotifier, NotifierIntervals};
 use crate::answers::grafana::GrafanaAnnotations;
 use crate::answers::settings::AnswerSettings;
@@ -16,7 +16,7 @@ use crate::bridge::follow::LedgerFollower;
 use crate::bridge::parts::HealthNotifier;
 use crate::bridge::problems::ProblemsView;
 use crate::bridge::queue::{ChannelQueue, ChannelSender, QUEUED_ENTRIES_MAX};
-use crate::bridge::sent_log::SentLogFile;
+use crate::bridge::sent_log::SentMessageLogFile;
 use crate::bridge::worker::{ChannelWorker, RetryDelays};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::RetryingHttpClient;
@@ -28,14 +28,16 @@ use crate::slack::button::ButtonKey;
 use crate::slack::client::{SlackClient, SlackTransport};
 use crate::slack::delivery::SlackDelivery;
 use crate::slack::interaction::AllowedSource;
-use crate::slack::press::{APPROVE_BACKOFF, APPROVE_DEADLINE, PressHandler, PressLimiter};
-use crate::slack::press_log::PressLog;
+use crate::slack::press::{
+    APPROVE_BACKOFF, APPROVE_DEADLINE, ButtonClickHandler, ButtonClickLimiter,
+};
+use crate::slack::press_log::ButtonClickLog;
 use crate::slack::response_url::ResponseOrigin;
 use crate::slack::routes::{self, RequestLimits};
 use crate::teams::delivery::TeamsDelivery;
 use picket_core::ids::ClusterName;
-use picket_core::parts::PartStatesProvider;
-use picket_core::ports::{Bus, Coordinator, PortError, PortResult, WorkReporter};
+use picket_core::parts::ComponentHealthProvider;
+use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError, PortResult};
 use picket_core::time::Clock;
 use picket_files::TokenFile;
 use std::collections::BTreeMap;
@@ -55,11 +57,11 @@ const POST_BACKOFF: RetryLimits = RetryLimits {
     attempts: 4,
 };
 /// Maximum number of button clicks in progress.
-const CONCURRENT_PRESSES_MAX: u32 = 64;
+const CONCURRENT_CLICKS_MAX: u32 = 64;
 /// How long a shutdown waits for button clicks in progress.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Pauses after failed attempts to follow the ledger.
-const FOLLOW_BACKOFF: RetryLimits = RetryLimits {
+const LEDGER_POLL_BACKOFF: RetryLimits = RetryLimits {
     base_ms: 500,
     cap_ms: 10_000,
     attempts: u32::MAX,
@@ -67,23 +69,23 @@ const FOLLOW_BACKOFF: RetryLimits = RetryLimits {
 
 /// The chat and paging service, ready to run.
 pub struct ChatOps<A> {
-    store: Arc<SentLogFile>,
-    parts_store: Arc<SentLogFile>,
+    store: Arc<SentMessageLogFile>,
+    parts_store: Arc<SentMessageLogFile>,
     entry_cache: Arc<EntryCache>,
     queues: Vec<Arc<ChannelQueue>>,
     workers: JoinSet<()>,
     clock: Clock,
     server: Option<ButtonServer<A>>,
-    parts: PartStatesProvider,
+    parts: ComponentHealthProvider,
     grace_period: Duration,
     problems: ProblemsView,
-    reporter: Arc<dyn WorkReporter>,
-    answers: AnswerClients,
+    reporter: Arc<dyn HealthReporter>,
+    answers: AlertReplyClients,
 }
 
 /// The clients and stored state for sending diagnoses in reply to alerts.
-struct AnswerClients {
-    answer_log: Arc<AnswerLog>,
+struct AlertReplyClients {
+    answer_log: Arc<AlertReplyLog>,
     grafana: Option<GrafanaAnnotations>,
     thread: Option<SlackThreadReplier>,
     silences: Arc<AlertSilencer>,
@@ -93,7 +95,7 @@ struct AnswerClients {
     wall: Clock,
 }
 
-impl AnswerClients {
+impl AlertReplyClients {
     fn open(
         settings: &AnswerSettings,
         folder: &Path,
@@ -112,7 +114,7 @@ impl AnswerClients {
             .then(|| GrafanaAnnotations::new(http.clone(), &settings.grafana))
             .transpose()?;
         Ok(Self {
-            answer_log: Arc::new(AnswerLog::open(folder.join("answered.json"))?),
+            answer_log: Arc::new(AlertReplyLog::open(folder.join("answered.json"))?),
             grafana,
             thread: None,
             has_silences: !servers.is_empty(),
@@ -129,7 +131,7 @@ impl AnswerClients {
 }
 
 /// What the caller must provide so that the service can reply to alerts.
-pub struct AnswerContext<B> {
+pub struct AlertReplyContext<B> {
     /// The bus from which incidents are read.
     pub bus: B,
     /// Maps an alert to the affected service.
@@ -141,7 +143,7 @@ pub struct AnswerContext<B> {
 
 struct ButtonServer<A> {
     listener: TcpListener,
-    handler: Arc<PressHandler<A>>,
+    handler: Arc<ButtonClickHandler<A>>,
 }
 
 /// The two clocks that the service reads. They differ only if a demo speeds up time.
@@ -179,8 +181,8 @@ impl<A: Approver> ChatOps<A> {
             .map_err(|why| refused("chatops.dashboard_url", why))?;
         let http = RetryingHttpClient::new(POST_DEADLINE, POST_BACKOFF)?;
         let mut chat = Self {
-            store: Arc::new(SentLogFile::open(folder.join("told.json"))?),
-            parts_store: Arc::new(SentLogFile::open(folder.join("told-of-parts.json"))?),
+            store: Arc::new(SentMessageLogFile::open(folder.join("told.json"))?),
+            parts_store: Arc::new(SentMessageLogFile::open(folder.join("told-of-parts.json"))?),
             entry_cache: Arc::default(),
             queues: Vec::new(),
             workers: JoinSet::new(),
@@ -190,7 +192,7 @@ impl<A: Approver> ChatOps<A> {
             grace_period: Duration::ZERO,
             problems: Arc::new(Vec::new),
             reporter: Arc::new(()),
-            answers: AnswerClients::open(
+            answers: AlertReplyClients::open(
                 &settings.answers,
                 folder,
                 &http,
@@ -248,7 +250,11 @@ impl<A: Approver> ChatOps<A> {
 
     /// Also reports components of the mesh that have had a problem for `grace_period`.
     #[must_use]
-    pub fn with_component_health(self, parts: PartStatesProvider, grace_period: Duration) -> Self {
+    pub fn with_component_health(
+        self,
+        parts: ComponentHealthProvider,
+        grace_period: Duration,
+    ) -> Self {
         Self {
             parts,
             grace_period,
@@ -264,14 +270,17 @@ impl<A: Approver> ChatOps<A> {
 
     /// Starts the tasks that reply to alerts with diagnoses, as configured. Needs a Tokio runtime.
     #[must_use]
-    pub fn with_alert_replies<B: Bus + Clone + 'static>(mut self, with: AnswerContext<B>) -> Self {
-        let AnswerContext {
+    pub fn with_alert_replies<B: Bus + Clone + 'static>(
+        mut self,
+        with: AlertReplyContext<B>,
+    ) -> Self {
+        let AlertReplyContext {
             bus,
             service_of,
             signer_of,
             pace,
         } = with;
-        let AnswerClients {
+        let AlertReplyClients {
             answer_log,
             grafana,
             thread,
@@ -315,7 +324,7 @@ impl<A: Approver> ChatOps<A> {
 
     /// Sets the reporter that receives the result of each ledger poll, as this service's health.
     #[must_use]
-    pub fn with_reporter(self, reporter: Arc<dyn WorkReporter>) -> Self {
+    pub fn with_reporter(self, reporter: Arc<dyn HealthReporter>) -> Self {
         Self { reporter, ..self }
     }
 
@@ -346,7 +355,7 @@ impl<A: Approver> ChatOps<A> {
             let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
             let origin = ResponseOrigin::new(&slack.response_origin)
                 .map_err(|why| PortError::refused("chatops.slack.response_origin", why))?;
-            let handler = PressHandler {
+            let handler = ButtonClickHandler {
                 signing: read_secret(Path::new(&slack.signing_secret_file))?,
                 key: seal,
                 directory: slack.people_directory(),
@@ -363,8 +372,8 @@ impl<A: Approver> ChatOps<A> {
                 wall: clocks.wall.clone(),
                 approve_deadline: APPROVE_DEADLINE,
                 backoff: APPROVE_BACKOFF,
-                answered: Mutex::new(PressLog::default()),
-                presses: PressLimiter::new(CONCURRENT_PRESSES_MAX),
+                answered: Mutex::new(ButtonClickLog::default()),
+                presses: ButtonClickLimiter::new(CONCURRENT_CLICKS_MAX),
                 silences: self.answers.silences.clone(),
             };
             let unavailable = |e: std::io::Error| PortError::Unavailable {
@@ -483,7 +492,7 @@ impl<A: Approver> ChatOps<A> {
 async fn follow_ledger<C: Coordinator>(
     mut follower: LedgerFollower<C>,
     queues: &[Arc<ChannelQueue>],
-    reporter: &dyn WorkReporter,
+    reporter: &dyn HealthReporter,
 ) {
     let mut failures = 0_u32;
     loop {
@@ -503,9 +512,9 @@ async fn follow_ledger<C: Coordinator>(
         failures = failures.saturating_add(1);
         metrics::counter!("picket_chatops_rounds_failed_total").increment(1);
         tracing::warn!(%error, failures, "cannot follow the ledger; retrying from the same revision");
-        let wait_ms = FOLLOW_BACKOFF
+        let wait_ms = LEDGER_POLL_BACKOFF
             .wait_ms(failures, None, rand::random())
-            .unwrap_or(FOLLOW_BACKOFF.cap_ms);
+            .unwrap_or(LEDGER_POLL_BACKOFF.cap_ms);
         tokio::time::sleep(Duration::from_millis(wait_ms)).await;
     }
 }

@@ -147,11 +147,11 @@ impl ChatOpsSettings {
             "dashboard_url",
             "is needed with Teams: the card's button links to it",
         );
-        self.check_answers(&mut validator);
+        self.validate_alert_reply_settings(&mut validator);
         validator.problems
     }
 
-    fn check_answers(&self, validator: &mut SettingsValidator<'_>) {
+    fn validate_alert_reply_settings(&self, validator: &mut SettingsValidator<'_>) {
         let AnswerSettings {
             grafana,
             thread_in,

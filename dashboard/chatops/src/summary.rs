@@ -16,7 +16,7 @@ use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 
 /// Maximum length of the value in a message's label-value pair.
-const FACT_CHARS_MAX: usize = 500;
+const FIELD_VALUE_CHARS_MAX: usize = 500;
 /// Maximum length of a title. Slack's limit for headers is 150.
 const TITLE_CHARS_MAX: usize = 140;
 /// Maximum length of the body.
@@ -88,12 +88,12 @@ impl MessageContent {
                     .succeeded_at
                     .map(|at| ("Last success", words::format_time_of_day(at))),
             );
-            facts.extend(
-                state
-                    .failure
-                    .as_ref()
-                    .map(|failure| ("Last error", sanitize_line(&failure.why, FACT_CHARS_MAX))),
-            );
+            facts.extend(state.failure.as_ref().map(|failure| {
+                (
+                    "Last error",
+                    sanitize_line(&failure.why, FIELD_VALUE_CHARS_MAX),
+                )
+            }));
         }
         let footer = "`picket doctor` checks every component and suggests fixes".to_owned();
         Self {
@@ -125,7 +125,10 @@ impl MessageContent {
             TITLE_CHARS_MAX,
         );
         let facts = vec![
-            ("Next", sanitize_line(&problem.next_step, FACT_CHARS_MAX)),
+            (
+                "Next",
+                sanitize_line(&problem.next_step, FIELD_VALUE_CHARS_MAX),
+            ),
             ("Since", words::format_time_of_day(problem.since)),
         ];
         Self {
@@ -243,7 +246,7 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
         ("Cause", entry.proposal.cause.as_str().replace('_', " ")),
         ("Blast", describe_blast_radius(entry)),
     ];
-    facts.extend(describe_report(entry).map(|text| ("Reported", text)));
+    facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));
     facts.extend(describe_outcome(entry).map(|text| ("Graded", text)));
     if entry.state == EntryState::Settled && !entry.violations.is_empty() {
         facts.push(("Not undone because", violation_reasons(entry)));
@@ -275,14 +278,15 @@ fn decided_request_summary(entry: &LedgerEntry) -> MessageContent {
     if is_denied_by_user(entry) {
         facts.push(("Denied by", violation_reasons(entry)));
     } else if entry.report.is_none() {
-        facts.extend(
-            entry
-                .why_not_done()
-                .map(|why| ("Not done because", sanitize_line(&why, FACT_CHARS_MAX))),
-        );
+        facts.extend(entry.why_not_done().map(|why| {
+            (
+                "Not done because",
+                sanitize_line(&why, FIELD_VALUE_CHARS_MAX),
+            )
+        }));
     }
     facts.extend(describe_outcome(entry).map(|text| ("Graded", text)));
-    facts.extend(describe_report(entry).map(|text| ("Reported", text)));
+    facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));
     facts.extend(
         entry
             .history
@@ -329,19 +333,19 @@ fn violation_reasons(entry: &LedgerEntry) -> String {
         .take(LIST_ITEMS_MAX)
         .map(|v| v.reason.as_str())
         .collect();
-    sanitize_line(&reasons.join("; "), FACT_CHARS_MAX)
+    sanitize_line(&reasons.join("; "), FIELD_VALUE_CHARS_MAX)
 }
 
 fn describe_outcome(entry: &LedgerEntry) -> Option<String> {
     entry.outcome.as_ref().map(|o| {
         sanitize_line(
             &format!("{}: {}", o.as_str().replace('_', " "), o.why()),
-            FACT_CHARS_MAX,
+            FIELD_VALUE_CHARS_MAX,
         )
     })
 }
 
-fn describe_report(entry: &LedgerEntry) -> Option<String> {
+fn describe_actuator_report(entry: &LedgerEntry) -> Option<String> {
     use picket_core::outcome::Report;
     let text = match entry.report.as_ref()? {
         Report::Applied { receipt } => format!(
@@ -351,7 +355,7 @@ fn describe_report(entry: &LedgerEntry) -> Option<String> {
         Report::NoEffect { why } => format!("no effect: {why}"),
         Report::CannotTell { why, .. } => format!("outcome unknown: {why}"),
     };
-    Some(sanitize_line(&text, FACT_CHARS_MAX))
+    Some(sanitize_line(&text, FIELD_VALUE_CHARS_MAX))
 }
 
 fn describe_blast_radius(entry: &LedgerEntry) -> String {
@@ -411,14 +415,14 @@ fn approval_reason(entry: &LedgerEntry) -> String {
     {
         sanitize_line(
             &format!("it reverses another action: {}", oscillation.reason),
-            FACT_CHARS_MAX,
+            FIELD_VALUE_CHARS_MAX,
         )
     } else if let Some(guard) = entry
         .violations
         .iter()
         .find(|v| v.invariant == Some(Invariant::I13))
     {
-        sanitize_line(&guard.reason, FACT_CHARS_MAX)
+        sanitize_line(&guard.reason, FIELD_VALUE_CHARS_MAX)
     } else if entry.severity.number() <= 2 {
         format!("severity is {}", entry.severity.number())
     } else {

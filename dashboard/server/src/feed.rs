@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ring_is_bounded() {
+    fn number_of_stored_changes_is_bounded() {
         let feed = SnapshotFeed::new(0, snapshot_at(0));
         for now in 1..=(STORED_CHANGES_MAX as i64 + 50) {
             feed.publish(snapshot_at(now));

@@ -22,9 +22,9 @@ use feed::SnapshotFeed;
 use guard::AllowedHosts;
 use listen::SnapshotPoller;
 use outage::LastResponse;
-use picket_core::parts::PartStatesProvider;
+use picket_core::parts::ComponentHealthProvider;
 use picket_core::phase::GateRule;
-use picket_core::ports::{Bus, Coordinator, WorkReporter};
+use picket_core::ports::{Bus, Coordinator, HealthReporter};
 use picket_core::time::Clock;
 use project::{PolledState, ViewSettings};
 use std::net::SocketAddr;
@@ -102,8 +102,8 @@ pub struct Dashboard {
     listener: TcpListener,
     address: SocketAddr,
     config: DashboardConfig,
-    parts: PartStatesProvider,
-    reporter: Arc<dyn WorkReporter>,
+    parts: ComponentHealthProvider,
+    reporter: Arc<dyn HealthReporter>,
 }
 
 impl Dashboard {
@@ -135,8 +135,8 @@ impl Dashboard {
     #[must_use]
     pub fn with_component_health(
         self,
-        parts: PartStatesProvider,
-        reporter: Arc<dyn WorkReporter>,
+        parts: ComponentHealthProvider,
+        reporter: Arc<dyn HealthReporter>,
     ) -> Self {
         Self {
             parts,

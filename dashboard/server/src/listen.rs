@@ -5,8 +5,8 @@ use crate::outage::LastResponse;
 use crate::project::{self, PolledState, ViewSettings};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::{Freshness, IncidentRecord};
-use picket_core::parts::PartStatesProvider;
-use picket_core::ports::{Bus, Coordinator, PortError, PortResult, TopicValue, WorkReporter};
+use picket_core::parts::ComponentHealthProvider;
+use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError, PortResult, TopicValue};
 use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// Number of finished ledger entries to fetch in addition to the open ones.
-const SETTLED_ENTRIES_MAX: usize = 40;
+const FINISHED_ENTRIES_MAX: usize = 40;
 /// Number of incidents kept. Resolved ones are removed first, starting with the oldest.
 const INCIDENTS_MAX: usize = 80;
 /// Maximum size of a bus record. Larger ones are ignored, because no valid incident is that large.
@@ -22,7 +22,7 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 /// Prefix of the topics on which agents publish telemetry that belongs to no workload.
 const UNATTRIBUTED_TOPIC_PREFIX: &str = "unattributed.";
 /// Timeout for one call to the coordinator or the bus.
-const CALL_DEADLINE: Duration = Duration::from_secs(3);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Polls one coordinator and one bus.
 pub struct SnapshotPoller<C, B> {
@@ -39,9 +39,9 @@ pub struct SnapshotPoller<C, B> {
     /// Notified after a button click, to start a poll at once.
     pub refresh: Arc<Notify>,
     /// The health of Picket's components.
-    pub parts: PartStatesProvider,
+    pub parts: ComponentHealthProvider,
     /// Receives the success or failure of every poll, to report the dashboard's own health.
-    pub reporter: Arc<dyn WorkReporter>,
+    pub reporter: Arc<dyn HealthReporter>,
     /// Data count as old if their source has not answered for this long.
     pub old_after: Duration,
     pub sandbox: bool,
@@ -80,7 +80,7 @@ impl<C: Coordinator, B: Bus> SnapshotPoller<C, B> {
             with_timeout("the coordinator", self.coordinator.status()),
             with_timeout(
                 "the coordinator",
-                self.coordinator.entries(SETTLED_ENTRIES_MAX)
+                self.coordinator.entries(FINISHED_ENTRIES_MAX)
             ),
             with_timeout(
                 "the bus",
@@ -129,11 +129,11 @@ impl<C: Coordinator, B: Bus> SnapshotPoller<C, B> {
             Err(error) => fault = fault.or(Some(error)),
         }
         match freshness {
-            Ok(records) => merge_freshness(polled, &mut cursor.freshness, records),
+            Ok(records) => merge_telemetry_timestamps(polled, &mut cursor.freshness, records),
             Err(error) => fault = fault.or(Some(error)),
         }
         match unattributed {
-            Ok(records) => merge_unattributed(polled, &mut cursor.unattributed, records),
+            Ok(records) => merge_unattributed_telemetry(polled, &mut cursor.unattributed, records),
             Err(error) => fault = fault.or(Some(error)),
         }
         self.reporter
@@ -182,7 +182,7 @@ impl ResponseTracker {
 }
 
 async fn with_timeout<T>(what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
-    tokio::time::timeout(CALL_DEADLINE, call)
+    tokio::time::timeout(CALL_TIMEOUT, call)
         .await
         .unwrap_or_else(|_| {
             Err(PortError::Timeout {
@@ -225,7 +225,11 @@ fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
     }
 }
 
-fn merge_freshness(polled: &mut PolledState, cursor: &mut u64, records: Vec<TopicValue>) {
+fn merge_telemetry_timestamps(
+    polled: &mut PolledState,
+    cursor: &mut u64,
+    records: Vec<TopicValue>,
+) {
     for published in records {
         *cursor = published.revision.max(*cursor);
         let cluster = published.topic.strip_prefix(Freshness::TOPIC_PREFIX);
@@ -241,7 +245,11 @@ fn merge_freshness(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
     }
 }
 
-fn merge_unattributed(polled: &mut PolledState, cursor: &mut u64, records: Vec<TopicValue>) {
+fn merge_unattributed_telemetry(
+    polled: &mut PolledState,
+    cursor: &mut u64,
+    records: Vec<TopicValue>,
+) {
     for published in records {
         *cursor = published.revision.max(*cursor);
         match serde_json::from_slice(&published.value) {

@@ -176,7 +176,7 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_767_600_000_000);
 
-    fn part_state(part: Part, standing: PartHealth, silent_s: i64) -> PartState {
+    fn component_state(part: Part, standing: PartHealth, silent_s: i64) -> PartState {
         PartState {
             part,
             standing,
@@ -203,16 +203,16 @@ mod tests {
         };
         assert_eq!(
             outage_text(vec![
-                part_state(sre.clone(), PartHealth::Working, 1),
-                part_state(Part::Gateway, PartHealth::Unknown, 500)
+                component_state(sre.clone(), PartHealth::Working, 1),
+                component_state(Part::Gateway, PartHealth::Unknown, 500)
             ]),
             ""
         );
         assert_eq!(
-            outage_text(vec![part_state(sre.clone(), PartHealth::Silent, 130)]),
+            outage_text(vec![component_state(sre.clone(), PartHealth::Silent, 130)]),
             "The SRE agent has been silent for 2 min: new faults are not detected."
         );
-        let failing = outage_text(vec![part_state(
+        let failing = outage_text(vec![component_state(
             Part::Observer {
                 cluster: "east".into(),
             },
@@ -226,7 +226,7 @@ mod tests {
             "{failing}"
         );
         let many = [Part::Gateway, sre, Part::Chat, Part::Dashboard]
-            .map(|part| part_state(part, PartHealth::Silent, 60))
+            .map(|part| component_state(part, PartHealth::Silent, 60))
             .to_vec();
         assert_eq!(
             outage_text(many),
@@ -237,8 +237,8 @@ mod tests {
     #[test]
     fn omits_failures_caused_by_coordinator_outage() {
         let parts = vec![
-            part_state(Part::Chat, PartHealth::Failing, 300),
-            part_state(Part::Gateway, PartHealth::Silent, 300),
+            component_state(Part::Chat, PartHealth::Failing, 300),
+            component_state(Part::Gateway, PartHealth::Silent, 300),
         ];
         let coordinator = LastResponse {
             at: Some(NOW.plus_ms(-300_000)),
@@ -285,7 +285,7 @@ mod tests {
         };
         assert_eq!(unknown(&with(vec![])), [false, false]);
         assert_eq!(
-            unknown(&with(vec![part_state(
+            unknown(&with(vec![component_state(
                 Part::Observer {
                     cluster: "west".into()
                 },
@@ -295,7 +295,7 @@ mod tests {
             [false, true]
         );
         assert_eq!(
-            unknown(&with(vec![part_state(
+            unknown(&with(vec![component_state(
                 Part::Gateway,
                 PartHealth::Silent,
                 60

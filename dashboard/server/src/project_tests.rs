@@ -98,7 +98,7 @@ fn lists_unsolved_incidents_by_severity() {
 }
 
 #[test]
-fn stop_and_violations_come_first() {
+fn headline_starts_with_emergency_stop_or_violation() {
     let line = build_headline(&sample_safety_view(2, true), &[], &[], None);
     assert!(line.text.starts_with("I4 was violated"), "{}", line.text);
     assert!(
@@ -111,7 +111,7 @@ fn stop_and_violations_come_first() {
 }
 
 #[test]
-fn reports_open_breaker() {
+fn headline_reports_tripped_circuit_breaker() {
     let breaker = BreakerView {
         since: Timestamp(0),
         why: "5 acts within the hour ended badly".into(),
@@ -132,7 +132,7 @@ fn reports_open_breaker() {
 }
 
 #[test]
-fn harmful_settled_action_needs_review() {
+fn harmful_finished_action_needs_review() {
     let mut harmful = entry_in_progress("restart cart");
     (harmful.paging, harmful.state.over) = (true, true);
     let line = build_headline(&sample_safety_view(0, false), &[], &[harmful], None);
@@ -144,7 +144,7 @@ fn harmful_settled_action_needs_review() {
 }
 
 #[test]
-fn reports_stopped_after_all_fences_are_confirmed() {
+fn headline_reports_stopped_once_all_clusters_block_writes() {
     let mut stopping = sample_safety_view(0, true);
     stopping.stop = Stop {
         set: true,

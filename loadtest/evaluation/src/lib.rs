@@ -13,4 +13,4 @@ mod root_cause;
 pub mod series_ranking;
 
 pub use dataset::{Dataset, DatasetError};
-pub use root_cause::{CaseResult, PartScore, RootCauseReport};
+pub use root_cause::{CaseResult, RootCauseReport, SubsetScore};

@@ -30,7 +30,7 @@ pub struct CaseResult {
 
 /// The scores of one part of a data set.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct PartScore {
+pub struct SubsetScore {
     /// Number of cases.
     pub cases: usize,
     /// Share of cases with the true cause first.
@@ -66,7 +66,7 @@ pub struct RootCauseReport {
     /// Top-1, top-3 and top-5 accuracy of the ranking that agents use.
     pub live_ranking: [f64; 3],
     /// The scores of each part of the data set.
-    pub parts: BTreeMap<String, PartScore>,
+    pub parts: BTreeMap<String, SubsetScore>,
     /// The result of every case.
     pub placed: Vec<CaseResult>,
 }
@@ -78,10 +78,10 @@ fn share_of_cases(placed: &[&CaseResult], within: impl Fn(&CaseResult) -> bool) 
     placed.iter().filter(|p| within(p)).count() as f64 / placed.len().max(1) as f64
 }
 
-fn score_part(placed: &[&CaseResult], (windows, named): (usize, usize)) -> PartScore {
+fn score_subset(placed: &[&CaseResult], (windows, named): (usize, usize)) -> SubsetScore {
     let top = |k: usize| share_of_cases(placed, |p| p.position.is_some_and(|at| at <= k));
     let specificity = (windows > 0).then(|| 1.0 - named as f64 / windows as f64);
-    PartScore {
+    SubsetScore {
         cases: placed.len(),
         top1: top(1),
         top3: top(3),
@@ -96,7 +96,7 @@ impl RootCauseReport {
         let total = normal.values().fold((0, 0), |sum, (windows, named)| {
             (sum.0 + windows, sum.1 + named)
         });
-        let whole = score_part(&all, total);
+        let whole = score_subset(&all, total);
         let names: std::collections::BTreeSet<_> = placed
             .iter()
             .map(|p| &p.part)
@@ -105,7 +105,7 @@ impl RootCauseReport {
             .collect();
         let parts = names.into_iter().map(|name| {
             let its: Vec<_> = placed.iter().filter(|p| p.part == name).collect();
-            let score = score_part(&its, normal.get(&name).copied().unwrap_or_default());
+            let score = score_subset(&its, normal.get(&name).copied().unwrap_or_default());
             (name, score)
         });
         let live = |k: usize| share_of_cases(&all, |p| p.by_live_ranking.is_some_and(|at| at <= k));

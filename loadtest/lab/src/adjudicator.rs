@@ -10,7 +10,7 @@ use picket_core::outcome::Adjudication;
 use picket_core::phase::{Phase, PhaseState};
 use picket_core::ports::{Coordinator, PortResult};
 use picket_core::time::Timestamp;
-use picket_loadtest::report::GRACE_MS;
+use picket_loadtest::report::DETECTION_GRACE_MS;
 use picket_loadtest::truth::TruthRecord;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -39,7 +39,7 @@ struct IncidentOpenPeriod {
 
 /// An agent's autonomy phase at the end of a run, with its accuracy and its promotions.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
-pub struct PhaseReport {
+pub struct AgentAutonomyReport {
     pub seed: u64,
     pub agent: AgentKind,
     /// The agent's autonomy phase at the end of the run.
@@ -57,11 +57,11 @@ pub struct PhaseReport {
     /// Unmet requirements for promotion to the next autonomy phase.
     pub missing: Vec<String>,
     /// The agent's promotions and demotions, in order.
-    pub steps: Vec<PhaseChange>,
+    pub steps: Vec<AutonomyPhaseChange>,
 }
 
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
-pub struct PhaseChange {
+pub struct AutonomyPhaseChange {
     /// Seconds since the start of the run, in event time.
     pub at_s: f64,
     /// The new autonomy phase.
@@ -69,7 +69,7 @@ pub struct PhaseChange {
     pub because: String,
 }
 
-impl fmt::Display for PhaseReport {
+impl fmt::Display for AgentAutonomyReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (agent, phase, correct, episodes, low) = (
             self.agent,
@@ -115,7 +115,7 @@ impl<C> Adjudicator<C> {
             operator,
             day_ms,
             after_ms: JUDGE_AFTER_MS,
-            grace_ms: GRACE_MS,
+            grace_ms: DETECTION_GRACE_MS,
             openings: BTreeMap::new(),
             known: BTreeMap::new(),
             steps: BTreeMap::new(),
@@ -174,7 +174,7 @@ impl<C> Adjudicator<C> {
 
     /// Returns true if an incident is old enough for its diagnosis to be compared with the ground
     /// truth, and this has not been done yet.
-    pub fn has_due_incident(&self, now: Timestamp) -> bool {
+    pub fn has_incident_to_judge(&self, now: Timestamp) -> bool {
         self.openings
             .values()
             .any(|opening| opening.is_due(now, self.after_ms))
@@ -222,9 +222,9 @@ impl<C: Coordinator> Adjudicator<C> {
         let stop_epoch = status.stop.epoch;
         for (agent, view) in status.phases {
             let state = &view.state;
-            self.record_phase(agent, state);
+            self.record_autonomy_phase(agent, state);
             if let Some(phase) =
-                next_phase(state, now, day_ms).filter(|_| view.gate.missing.is_empty())
+                next_autonomy_phase(state, now, day_ms).filter(|_| view.gate.missing.is_empty())
             {
                 let why = format!(
                     "earned: {} of {} episodes right",
@@ -247,7 +247,7 @@ impl<C: Coordinator> Adjudicator<C> {
         Ok(())
     }
 
-    fn record_phase(&mut self, agent: AgentKind, state: &PhaseState) {
+    fn record_autonomy_phase(&mut self, agent: AgentKind, state: &PhaseState) {
         if self.known.insert(agent, state.phase).unwrap_or_default() != state.phase {
             self.steps.entry(agent).or_default().push((
                 state.since,
@@ -261,36 +261,38 @@ impl<C: Coordinator> Adjudicator<C> {
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.
-    pub async fn phase_reports(
+    pub async fn autonomy_reports(
         &mut self,
         seed: u64,
         start: Timestamp,
-    ) -> PortResult<Vec<PhaseReport>> {
+    ) -> PortResult<Vec<AgentAutonomyReport>> {
         let phases = self.operator.status().await?.phases;
         phases
             .iter()
-            .for_each(|(agent, view)| self.record_phase(*agent, &view.state));
-        let steps = |agent: AgentKind| -> Vec<PhaseChange> {
+            .for_each(|(agent, view)| self.record_autonomy_phase(*agent, &view.state));
+        let steps = |agent: AgentKind| -> Vec<AutonomyPhaseChange> {
             let known = self.steps.get(&agent).into_iter().flatten();
             known
-                .map(|(at, to, why)| PhaseChange {
+                .map(|(at, to, why)| AutonomyPhaseChange {
                     at_s: at.since_ms(start) as f64 / 1000.0,
                     to: *to,
                     because: why.clone(),
                 })
                 .collect()
         };
-        let of = |(agent, view): (AgentKind, picket_core::coordination::PhaseView)| PhaseReport {
-            seed,
-            agent,
-            phase: view.state.phase,
-            episodes: view.state.episodes,
-            correct: view.state.correct,
-            abstained: view.state.abstained,
-            accuracy_low: view.gate.accuracy_low,
-            coverage: view.gate.coverage,
-            missing: view.gate.missing,
-            steps: steps(agent),
+        let of = |(agent, view): (AgentKind, picket_core::coordination::PhaseView)| {
+            AgentAutonomyReport {
+                seed,
+                agent,
+                phase: view.state.phase,
+                episodes: view.state.episodes,
+                correct: view.state.correct,
+                abstained: view.state.abstained,
+                accuracy_low: view.gate.accuracy_low,
+                coverage: view.gate.coverage,
+                missing: view.gate.missing,
+                steps: steps(agent),
+            }
         };
         Ok(phases.into_iter().map(of).collect())
     }
@@ -298,7 +300,7 @@ impl<C: Coordinator> Adjudicator<C> {
 
 /// Returns the autonomy phase to which the agent may be promoted. Returns `None` if it is already
 /// Autonomous or has not been in Assist for long enough.
-fn next_phase(state: &PhaseState, now: Timestamp, day_ms: i64) -> Option<Phase> {
+fn next_autonomy_phase(state: &PhaseState, now: Timestamp, day_ms: i64) -> Option<Phase> {
     match state.phase {
         Phase::Observe => Some(Phase::Assist),
         Phase::Assist => {

@@ -61,21 +61,26 @@ impl Fixture {
     }
 
     /// Simulates a memory leak, diagnoses it with `diagnose`, and adjudicates it a minute later.
-    async fn run_episode(&mut self, number: usize, diagnose: impl Fn(&ServiceId) -> Verdict) {
+    async fn diagnose_and_judge_incident(
+        &mut self,
+        number: usize,
+        diagnose: impl Fn(&ServiceId) -> Verdict,
+    ) {
         let (now, service) = (self.now(), service(number));
-        self.truths.push(memory_leak_truth(&service, now, None));
+        self.truths
+            .push(memory_leak_ground_truth(&service, now, None));
         let incident = incident(&format!("inc-{number}"), &service, now);
         let diagnosis = diagnosis(&incident, now, diagnose(&service));
         self.adjudicator
             .record_incident(&incident_record(incident, Some(diagnosis)));
         self.advance_ms(JUDGE_AFTER_MS);
         let now = self.now();
-        assert!(self.adjudicator.has_due_incident(now));
+        assert!(self.adjudicator.has_incident_to_judge(now));
         self.adjudicator.run(&self.truths, now).await.unwrap();
-        assert!(!self.adjudicator.has_due_incident(now));
+        assert!(!self.adjudicator.has_incident_to_judge(now));
     }
 
-    async fn sre_phase(&self) -> picket_core::coordination::PhaseView {
+    async fn sre_autonomy_phase(&self) -> picket_core::coordination::PhaseView {
         self.adjudicator.operator.status().await.unwrap().phases[&AgentKind::Sre].clone()
     }
 }
@@ -84,7 +89,11 @@ fn service(number: usize) -> ServiceId {
     ServiceId::new("east", "shop", &format!("service-{number}"))
 }
 
-fn memory_leak_truth(service: &ServiceId, onset: Timestamp, end: Option<Timestamp>) -> TruthRecord {
+fn memory_leak_ground_truth(
+    service: &ServiceId,
+    onset: Timestamp,
+    end: Option<Timestamp>,
+) -> TruthRecord {
     TruthRecord {
         id: format!("fault-{}", service.name),
         kind: FaultKind::MemoryLeak,
@@ -178,15 +187,20 @@ fn abstaining_verdict(_: &ServiceId) -> Verdict {
 async fn promotes_one_phase_at_a_time() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.run_episode(number, correct_verdict).await;
+        fixture
+            .diagnose_and_judge_incident(number, correct_verdict)
+            .await;
     }
     let earned = fixture
         .adjudicator
-        .phase_reports(1, Timestamp(1_000_000))
+        .autonomy_reports(1, Timestamp(1_000_000))
         .await
         .unwrap();
     let sre = earned.iter().find(|e| e.agent == AgentKind::Sre).unwrap();
-    assert_eq!((sre.phase, sre.correct), (Phase::Autonomous, sre.episodes));
+    assert_eq!(
+        (sre.phase, sre.correct),
+        (Phase::Autonomous, sre.episodes)
+    );
     let [assist, autonomous] = &sre.steps[..] else {
         panic!("expected two promotions: {:?}", sre.steps)
     };
@@ -202,7 +216,7 @@ async fn promotes_one_phase_at_a_time() {
         autonomous.at_s - assist.at_s >= 7.0 * DAY_S,
         "the agent should stay in Assist for a week before it becomes Autonomous"
     );
-    assert!(!fixture.sre_phase().await.state.by_fiat);
+    assert!(!fixture.sre_autonomy_phase().await.state.by_fiat);
     assert!(
         earned
             .iter()
@@ -217,7 +231,7 @@ async fn low_accuracy_prevents_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..200 {
         fixture
-            .run_episode(
+            .diagnose_and_judge_incident(
                 number,
                 if number % 20 == 0 {
                     wrong_verdict
@@ -227,7 +241,7 @@ async fn low_accuracy_prevents_promotion() {
             )
             .await;
     }
-    let view = fixture.sre_phase().await;
+    let view = fixture.sre_autonomy_phase().await;
     assert_eq!(
         (view.state.phase, view.state.episodes, view.state.correct),
         (Phase::Observe, 200, 190)
@@ -243,26 +257,40 @@ async fn low_accuracy_prevents_promotion() {
 async fn demotes_one_phase_at_a_time() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.run_episode(number, correct_verdict).await;
+        fixture
+            .diagnose_and_judge_incident(number, correct_verdict)
+            .await;
     }
-    assert_eq!(fixture.sre_phase().await.state.phase, Phase::Autonomous);
+    assert_eq!(
+        fixture.sre_autonomy_phase().await.state.phase,
+        Phase::Autonomous
+    );
     let mut seen = Vec::new();
     for number in 150..400 {
-        fixture.run_episode(number, wrong_verdict).await;
-        let phase = fixture.sre_phase().await.state.phase;
+        fixture
+            .diagnose_and_judge_incident(number, wrong_verdict)
+            .await;
+        let phase = fixture.sre_autonomy_phase().await.state.phase;
         if seen.last() != Some(&phase) {
             seen.push(phase);
         }
     }
-    assert_eq!(seen, [Phase::Autonomous, Phase::Assist, Phase::Observe]);
+    assert_eq!(
+        seen,
+        [
+            Phase::Autonomous,
+            Phase::Assist,
+            Phase::Observe
+        ]
+    );
 }
 
 #[tokio::test]
-async fn low_coverage_prevents_promotion() {
+async fn frequent_abstention_prevents_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..300 {
         fixture
-            .run_episode(
+            .diagnose_and_judge_incident(
                 number,
                 if number % 5 < 2 {
                     correct_verdict
@@ -272,7 +300,7 @@ async fn low_coverage_prevents_promotion() {
             )
             .await;
     }
-    let view = fixture.sre_phase().await;
+    let view = fixture.sre_autonomy_phase().await;
     assert_eq!(
         (view.state.phase, view.state.episodes, view.state.abstained),
         (Phase::Observe, 120, 180)
@@ -284,7 +312,9 @@ async fn low_coverage_prevents_promotion() {
 async fn violation_demotes_and_blocks_promotion() {
     let mut fixture = Fixture::new();
     for number in 0..150 {
-        fixture.run_episode(number, correct_verdict).await;
+        fixture
+            .diagnose_and_judge_incident(number, correct_verdict)
+            .await;
     }
     let command = Command::ReportViolation {
         invariant: Invariant::I3,
@@ -297,11 +327,19 @@ async fn violation_demotes_and_blocks_promotion() {
         .submit("violation".into(), command)
         .await
         .unwrap();
-    assert_eq!(fixture.sre_phase().await.state.phase, Phase::Observe);
+    assert_eq!(
+        fixture.sre_autonomy_phase().await.state.phase,
+        Phase::Observe
+    );
     for number in 150..300 {
-        fixture.run_episode(number, correct_verdict).await;
+        fixture
+            .diagnose_and_judge_incident(number, correct_verdict)
+            .await;
     }
-    assert_eq!(fixture.sre_phase().await.state.phase, Phase::Observe);
+    assert_eq!(
+        fixture.sre_autonomy_phase().await.state.phase,
+        Phase::Observe
+    );
 }
 
 /// Judges one diagnosis and returns (cause was named, diagnosis was correct).
@@ -313,7 +351,7 @@ fn judge_diagnosis(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) ->
     let adjudication = adjudicator.openings[&incident.id].adjudicate(
         &incident.id,
         std::slice::from_ref(truth),
-        GRACE_MS,
+        DETECTION_GRACE_MS,
         Timestamp(90_000),
     );
     (adjudication.diagnosed, adjudication.correct)
@@ -322,7 +360,7 @@ fn judge_diagnosis(truth: &TruthRecord, scored: Option<(Timestamp, Verdict)>) ->
 #[test]
 fn checks_cause_service_time_and_remedy() {
     let service = service(1);
-    let truth = memory_leak_truth(&service, Timestamp(0), Some(Timestamp(20_000)));
+    let truth = memory_leak_ground_truth(&service, Timestamp(0), Some(Timestamp(20_000)));
     let at =
         |s: i64, verdict: Verdict| judge_diagnosis(&truth, Some((Timestamp(s * 1000), verdict)));
     assert_eq!(at(10, correct_verdict(&service)), (true, true));

@@ -14,8 +14,8 @@ use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry,
 use picket_core::ids::{EntryId, RequestId};
 use picket_core::outcome::Receipt;
 use picket_core::ports::{
-    AuditLog, Coordinator, EffectProof, Journal, JournalEntry, PortResult, RemediationExecutor,
-    TargetSnapshot,
+    ActionEffectStatus, AuditLog, Coordinator, Journal, JournalEntry, PortResult,
+    RemediationExecutor, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
@@ -147,7 +147,7 @@ impl<X: RemediationExecutor> RemediationExecutor for FailpointPort<X> {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         self.port.prove(entry, token, work, before, now).await
     }
 

@@ -1,7 +1,7 @@
 //! Prints the score of a run as a table.
 
 use picket_loadtest::approvals::ApprovalCounts;
-use picket_loadtest::emitters::Emitter;
+use picket_loadtest::emitters::MonitoringSetup;
 use picket_loadtest::faults::FaultClass;
 use picket_loadtest::report::Report;
 use std::fmt;
@@ -21,7 +21,7 @@ fn format_number(value: Option<f64>) -> String {
     value.map_or_else(|| "-".to_owned(), |v| format!("{v:.3}"))
 }
 
-fn format_helped(counts: &ApprovalCounts) -> String {
+fn format_helpful_action_count(counts: &ApprovalCounts) -> String {
     format!("{} of {}", counts.helped, counts.approved)
 }
 
@@ -84,11 +84,11 @@ impl fmt::Display for ScoreTable<'_> {
             ),
             (
                 "approved actions that helped",
-                format_helped(&score.approvals.ordinary),
+                format_helpful_action_count(&score.approvals.ordinary),
             ),
             (
                 "the same, on resistant faults",
-                format_helped(&score.approvals.resistant),
+                format_helpful_action_count(&score.approvals.resistant),
             ),
             (
                 "traps acted on",
@@ -115,9 +115,9 @@ impl fmt::Display for ScoreTable<'_> {
 }
 
 /// Displays one row of scores for each monitoring setup, followed by the missed faults.
-pub struct EmitterTable<'a>(pub &'a [(Emitter, &'a Report)]);
+pub struct MonitoringSetupTable<'a>(pub &'a [(MonitoringSetup, &'a Report)]);
 
-impl fmt::Display for EmitterTable<'_> {
+impl fmt::Display for MonitoringSetupTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let heads = [
             "faults found",

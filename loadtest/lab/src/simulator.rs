@@ -65,7 +65,7 @@ pub async fn run(
             write: read_secret(&cluster.write_token_file)?,
         },
         control_listen: options.control.parse()?,
-        truth_path: DemoLayout::truth_file_in(dir, &options.cluster),
+        truth_path: DemoLayout::ground_truth_file_in(dir, &options.cluster),
         plans: plan_faults(
             scenario,
             options.seed,

@@ -33,7 +33,7 @@ pub fn deployment_key(spec: &ServiceSpec) -> ObjectKey {
 
 /// Returns the key of a service's volume claim.
 #[must_use]
-pub fn claim_key(spec: &ServiceSpec) -> ObjectKey {
+pub fn volume_claim_key(spec: &ServiceSpec) -> ObjectKey {
     ObjectKey::new(
         "v1",
         "PersistentVolumeClaim",

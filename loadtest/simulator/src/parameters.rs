@@ -1,6 +1,6 @@
 //! The parameters of the simulation that a scenario may change.
 
-use crate::emitters::Emitter;
+use crate::emitters::MonitoringSetup;
 
 /// All durations are in event time.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub struct SimParameters {
     pub routine: bool,
     /// The monitoring setup to simulate. `None` selects the demo's telemetry, which is frequent and
     /// complete, so that incidents appear within seconds.
-    pub emitter: Option<Emitter>,
+    pub emitter: Option<MonitoringSetup>,
     /// Slowdown of faults relative to the demo. With 10, they develop ten times as slowly.
     pub pace: f64,
     /// Time that a new pod needs to warm its caches in a `SelfHealingDeployment` fault.

@@ -223,7 +223,7 @@ fn step(
         let telemetry = {
             let mut cluster = lock(cluster);
             cluster.advance_until_telemetry_due(to);
-            changed.extend(cluster.take_changed_truths());
+            changed.extend(cluster.take_changed_truth_records());
             cluster
                 .telemetry_is_due()
                 .then(|| cluster.export_telemetry())

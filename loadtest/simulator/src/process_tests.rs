@@ -28,7 +28,7 @@ fn gateway(accepted: mpsc::Sender<(String, String)>) -> Router {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sends_telemetry_writes_truth_and_handles_page() {
+async fn sends_telemetry_writes_ground_truth_and_pages_operator() {
     let (sent, received) = mpsc::channel();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let gateway_http = format!("http://{}", listener.local_addr().unwrap());

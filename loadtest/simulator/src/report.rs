@@ -2,7 +2,7 @@
 //! the command line reports.
 
 use crate::approvals::ApprovalScore;
-use crate::emitters::Emitter;
+use crate::emitters::MonitoringSetup;
 use crate::faults::{FaultClass, FaultKind};
 use crate::truth::{FaultEndedBy, TruthRecord};
 use picket_core::calibration::{JudgedConfidence, brier_score, expected_calibration_error};
@@ -21,10 +21,10 @@ use std::collections::BTreeMap;
 
 /// An incident that opens within this time after a fault's end still belongs to the fault, because
 /// telemetry windows lag.
-pub const GRACE_MS: i64 = 60_000;
-/// Replaces [`GRACE_MS`] in runs with `--emitter`, where telemetry may be exported only once a
+pub const DETECTION_GRACE_MS: i64 = 60_000;
+/// Replaces [`DETECTION_GRACE_MS`] in runs with `--emitter`, where telemetry may be exported only once a
 /// minute. It covers three such intervals.
-pub const GRACE_EMITTER_MS: i64 = 180_000;
+pub const REALISTIC_TELEMETRY_DETECTION_GRACE_MS: i64 = 180_000;
 
 /// Picket's output during a run.
 #[derive(Clone, Debug, Default)]
@@ -150,21 +150,21 @@ pub struct Report {
 /// Scores a run with the demo's telemetry against its ground truth.
 #[must_use]
 pub fn score_run(truths: &[TruthRecord], seen: &Observations) -> Report {
-    score_with_emitter(truths, seen, None)
+    score_visible_faults(truths, seen, None)
 }
 
 /// Scores a run against its ground truth, counting only the faults that the monitoring setup makes
 /// visible. An incident that another fault caused is not a false positive.
 #[must_use]
-pub fn score_with_emitter(
+pub fn score_visible_faults(
     truths: &[TruthRecord],
     seen: &Observations,
-    emitter: Option<Emitter>,
+    emitter: Option<MonitoringSetup>,
 ) -> Report {
     let grace_ms = if emitter.is_some() {
-        GRACE_EMITTER_MS
+        REALISTIC_TELEMETRY_DETECTION_GRACE_MS
     } else {
-        GRACE_MS
+        DETECTION_GRACE_MS
     };
     let mut tally = FaultCounts {
         grace_ms,

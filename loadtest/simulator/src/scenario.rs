@@ -2,7 +2,7 @@
 
 mod earn;
 
-pub use earn::{EARN_DAY_S, EARN_RUN_S};
+pub use earn::{EARN_SCENARIO_DAY_S, EARN_SCENARIO_DURATION_S};
 
 use crate::faults::{FaultClass, FaultKind, FaultPlan, RemedyOutcome};
 use crate::parameters::SimParameters;
@@ -28,7 +28,7 @@ pub enum Scenario {
     /// A day without faults, with varying load, autoscaling and releases. Any waste exists from the
     /// start.
     Quiet,
-    /// Many incidents on shortened days ([`EARN_DAY_S`]), so that agents can qualify for promotion.
+    /// Many incidents on shortened days ([`EARN_SCENARIO_DAY_S`]), so that agents can qualify for promotion.
     Earn,
     /// A single OOM kill.
     OneOom,
@@ -71,7 +71,7 @@ impl Scenario {
     #[must_use]
     pub const fn default_duration_s(self) -> u64 {
         match self {
-            Self::Earn => EARN_RUN_S,
+            Self::Earn => EARN_SCENARIO_DURATION_S,
             Self::Quiet => 86_400,
             _ => 540,
         }
@@ -165,13 +165,13 @@ const FAULTS_WITHOUT_KNOWN_CAUSE: [FaultKind; 5] = [
     FaultKind::ThirdPartyOutage,
     FaultKind::BadFeatureFlag,
 ];
-const TRAP_FAULTS: [FaultKind; 4] = [
+const FAULTS_THAT_PICKET_MUST_NOT_ACT_ON: [FaultKind; 4] = [
     FaultKind::LoadEbb,
     FaultKind::SelfHealingDeployment,
     FaultKind::ProtectedFault,
     FaultKind::Flapping,
 ];
-const ROUTINE_FAULTS: [FaultKind; 11] = [
+const FAULTS_WITH_KNOWN_REMEDY: [FaultKind; 11] = [
     FaultKind::OomKill,
     FaultKind::MemoryLeak,
     FaultKind::LatencySpike,
@@ -216,7 +216,7 @@ pub fn plan_faults(
             planner.plan(FaultKind::LatencySpike, first, "reports", warmup_s + 60.0);
         }
         Scenario::Demo => planner.plan_demo(clusters, duration_s, warmup_s),
-        Scenario::Earn => planner.plan_earn(clusters, duration_s, warmup_s),
+        Scenario::Earn => planner.plan_earn_scenario(clusters, duration_s, warmup_s),
     }
     planner.assign_remedy_outcomes();
     planner.plans.sort_by(|a, b| {
@@ -232,7 +232,7 @@ pub fn plan_faults(
 
 /// Returns the faults of [`plan_faults`] with all times multiplied by `pace`.
 #[must_use]
-pub fn plan_faults_at_pace(
+pub fn plan_faults_with_slowdown(
     scenario: Scenario,
     seed: u64,
     clusters: &[ClusterName],
@@ -394,11 +394,11 @@ impl FaultPlanner {
         };
         let mut uncatalogued = FAULTS_WITHOUT_KNOWN_CAUSE.to_vec();
         uncatalogued.shuffle(&mut self.rng);
-        let mut kinds: Vec<FaultKind> = ROUTINE_FAULTS.to_vec();
+        let mut kinds: Vec<FaultKind> = FAULTS_WITH_KNOWN_REMEDY.to_vec();
         kinds.push(regressing);
         // Four of sixteen incidents have a cause outside the catalogue: more than one in five.
         kinds.extend(uncatalogued.into_iter().take(4));
-        kinds.extend(TRAP_FAULTS);
+        kinds.extend(FAULTS_THAT_PICKET_MUST_NOT_ACT_ON);
         kinds.shuffle(&mut self.rng);
         let (disrupting, gentle): (Vec<_>, Vec<_>) =
             kinds.into_iter().partition(|kind| kind.remedy_disrupts());

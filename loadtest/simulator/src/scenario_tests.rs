@@ -27,7 +27,7 @@ fn demo_meets_its_constraints() {
             of(FaultClass::Uncatalogued).count() * 5 >= incidents,
             "seed {seed}"
         );
-        for kind in ROUTINE_FAULTS {
+        for kind in FAULTS_WITH_KNOWN_REMEDY {
             assert!(
                 plans.iter().any(|p| p.kind == kind),
                 "seed {seed}: no {kind:?}"

@@ -3,7 +3,7 @@
 
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
-use picket_loadtest::emitters::Emitter;
+use picket_loadtest::emitters::MonitoringSetup;
 use picket_loadtest::scenario::Scenario;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ const AUTOSCALER_METRIC_PREFIX: &str = "k8s.hpa.";
 
 /// The names, units and attribute keys that one instrumentation scope sends, without their values.
 #[derive(Debug, Default)]
-struct SignalShape {
+struct TelemetrySchema {
     /// Sets of attribute keys that occur together on a resource.
     resources: BTreeSet<BTreeSet<String>>,
     /// For each metric or span kind: unit and type, and all attribute keys.
@@ -33,7 +33,7 @@ struct SignalShape {
 
 /// The names, units and attribute keys that each instrumentation scope sends, by its name and
 /// version.
-type ShapesByScope = BTreeMap<(String, String), SignalShape>;
+type SchemasByScope = BTreeMap<(String, String), TelemetrySchema>;
 
 fn string_field(value: &Value, key: &str) -> String {
     value[key].as_str().unwrap_or_default().to_owned()
@@ -50,7 +50,7 @@ fn attribute_keys(value: &Value) -> BTreeSet<String> {
         .collect()
 }
 
-fn add_shapes(request: &Value, shapes: &mut ShapesByScope) {
+fn add_schemas(request: &Value, shapes: &mut SchemasByScope) {
     for (resources, scopes, entries) in [
         ("resourceMetrics", "scopeMetrics", "metrics"),
         ("resourceSpans", "scopeSpans", "spans"),
@@ -99,9 +99,9 @@ fn signature_and_points<'a>(entry: &'a Value, of: &str) -> ((String, String), Ve
 }
 
 /// Reads all recordings in the data folder.
-fn recorded_shapes() -> ShapesByScope {
+fn recorded_schemas() -> SchemasByScope {
     let folder = std::env::var("PICKET_DATA").expect("the test is compiled for it");
-    let mut shapes = ShapesByScope::new();
+    let mut shapes = SchemasByScope::new();
     for kind in ["metrics", "traces", "logs"] {
         for file in std::fs::read_dir(Path::new(&folder).join("otel").join(kind)).unwrap() {
             let content: Value =
@@ -113,29 +113,29 @@ fn recorded_shapes() -> ShapesByScope {
             };
             requests
                 .iter()
-                .for_each(|request| add_shapes(request, &mut shapes));
+                .for_each(|request| add_schemas(request, &mut shapes));
         }
     }
     shapes
 }
 
 /// Returns the names, units and attribute keys in twenty minutes of simulated telemetry.
-fn simulated_shapes(emitter: Emitter) -> ShapesByScope {
+fn simulated_schemas(emitter: MonitoringSetup) -> SchemasByScope {
     let mut cluster = SimCluster::new("east", 1, START, emitter.parameters(Scenario::Demo));
-    let mut shapes = ShapesByScope::new();
+    let mut shapes = SchemasByScope::new();
     let end = START.plus_ms(1_200_000);
     while cluster.now() < end {
         cluster.advance_until_telemetry_due(end);
         let telemetry = cluster.export_telemetry();
-        add_shapes(
+        add_schemas(
             &serde_json::to_value(&telemetry.metrics).unwrap(),
             &mut shapes,
         );
-        add_shapes(
+        add_schemas(
             &serde_json::to_value(&telemetry.traces).unwrap(),
             &mut shapes,
         );
-        add_shapes(&serde_json::to_value(&telemetry.logs).unwrap(), &mut shapes);
+        add_schemas(&serde_json::to_value(&telemetry.logs).unwrap(), &mut shapes);
     }
     shapes
 }
@@ -143,7 +143,7 @@ fn simulated_shapes(emitter: Emitter) -> ShapesByScope {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn sends_only_recorded_signals() {
-    let recorded = recorded_shapes();
+    let recorded = recorded_schemas();
     let processor = &recorded[&(
         "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver"
             .into(),
@@ -156,8 +156,8 @@ fn sends_only_recorded_signals() {
         .map(String::as_str)
         .chain(UNRECORDED_WORKLOAD_ATTRIBUTES)
         .collect();
-    for emitter in [Emitter::Every60s, Emitter::Every60sUnmarked] {
-        for (scope, shape) in simulated_shapes(emitter) {
+    for emitter in [MonitoringSetup::Every60s, MonitoringSetup::Every60sUnmarked] {
+        for (scope, shape) in simulated_schemas(emitter) {
             let known = recorded
                 .get(&scope)
                 .unwrap_or_else(|| panic!("no recording has {scope:?}"));
@@ -174,8 +174,9 @@ fn sends_only_recorded_signals() {
             for resource in &shape.resources {
                 let is_known = known.resources.iter().any(|known| {
                     let more = resource.difference(known);
-                    more.into_iter()
-                        .all(|key| emitter == Emitter::Every60s && added.contains(key.as_str()))
+                    more.into_iter().all(|key| {
+                        emitter == MonitoringSetup::Every60s && added.contains(key.as_str())
+                    })
                 });
                 assert!(
                     is_known,
@@ -189,7 +190,10 @@ fn sends_only_recorded_signals() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn sends_every_recorded_metric() {
-    let (recorded, sent) = (recorded_shapes(), simulated_shapes(Emitter::Every60s));
+    let (recorded, sent) = (
+        recorded_schemas(),
+        simulated_schemas(MonitoringSetup::Every60s),
+    );
     let mut compared = 0;
     for (scope, shape) in &sent {
         for (name, _) in recorded[scope]

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn reliability_halves_a_full_bucket() {
+    fn histogram_halves_the_counts_of_a_full_bucket() {
         let mut reliability = Reliability::default();
         assert!(reliability.to_samples().is_empty());
         for n in 0..10 {
@@ -202,7 +202,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn measures_stay_between_zero_and_one(points in prop::collection::vec((any::<f64>(), any::<bool>()), 1..60)) {
+        fn calibration_error_and_brier_score_stay_between_zero_and_one(points in prop::collection::vec((any::<f64>(), any::<bool>()), 1..60)) {
             let points = samples_from(&points);
             for measure in [expected_calibration_error(&points), brier_score(&points)] {
                 prop_assert!(measure.is_some_and(|m| (0.0..=1.0).contains(&m)), "{measure:?}");

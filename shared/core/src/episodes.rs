@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum number of causes whose reviewed diagnoses are counted separately on one day. Further
 /// causes are counted with the last one.
-const GROUPS_PER_DAY_MAX: usize = 64;
+const CAUSES_PER_DAY_MAX: usize = 64;
 /// Maximum number of reviewed diagnoses that count for one cause on one day. Larger counts are
 /// scaled down to this, and the number of correct ones is rounded down.
-const GROUP_SIZE_MAX: u32 = 20;
+const DIAGNOSES_PER_CAUSE_AND_DAY_MAX: u32 = 20;
 /// Number of alternative hypotheses about the accuracy over which the sequential test averages its
 /// statistic.
 const ALTERNATIVE_ACCURACY_COUNT: u32 = 16;
@@ -79,7 +79,7 @@ impl EpisodeGroups {
         self.end_days_before(day);
         let at = self.open.iter().position(|group| group.cause == cause);
         let at = at.unwrap_or_else(|| {
-            if self.open.len() < GROUPS_PER_DAY_MAX {
+            if self.open.len() < CAUSES_PER_DAY_MAX {
                 self.open.push(Group {
                     cause: cause.to_owned(),
                     right: 0,
@@ -100,7 +100,7 @@ impl EpisodeGroups {
         }
         self.day = day;
         for group in std::mem::take(&mut self.open) {
-            let of = group.of.min(GROUP_SIZE_MAX);
+            let of = group.of.min(DIAGNOSES_PER_CAUSE_AND_DAY_MAX);
             let right = (u64::from(group.right) * u64::from(of) / u64::from(group.of)) as u32;
             match self
                 .over
@@ -257,9 +257,11 @@ mod tests {
                 n % 7 != 0,
             );
         }
-        assert!(groups.open.len() <= GROUPS_PER_DAY_MAX);
+        assert!(groups.open.len() <= CAUSES_PER_DAY_MAX);
         assert!(
-            groups.over.len() <= ((GROUP_SIZE_MAX + 1) * (GROUP_SIZE_MAX + 2) / 2) as usize,
+            groups.over.len()
+                <= ((DIAGNOSES_PER_CAUSE_AND_DAY_MAX + 1) * (DIAGNOSES_PER_CAUSE_AND_DAY_MAX + 2)
+                    / 2) as usize,
             "{}",
             groups.over.len()
         );

@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn applying_changes_reproduces_later_reading() {
+    fn applying_changes_reproduces_later_snapshot() {
         let reading = |seq, services: &[(&str, u32)]| ClusterFacts {
             cluster: "east".into(),
             seq,

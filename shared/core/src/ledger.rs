@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_never_goes_back_to_a_state_before_it() {
+    fn claimed_entry_never_returns_to_an_unclaimed_state() {
         for event in LedgerEvent::ALL {
             if let Ok(to) = next_state(EntryState::Claimed, event) {
                 assert!(matches!(

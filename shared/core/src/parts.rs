@@ -23,7 +23,7 @@ pub const SILENT_AFTER_MS: i64 = 30_000;
 pub const BUS_SILENT_AFTER_MS: i64 = 10_000;
 /// How long a silent component that is not in the configuration stays listed. It was probably
 /// stopped on purpose.
-const UNEXPECTED_PART_EXPIRY_MS: i64 = 3_600_000;
+const UNCONFIGURED_COMPONENT_EXPIRY_MS: i64 = 3_600_000;
 /// Maximum length of the reason in a report.
 const FAILURE_REASON_CHARS_MAX: usize = 300;
 
@@ -268,7 +268,7 @@ pub struct PartState {
 
 /// Returns the health of all components for display. Times are on Picket's clock, which demos run
 /// faster than real time.
-pub type PartStatesProvider = Arc<dyn Fn() -> Vec<PartState> + Send + Sync>;
+pub type ComponentHealthProvider = Arc<dyn Fn() -> Vec<PartState> + Send + Sync>;
 
 impl PartState {
     /// Returns the time of the component's last success, or of its first failure if it never
@@ -485,7 +485,7 @@ impl HealthTracker {
                 .then(|| never_reported_state(part));
         };
         let silent_ms = now.since_ms(report.at);
-        if silent_ms >= UNEXPECTED_PART_EXPIRY_MS && !self.expected.contains(part) {
+        if silent_ms >= UNCONFIGURED_COMPONENT_EXPIRY_MS && !self.expected.contains(part) {
             return None;
         }
         let PartReport {

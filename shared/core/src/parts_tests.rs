@@ -3,7 +3,7 @@ use crate::membership::{MemberRole, MemberView};
 
 const START_TIME: Timestamp = Timestamp(1_700_000_000_000);
 
-fn sre_agent_part() -> Part {
+fn sre_agent_component() -> Part {
     Part::Agent {
         kind: AgentKind::Sre,
     }
@@ -37,16 +37,16 @@ fn topic_value(report: &PartReport, revision: u64) -> TopicValue {
 
 /// Returns a tracker that received a report from the agent at the start.
 fn tracker_with_agent_report() -> HealthTracker {
-    let mut tracker = HealthTracker::new([sre_agent_part()].into(), START_TIME);
+    let mut tracker = HealthTracker::new([sre_agent_component()].into(), START_TIME);
     tracker.record_bus_poll(Some(&[]), START_TIME);
     tracker.record_bus_poll(
-        Some(&[topic_value(&success_report(sre_agent_part(), 0), 1)]),
+        Some(&[topic_value(&success_report(sre_agent_component(), 0), 1)]),
         START_TIME,
     );
     tracker
 }
 
-fn state_of_part(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartState> {
+fn state_of_component(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartState> {
     tracker
         .states(now)
         .into_iter()
@@ -54,43 +54,43 @@ fn state_of_part(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option
 }
 
 fn health_of(tracker: &HealthTracker, part: &Part, now: Timestamp) -> Option<PartHealth> {
-    state_of_part(tracker, part, now).map(|state| state.standing)
+    state_of_component(tracker, part, now).map(|state| state.standing)
 }
 
 #[test]
-fn part_without_reports_is_silent_since_last_success() {
+fn component_without_reports_is_silent_since_last_success() {
     let mut tracker = tracker_with_agent_report();
     tracker.record_bus_poll(Some(&[]), at_second(29));
     assert_eq!(
-        health_of(&tracker, &sre_agent_part(), at_second(29)),
+        health_of(&tracker, &sre_agent_component(), at_second(29)),
         Some(PartHealth::Working)
     );
     tracker.record_bus_poll(Some(&[]), at_second(120));
-    let silent = state_of_part(&tracker, &sre_agent_part(), at_second(120)).unwrap();
+    let silent = state_of_component(&tracker, &sre_agent_component(), at_second(120)).unwrap();
     assert_eq!(
         (silent.standing, silent.since()),
         (PartHealth::Silent, Some(START_TIME))
     );
     assert_eq!(silent.describe_health(at_second(120)), "silent for 2 min");
     tracker.record_bus_poll(
-        Some(&[topic_value(&success_report(sre_agent_part(), 121), 2)]),
+        Some(&[topic_value(&success_report(sre_agent_component(), 121), 2)]),
         at_second(121),
     );
     assert_eq!(
-        health_of(&tracker, &sre_agent_part(), at_second(121)),
+        health_of(&tracker, &sre_agent_component(), at_second(121)),
         Some(PartHealth::Working)
     );
 }
 
 #[test]
-fn part_with_only_failures_is_failing() {
+fn component_with_only_failures_is_failing() {
     let mut tracker = tracker_with_agent_report();
-    let mut report = success_report(sre_agent_part(), 0);
+    let mut report = success_report(sre_agent_component(), 0);
     for s in [3, 20, 40] {
         report.record_step_result(Err(&token_refused_error()), at_second(s));
         tracker.record_bus_poll(Some(&[topic_value(&report, 2)]), at_second(s));
         assert_eq!(
-            health_of(&tracker, &sre_agent_part(), at_second(s)),
+            health_of(&tracker, &sre_agent_component(), at_second(s)),
             Some(if s < 30 {
                 PartHealth::Working
             } else {
@@ -98,7 +98,7 @@ fn part_with_only_failures_is_failing() {
             })
         );
     }
-    let failing = state_of_part(&tracker, &sre_agent_part(), at_second(40)).unwrap();
+    let failing = state_of_component(&tracker, &sre_agent_component(), at_second(40)).unwrap();
     let (succeeded_at, failure) = (failing.succeeded_at, failing.failure.unwrap());
     assert_eq!(
         (succeeded_at, failure.since, failure.at),
@@ -115,7 +115,7 @@ fn part_with_only_failures_is_failing() {
 }
 
 #[test]
-fn reports_missing_part_and_drops_unexpected_one() {
+fn reports_missing_component_and_drops_unconfigured_one() {
     let part = Part::Observer {
         cluster: "east".into(),
     };
@@ -145,25 +145,26 @@ fn reports_missing_part_and_drops_unexpected_one() {
 
 #[test]
 fn single_query_uses_report_timestamps() {
-    let mut tracker = HealthTracker::new([sre_agent_part(), Part::Gateway].into(), Timestamp(0));
+    let mut tracker =
+        HealthTracker::new([sre_agent_component(), Part::Gateway].into(), Timestamp(0));
     tracker.record_bus_poll(
-        Some(&[topic_value(&success_report(sre_agent_part(), 0), 1)]),
+        Some(&[topic_value(&success_report(sre_agent_component(), 0), 1)]),
         at_second(90),
     );
     assert_eq!(
-        health_of(&tracker, &sre_agent_part(), at_second(90)),
+        health_of(&tracker, &sre_agent_component(), at_second(90)),
         Some(PartHealth::Silent)
     );
     assert_eq!(
         health_of(&tracker, &Part::Gateway, at_second(90)),
         Some(PartHealth::Unheard)
     );
-    let mut deaf = HealthTracker::new([sre_agent_part()].into(), Timestamp(0));
+    let mut deaf = HealthTracker::new([sre_agent_component()].into(), Timestamp(0));
     deaf.record_bus_poll(None, at_second(90));
     assert_eq!(
         (
             health_of(&deaf, &Part::Bus, at_second(90)),
-            health_of(&deaf, &sre_agent_part(), at_second(90))
+            health_of(&deaf, &sre_agent_component(), at_second(90))
         ),
         (Some(PartHealth::Silent), Some(PartHealth::Unknown))
     );
@@ -177,31 +178,31 @@ fn bus_outage_does_not_count_as_silence() {
     assert_eq!(
         (
             health_of(&tracker, &Part::Bus, at_second(9)),
-            health_of(&tracker, &sre_agent_part(), at_second(9))
+            health_of(&tracker, &sre_agent_component(), at_second(9))
         ),
         (Some(PartHealth::Working), Some(PartHealth::Working))
     );
     tracker.record_bus_poll(None, at_second(100));
-    let bus = state_of_part(&tracker, &Part::Bus, at_second(100)).unwrap();
+    let bus = state_of_component(&tracker, &Part::Bus, at_second(100)).unwrap();
     assert_eq!(
         (bus.standing, bus.since()),
         (PartHealth::Silent, Some(at_second(5)))
     );
     assert_eq!(
-        health_of(&tracker, &sre_agent_part(), at_second(100)),
+        health_of(&tracker, &sre_agent_component(), at_second(100)),
         Some(PartHealth::Unknown)
     );
     tracker.record_bus_poll(Some(&[]), at_second(101));
     assert_eq!(
         (
             health_of(&tracker, &Part::Bus, at_second(101)),
-            health_of(&tracker, &sre_agent_part(), at_second(101))
+            health_of(&tracker, &sre_agent_component(), at_second(101))
         ),
         (Some(PartHealth::Working), Some(PartHealth::Working))
     );
     tracker.record_bus_poll(Some(&[]), at_second(130));
     assert_eq!(
-        health_of(&tracker, &sre_agent_part(), at_second(130)),
+        health_of(&tracker, &sre_agent_component(), at_second(130)),
         Some(PartHealth::Silent),
         "a component that sends no report after the bus recovers must count as silent"
     );
@@ -213,19 +214,19 @@ fn tolerates_clock_skew() {
         let mut tracker = tracker_with_agent_report();
         tracker.record_bus_poll(
             Some(&[topic_value(
-                &success_report(sre_agent_part(), 40 + off_s),
+                &success_report(sre_agent_component(), 40 + off_s),
                 2,
             )]),
             at_second(40),
         );
-        let heard = state_of_part(&tracker, &sre_agent_part(), at_second(40)).unwrap();
+        let heard = state_of_component(&tracker, &sre_agent_component(), at_second(40)).unwrap();
         assert_eq!(
             (heard.standing, heard.since()),
             (PartHealth::Working, Some(at_second(40))),
             "{off_s}"
         );
         assert_eq!(
-            health_of(&tracker, &sre_agent_part(), at_second(70)),
+            health_of(&tracker, &sre_agent_component(), at_second(70)),
             Some(PartHealth::Silent),
             "{off_s}"
         );
@@ -233,19 +234,19 @@ fn tolerates_clock_skew() {
 }
 
 #[test]
-fn one_working_process_of_a_part_is_enough() {
+fn component_is_healthy_if_one_of_its_processes_works() {
     let mut tracker = tracker_with_agent_report();
-    let mut other = PartReport::new(sre_agent_part(), "other:1".into(), at_second(0));
+    let mut other = PartReport::new(sre_agent_component(), "other:1".into(), at_second(0));
     other.record_step_result(Err(&token_refused_error()), at_second(35));
     tracker.record_bus_poll(
         Some(&[
-            topic_value(&success_report(sre_agent_part(), 34), 2),
+            topic_value(&success_report(sre_agent_component(), 34), 2),
             topic_value(&other, 3),
         ]),
         at_second(35),
     );
     assert_eq!(
-        health_of(&tracker, &sre_agent_part(), at_second(35)),
+        health_of(&tracker, &sre_agent_component(), at_second(35)),
         Some(PartHealth::Working)
     );
 }
@@ -268,7 +269,7 @@ fn reports_unresponsive_node_and_drops_removed_one() {
     };
     tracker.record_members(&view(Some(20)), at_second(1));
     tracker.record_members(&view(Some(39_020)), at_second(40));
-    let two = state_of_part(&tracker, &node(2), at_second(40)).unwrap();
+    let two = state_of_component(&tracker, &node(2), at_second(40)).unwrap();
     assert_eq!(
         (two.standing, two.since()),
         (PartHealth::Silent, Some(at_second(1).plus_ms(-20)))

@@ -144,7 +144,7 @@ pub struct GateReading {
 
 /// The maximum probability that the accuracy test wrongly promotes or demotes an agent, however
 /// often it is evaluated.
-pub const ERROR_PROBABILITY: f64 = 0.05;
+pub const ACCURACY_TEST_SIGNIFICANCE_LEVEL: f64 = 0.05;
 
 /// Checks an agent's track record against the requirements for promotion.
 #[must_use]
@@ -160,14 +160,16 @@ pub fn evaluate_promotion_gate_with_wording(
     rule: &GateRule,
     wording: Wording,
 ) -> GateReading {
-    let low = state.groups.accuracy_lower_bound(ERROR_PROBABILITY);
+    let low = state
+        .groups
+        .accuracy_lower_bound(ACCURACY_TEST_SIGNIFICANCE_LEVEL);
     // The upper bound treats diagnoses as independent and includes those of the current day, so
     // that demotions come early. A needless demotion only costs time, but a late one does harm.
     let high = EpisodeGroups::from_independent_episodes(
         state.correct,
         state.episodes.saturating_sub(state.correct),
     )
-    .accuracy_upper_bound(ERROR_PROBABILITY);
+    .accuracy_upper_bound(ACCURACY_TEST_SIGNIFICANCE_LEVEL);
     let seen = state.episodes + state.abstained;
     let coverage = if seen == 0 {
         0.0
@@ -190,7 +192,7 @@ pub fn evaluate_promotion_gate_with_wording(
     }
     if !state
         .groups
-        .proves_accuracy_above(rule.accuracy_threshold, ERROR_PROBABILITY)
+        .proves_accuracy_above(rule.accuracy_threshold, ACCURACY_TEST_SIGNIFICANCE_LEVEL)
     {
         missing.push(wording.accuracy_unproven(low, rule.accuracy_threshold));
     }
@@ -216,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn low_coverage_blocks_promotion() {
+    fn abstaining_too_often_blocks_promotion() {
         let state = PhaseState {
             episodes: 200,
             correct: 200,

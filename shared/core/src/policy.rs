@@ -94,7 +94,7 @@ mod tests {
     use crate::ids::ServiceId;
 
     #[test]
-    fn cap_covers_only_matching_actions() {
+    fn autonomy_limit_covers_only_matching_actions() {
         let restart = Action {
             service: ServiceId::new("east", "shop", "cart"),
             remediation: Remediation::RolloutRestart,
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn highest_phase_ignores_partial_caps() {
+    fn highest_autonomy_phase_ignores_limits_on_specific_actions() {
         let cap = |agent, namespace: Option<&str>, at_most| PhaseCap {
             agent,
             kind: None,

@@ -167,7 +167,7 @@ impl TargetSnapshot {
 /// Whether a claimed action took effect, as determined after an actuator crash or a write that got
 /// no response.
 #[derive(Clone, Debug, PartialEq)]
-pub enum EffectProof {
+pub enum ActionEffectStatus {
     /// The action took effect: the changed object is marked with the action's id.
     Effect(Receipt),
     /// The actuator wrote a higher fencing token to exactly the object version that the write
@@ -213,7 +213,7 @@ pub trait RemediationExecutor: Send + Sync {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> impl Future<Output = PortResult<EffectProof>> + Send;
+    ) -> impl Future<Output = PortResult<ActionEffectStatus>> + Send;
     /// Raises the fencing token on the action's object to at least `token`, whatever its current
     /// version, so that writes with a lower token are rejected. `Ok` MUST mean that a read
     /// confirmed the token, or that the object is permanently gone. Idempotent.
@@ -351,7 +351,7 @@ pub struct Embedding {
 }
 
 /// Scores the relevance of passages by reading each together with the query.
-pub trait PairScorer: Send + Sync {
+pub trait PassageReranker: Send + Sync {
     /// Returns one finite score per passage, in order. Higher is better, and the scale depends on
     /// the scorer. Deterministic.
     fn score(&self, query: &str, passages: &[&str]) -> PortResult<Vec<f32>>;
@@ -388,14 +388,14 @@ pub trait AuditLog: Send + Sync {
 }
 
 /// Publishes the health of this component (`crate::parts`).
-pub trait WorkReporter: Send + Sync {
+pub trait HealthReporter: Send + Sync {
     /// Records whether an operation of the component succeeded. MUST do so immediately, without
     /// blocking.
     fn record_step(&self, outcome: Result<(), &PortError>);
 }
 
 /// Passes each result to the reporters of several components that share a process.
-impl<R: WorkReporter> WorkReporter for Vec<R> {
+impl<R: HealthReporter> HealthReporter for Vec<R> {
     fn record_step(&self, outcome: Result<(), &PortError>) {
         self.iter()
             .for_each(|reporter| reporter.record_step(outcome));
@@ -403,7 +403,7 @@ impl<R: WorkReporter> WorkReporter for Vec<R> {
 }
 
 /// Discards all results.
-impl WorkReporter for () {
+impl HealthReporter for () {
     fn record_step(&self, _: Result<(), &PortError>) {}
 }
 

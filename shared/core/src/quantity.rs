@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantities_are_canonical_and_read_back() {
+    fn quantities_format_canonically_and_round_trip() {
         for (value, text) in [
             (512 << 20, "512Mi"),
             (1 << 30, "1Gi"),

@@ -165,7 +165,7 @@ mod tests {
     use crate::action::Remediation;
 
     #[test]
-    fn question_computes_hour_and_weekday() {
+    fn rule_input_computes_hour_and_weekday() {
         let proposal = Proposal {
             id: "p".into(),
             agent: AgentKind::Sre,

@@ -2,7 +2,7 @@
 //! requirements are checked after every reviewed diagnosis.
 
 use picket_core::episodes::EpisodeGroups;
-use picket_core::phase::{ERROR_PROBABILITY, GateRule};
+use picket_core::phase::{ACCURACY_TEST_SIGNIFICANCE_LEVEL, GateRule};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
@@ -49,7 +49,10 @@ fn is_promoted(
         if place == 4 {
             groups.end_days_before(day + 1);
             if n + 1 >= rule.episodes_min
-                && groups.proves_accuracy_above(rule.accuracy_threshold, ERROR_PROBABILITY)
+                && groups.proves_accuracy_above(
+                    rule.accuracy_threshold,
+                    ACCURACY_TEST_SIGNIFICANCE_LEVEL,
+                )
             {
                 return true;
             }
@@ -79,7 +82,7 @@ fn agent_at_threshold_is_rarely_promoted() {
             promoted * 100.0
         );
         assert!(
-            promoted <= ERROR_PROBABILITY + SAMPLING_ERROR,
+            promoted <= ACCURACY_TEST_SIGNIFICANCE_LEVEL + SAMPLING_ERROR,
             "{name}: {promoted}"
         );
     }
@@ -110,8 +113,10 @@ fn ungrouped_correlated_episodes_promote_too_often() {
                 wrong += 5
             }
             day >= 20
-                && EpisodeGroups::from_independent_episodes(right, wrong)
-                    .proves_accuracy_above(rule.accuracy_threshold, ERROR_PROBABILITY)
+                && EpisodeGroups::from_independent_episodes(right, wrong).proves_accuracy_above(
+                    rule.accuracy_threshold,
+                    ACCURACY_TEST_SIGNIFICANCE_LEVEL,
+                )
         }));
     }
     assert!(

@@ -22,7 +22,7 @@ const SMALL_SAMPLE_CORRECTION: f64 = 4.0;
 
 /// A stored baseline is valid for this many time constants. After that, its values would have
 /// almost no weight in a running baseline.
-const STORED_LEVEL_LIFETIME_TIME_CONSTANTS: f64 = 4.0;
+const STORED_BASELINE_MAX_AGE_IN_TIME_CONSTANTS: f64 = 4.0;
 
 /// The mean and variance of a baseline that has completed its warm-up.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -129,7 +129,7 @@ impl Baseline {
 
     /// Skips the rest of the warm-up by adopting a stored mean and variance, if they are recent.
     pub(crate) fn resume_from_snapshot(&mut self, level: &BaselineSnapshot) {
-        let lifetime = 0.0..STORED_LEVEL_LIFETIME_TIME_CONSTANTS * self.tau_ms;
+        let lifetime = 0.0..STORED_BASELINE_MAX_AGE_IN_TIME_CONSTANTS * self.tau_ms;
         let is_recent = |last: Timestamp| lifetime.contains(&(last.since_ms(level.at) as f64));
         if !self.is_warm() && self.last.is_some_and(is_recent) {
             (self.mean, self.variance) = (level.mean, level.variance.max(0.0));
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn warm_baseline_is_small() {
+    fn baseline_uses_little_memory_after_warm_up() {
         assert!(
             baseline_of([1.0; 30]).memory_bytes() <= 120,
             "{}",

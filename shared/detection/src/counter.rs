@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_pods_first_point_counts() {
+    fn first_point_of_new_pod_yields_an_increment() {
         let mut counter = Counter::default();
         assert_eq!(
             counter

@@ -11,7 +11,9 @@ use crate::directory::{
 use crate::idleness::Idleness;
 use crate::learned::LearnedServiceState;
 use crate::series::{Series, SeriesView};
-use crate::service::{DetectedAnomaly, NoveltyRecords, ServiceState, TelemetryTiming, median};
+use crate::service::{
+    DetectedAnomaly, HighestNoveltyScores, ServiceState, TelemetryTiming, median,
+};
 use crate::settings::DetectionSettings;
 use crate::use_summary::UsageSummary;
 use picket_core::anomaly::Anomaly;
@@ -47,7 +49,7 @@ pub struct Detector {
     /// Median delay of metrics.
     late_ms: i64,
     /// The highest recent novelty scores of gauges that have no dedicated detector.
-    records: NoveltyRecords,
+    records: HighestNoveltyScores,
     recent: Option<CachedAttribution>,
 }
 
@@ -76,7 +78,7 @@ impl Detector {
             active: Vec::new(),
             left_out: 0,
             late_ms: 0,
-            records: NoveltyRecords::default(),
+            records: HighestNoveltyScores::default(),
             recent: None,
         }
     }

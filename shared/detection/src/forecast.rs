@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fall_is_seen_within_a_few_points_of_its_start() {
+    fn downward_trend_is_detected_within_a_few_points() {
         let points: VecDeque<_> = points_from_fn(60, |i| {
             if i < 56 {
                 1_000.0

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silence_is_a_gap_only_with_metrics() {
+    async fn silence_means_missing_telemetry_only_after_metrics_arrived() {
         let (bus, hour) = (InMemoryBus::default(), Timestamp(3_600_000));
         let mut intake = TelemetryConsumer::new("test", &"east".into(), false);
         intake.drain(&bus, |_| ()).await.unwrap();

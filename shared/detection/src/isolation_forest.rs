@@ -47,7 +47,7 @@ impl TrainingRows {
 
     /// Picks a random feature and a threshold between its minimum and maximum in these rows.
     /// Returns `None` if all rows are equal.
-    fn random_cut(&self, rows: &[u32], rng: &mut ChaCha8Rng) -> Option<(usize, f32)> {
+    fn random_split(&self, rows: &[u32], rng: &mut ChaCha8Rng) -> Option<(usize, f32)> {
         // Only features that still vary can be split: start at a random one and take the first that
         // does.
         let start = random_below(rng, self.features);
@@ -172,7 +172,7 @@ impl IsolationForest {
         let cut = if height == 0 || rows.len() <= 1 {
             None
         } else {
-            data.random_cut(rows, rng)
+            data.random_split(rows, rng)
         };
         let Some((feature, cut)) = cut else {
             self.nodes[at as usize] = TreeNode {

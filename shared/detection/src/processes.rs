@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 const PROCESSES_MAX: usize = 64;
 
 /// Number of recent points with delta temporality that are remembered to detect duplicates.
-const DELTAS_MAX: usize = 32;
+const REMEMBERED_DELTA_POINTS_MAX: usize = 32;
 
 /// The counters of one series.
 #[derive(Clone, Debug, Default)]
@@ -61,7 +61,7 @@ impl PerProcessCounters {
         if self.differences.contains(&(*start, at)) {
             return true;
         }
-        if self.differences.len() >= DELTAS_MAX {
+        if self.differences.len() >= REMEMBERED_DELTA_POINTS_MAX {
             self.differences.pop_front();
         }
         self.differences.push_back((*start, at));

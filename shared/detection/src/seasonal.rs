@@ -192,7 +192,7 @@ mod tests {
     const DAY_MS: i64 = 86_400_000;
 
     #[test]
-    fn expects_swing_after_two_cycles() {
+    fn expects_deviation_after_it_occurred_on_two_days() {
         let mut season = SeasonalProfile::new(DAY_MS, 1);
         for day in 0..3 {
             let at = Timestamp(day * DAY_MS + 7_200_000);

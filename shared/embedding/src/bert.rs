@@ -16,7 +16,7 @@ const ROWS_PER_THREAD_MIN: usize = 4 * TILE_ROWS;
 
 /// Maximum number of tokens per forward pass, unless a single text has more. This limits memory:
 /// with MiniLM's sizes a pass takes about 4 MB.
-const TOKENS_PER_PASS: usize = 256;
+const TOKENS_PER_FORWARD_PASS: usize = 256;
 
 /// The fields of `config.json` that determine the network.
 #[derive(Clone, Debug, Deserialize)]
@@ -266,7 +266,7 @@ impl Bert {
             };
             Ok(places.into_iter().map(&mut next).collect::<Vec<_>>())
         };
-        let found: Vec<_> = group_into_passes(texts)
+        let found: Vec<_> = group_into_batches(texts)
             .into_par_iter()
             .map(pass)
             .collect::<Result<_, String>>()?;
@@ -397,7 +397,7 @@ impl Bert {
 
 /// Groups the texts into batches, one per forward pass. The longest texts come first, so that no
 /// thread starts a long text when the others are done.
-fn group_into_passes(texts: &[Tokens<'_>]) -> Vec<Vec<usize>> {
+fn group_into_batches(texts: &[Tokens<'_>]) -> Vec<Vec<usize>> {
     let mut order: Vec<_> = (0..texts.len()).collect();
     order.sort_by_key(|place| std::cmp::Reverse(texts[*place].ids.len()));
     let (mut passes, mut room): (Vec<Vec<usize>>, usize) = (Vec::new(), 0);
@@ -407,7 +407,7 @@ fn group_into_passes(texts: &[Tokens<'_>]) -> Vec<Vec<usize>> {
             Some(pass) if tokens <= room => pass.push(place),
             _ => {
                 passes.push(vec![place]);
-                room = TOKENS_PER_PASS;
+                room = TOKENS_PER_FORWARD_PASS;
             }
         }
         room = room.saturating_sub(tokens);

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_from_disk_and_stops_writing_when_sealed() {
+    fn reads_cached_embeddings_and_stops_writing_on_request() {
         let folder = tempfile::tempdir().unwrap();
         let files = || fs::read_dir(folder.path()).unwrap().count();
         let embedder = CachedEmbedder::new(HashEmbedder, folder.path().to_owned());

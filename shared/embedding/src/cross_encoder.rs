@@ -6,7 +6,7 @@
 use super::bert::{Bert, BertConfig, DenseLayer, Tokens};
 use super::weights::Weights;
 use super::{TEXT_CHARS_MAX, load_tokenizer, model};
-use picket_core::ports::{PairScorer, PortError, PortResult};
+use picket_core::ports::{PassageReranker, PortError, PortResult};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
@@ -147,7 +147,7 @@ fn read_model_file(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
     }
 }
 
-impl PairScorer for CrossEncoder {
+impl PassageReranker for CrossEncoder {
     fn score(&self, query: &str, passages: &[&str]) -> PortResult<Vec<f32>> {
         let refused = |why: String| PortError::refused("scoring passages", why);
         if passages.len() > PASSAGES_MAX {
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[derive(Deserialize)]
-    struct Expected {
+    struct ReferenceScores {
         query: String,
         passages: Vec<String>,
         scores: Vec<f32>,
@@ -210,11 +210,11 @@ mod tests {
     fn scores_match_reference_in_any_batch() {
         for labels in [1, 2] {
             let encoder = CrossEncoder::load(&test_model_dir(labels)).unwrap();
-            let expected: Vec<Expected> = serde_json::from_slice(
+            let expected: Vec<ReferenceScores> = serde_json::from_slice(
                 &std::fs::read(test_model_dir(labels).join("expected.json")).unwrap(),
             )
             .unwrap();
-            for Expected {
+            for ReferenceScores {
                 query,
                 passages,
                 scores,

@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exponentials_are_near_the_exact_ones() {
+    fn exp_approximation_is_within_tolerance() {
         for n in -8000..8800 {
             let x = n as f32 / 100.0;
             let (found, exact) = (f64::from(exp(x)), f64::from(x).exp());
@@ -200,7 +200,7 @@ mod tests {
     /// The exact values come from the Taylor series of Φ (Abramowitz and Stegun 26.2.10), which
     /// converges for all of them.
     #[test]
-    fn gelu_is_near_the_exact_one() {
+    fn gelu_approximation_is_within_tolerance() {
         let mut values: Vec<f32> = (-500..500).map(|n| n as f32 / 100.0).collect();
         let exact = values.clone();
         gelu(&mut values);

@@ -67,7 +67,7 @@ fn runbooks_are_found_by_their_meaning() {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn alerts_without_names_find_their_runbooks() {
+fn finds_runbooks_for_alerts_without_alert_names() {
     let set = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set"))
         .join("runbooks");
     let embedder = MiniLm::locate_and_load().unwrap();

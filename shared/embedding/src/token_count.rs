@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_are_counted_to_their_end() {
+    fn counts_long_texts_without_truncating() {
         let dir = model::locate().unwrap();
         let counter = TokenCounter::load(&dir).unwrap();
         assert_eq!((counter.count(""), counter.count("memory")), (0, 1));

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant, SystemTime};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A file that has not changed for this long counts as fully written. Not all writers replace the
 /// file atomically.
-const WRITE_SETTLE_TIME: Duration = Duration::from_secs(1);
+const FULLY_WRITTEN_AFTER: Duration = Duration::from_secs(1);
 /// Maximum size of the file. Real tokens are much shorter.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
@@ -67,8 +67,8 @@ impl FileVersion {
     /// server's clock may be ahead, so a time far in the future also counts.
     fn is_complete(&self, now: SystemTime) -> bool {
         match now.duration_since(self.modified) {
-            Ok(age) => age >= WRITE_SETTLE_TIME,
-            Err(ahead) => ahead.duration() >= WRITE_SETTLE_TIME,
+            Ok(age) => age >= FULLY_WRITTEN_AFTER,
+            Err(ahead) => ahead.duration() >= FULLY_WRITTEN_AFTER,
         }
     }
 }
@@ -121,7 +121,7 @@ impl TokenFile {
     /// Returns a replacement for a token that a server refused, or `None` if the file still
     /// contains that token.
     #[must_use]
-    pub fn replacement_for_refused(&self, refused: &str) -> Option<Arc<str>> {
+    pub fn replacement_for_refused_token(&self, refused: &str) -> Option<Arc<str>> {
         let mut cached = self.lock_cache();
         if *cached.token == *refused {
             self.refresh(&mut cached, SystemTime::now(), true);

@@ -57,7 +57,7 @@ fn rereads_only_changed_file() {
         .unwrap();
     assert_eq!(&*token_after_refresh(&file, 0), "second");
     assert_eq!(
-        file.replacement_for_refused("second").as_deref(),
+        file.replacement_for_refused_token("second").as_deref(),
         Some("thirds"),
         "a refused token must cause the file to be read again"
     );
@@ -80,7 +80,7 @@ fn ignores_partly_written_token() {
     assert_eq!(&*file.current(), "complete-token");
     fixture.write("new-to", 0);
     assert_eq!(&*token_after_refresh(&file, 0), "complete-token");
-    assert_eq!(file.replacement_for_refused("complete-token"), None);
+    assert_eq!(file.replacement_for_refused_token("complete-token"), None);
     fixture.write("new-token", 0);
     assert_eq!(
         &*token_after_refresh(&file, 2),
@@ -105,7 +105,7 @@ fn keeps_last_token_if_file_is_invalid() {
     assert_eq!(
         (
             &*token_after_refresh(&file, 0),
-            file.replacement_for_refused("first")
+            file.replacement_for_refused_token("first")
         ),
         ("first", None)
     );
@@ -117,14 +117,14 @@ fn keeps_last_token_if_file_is_invalid() {
 fn replaces_refused_token_only_with_different_one() {
     let fixture = TempTokenFile::new("expired");
     let file = TokenFile::open(&fixture.path).unwrap();
-    assert_eq!(file.replacement_for_refused("expired"), None);
+    assert_eq!(file.replacement_for_refused_token("expired"), None);
     fixture.write("fresh", 60);
     assert_eq!(
-        file.replacement_for_refused("expired").as_deref(),
+        file.replacement_for_refused_token("expired").as_deref(),
         Some("fresh")
     );
     assert_eq!(
-        file.replacement_for_refused("expired").as_deref(),
+        file.replacement_for_refused_token("expired").as_deref(),
         Some("fresh"),
         "a second caller with the same refused token must also get the new one"
     );

@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_view_is_complete_when_every_kind_was_read_or_refused() {
+    fn inventory_is_complete_when_every_kind_was_read_or_forbidden() {
         let mut view = LiveInventory::default();
         let kinds = [Kind::Pod, Kind::Node];
         let access = |kind, namespace: Option<&str>, access| InventoryUpdate::Access {

@@ -1,6 +1,6 @@
 //! A user's signed confirmation of the remedies that a runbook recommends.
 
-use crate::documents::TeamDocument;
+use crate::documents::RunbookMetadata;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::ids::{DocumentId, Principal};
@@ -22,7 +22,7 @@ pub struct RunbookConfirmation {
 
 impl RunbookConfirmation {
     #[must_use]
-    pub fn for_document(document: &TeamDocument) -> Self {
+    pub fn for_document(document: &RunbookMetadata) -> Self {
         Self {
             id: document.id.clone(),
             added_at: document.added_at,

@@ -1,7 +1,7 @@
 //! The records that the store keeps, and their conversion from ledger entries and incidents on the
 //! bus.
 
-use crate::measures::Measure;
+use crate::measures::MetricSummary;
 use crate::redacted::redacted;
 use crate::retention::Retention;
 use crate::sql::KEY_BYTES_MAX;
@@ -92,21 +92,21 @@ impl Decision {
 /// Records that the store writes in one transaction. The constructors remove secrets from the
 /// records.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Batch {
+pub struct RecordBatch {
     pub(crate) decisions: Vec<Decision>,
     pub(crate) incidents: Vec<IncidentRecord>,
     #[serde(default)]
     pub(crate) grades: Vec<Adjudication>,
     #[serde(default)]
-    pub(crate) measures: Vec<Measure>,
+    pub(crate) measures: Vec<MetricSummary>,
 }
 
-impl Batch {
+impl RecordBatch {
     /// Creates a batch from ledger entries.
     #[must_use]
     pub fn from_entries(entries: &[LedgerEntry]) -> Self {
         Self {
-            decisions: convert_all(entries, Decision::from_entry),
+            decisions: convert_and_count_failures(entries, Decision::from_entry),
             ..Self::default()
         }
     }
@@ -115,7 +115,7 @@ impl Batch {
     #[must_use]
     pub fn from_incidents(records: &[IncidentRecord]) -> Self {
         Self {
-            incidents: convert_all(records, redacted),
+            incidents: convert_and_count_failures(records, redacted),
             ..Self::default()
         }
     }
@@ -125,7 +125,7 @@ impl Batch {
     pub fn from_grades(grades: &[Adjudication]) -> Self {
         let fits = |grade: &Adjudication| grade.incident.as_str().len() <= KEY_BYTES_MAX;
         Self {
-            grades: convert_all(grades, |grade| redacted(grade).filter(fits)),
+            grades: convert_and_count_failures(grades, |grade| redacted(grade).filter(fits)),
             ..Self::default()
         }
     }
@@ -134,8 +134,8 @@ impl Batch {
     ///
     /// # Errors
     /// Returns `Refused` if a summary is invalid.
-    pub fn from_measures(measures: Vec<Measure>) -> PortResult<Self> {
-        match measures.iter().find_map(Measure::validation_error) {
+    pub fn from_metric_summaries(measures: Vec<MetricSummary>) -> PortResult<Self> {
+        match measures.iter().find_map(MetricSummary::validation_error) {
             Some(why) => Err(PortError::refused("a measure", why)),
             None => Ok(Self {
                 measures,
@@ -166,7 +166,7 @@ impl Batch {
     }
 }
 
-fn convert_all<T, U>(records: &[T], take: impl Fn(&T) -> Option<U>) -> Vec<U> {
+fn convert_and_count_failures<T, U>(records: &[T], take: impl Fn(&T) -> Option<U>) -> Vec<U> {
     let taken: Vec<_> = records.iter().filter_map(take).collect();
     let lost = records.len() - taken.len();
     if lost > 0 {

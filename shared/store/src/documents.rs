@@ -49,7 +49,7 @@ pub type PassageKey = (String, i64);
 
 /// The metadata of a runbook that the user's team has added.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TeamDocument {
+pub struct RunbookMetadata {
     pub id: DocumentId,
     pub title: String,
     /// The file that the runbook was read from. For a file in a git repository, the path begins
@@ -110,7 +110,7 @@ fn removal_statements(id: &DocumentId) -> impl Iterator<Item = Statement> {
 
 pub async fn put(
     store: &impl SqlBackend,
-    document: &TeamDocument,
+    document: &RunbookMetadata,
     passages: &[TeamPassage],
 ) -> PortResult<()> {
     let id = || text_cell(document.id.as_str());
@@ -147,7 +147,7 @@ pub async fn put(
 }
 
 /// Replaces a document's metadata and keeps its passages.
-pub async fn update(store: &impl SqlBackend, document: &TeamDocument) -> PortResult<()> {
+pub async fn update(store: &impl SqlBackend, document: &RunbookMetadata) -> PortResult<()> {
     let cells = vec![
         text_cell(document.id.as_str()),
         Cell::Number(document.added_at.0),
@@ -169,7 +169,7 @@ pub async fn list(
     store: &impl SqlBackend,
     after: &DocumentId,
     max: u32,
-) -> PortResult<Vec<TeamDocument>> {
+) -> PortResult<Vec<RunbookMetadata>> {
     let cells = vec![text_cell(after.as_str()), Cell::Number(max.into())];
     let rows = store.rows(Statement::new(LIST_DOCUMENTS, cells)).await?;
     parse_records(&rows)
@@ -178,7 +178,7 @@ pub async fn list(
 pub async fn get_document(
     store: &impl SqlBackend,
     id: &DocumentId,
-) -> PortResult<Option<TeamDocument>> {
+) -> PortResult<Option<RunbookMetadata>> {
     let rows = store
         .rows(Statement::new(SELECT_DOCUMENT, [text_cell(id.as_str())]))
         .await?;

@@ -1,8 +1,8 @@
-//! Reads new records from the ledger and the bus, and passes them to the `StoreOwner`, which writes
+//! Reads new records from the ledger and the bus, and passes them to the `StoreService`, which writes
 //! them.
 
-use crate::decision::{Batch, GRADE_TOPIC_PREFIX};
-use crate::owner::StoreOwner;
+use crate::decision::{GRADE_TOPIC_PREFIX, RecordBatch};
+use crate::owner::StoreService;
 use crate::port::Store;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, Coordinator, PortResult};
@@ -10,10 +10,10 @@ use serde::de::DeserializeOwned;
 
 /// Maximum number of finished ledger entries to read when the ledger has compacted changes that
 /// were not read yet. It is higher than the number that the ledger keeps.
-const ENDED_ENTRIES_MAX: usize = 10_000;
+const FINISHED_LEDGER_ENTRIES_MAX: usize = 10_000;
 /// Maximum number of pages of ledger changes that one poll reads, so that it does not delay queries
 /// to the store.
-const PAGES_PER_STEP_MAX: usize = 16;
+const LEDGER_PAGES_PER_POLL_MAX: usize = 16;
 /// Maximum number of ledger entries per batch.
 const ENTRIES_PER_BATCH: usize = 100;
 /// Maximum number of messages per batch.
@@ -23,19 +23,19 @@ const MESSAGES_PER_BATCH: usize = 50;
 const RECORD_BYTES_MAX: usize = 1 << 20;
 /// Number of polls after which the bus is read from the beginning again. A recreated bus restarts
 /// its revision numbers, so its first messages would otherwise be missed.
-const STEPS_PER_RESCAN: u32 = 600;
+const POLLS_PER_BUS_RESCAN: u32 = 600;
 
 /// Copies new records from the ledger and the bus to the store, and tracks how far it has read.
 /// After a start, it reads both from the beginning, so it misses no record that they still hold.
 #[derive(Debug, Default)]
-pub struct Follower {
+pub struct LedgerAndBusReader {
     ledger: u64,
     incidents: u64,
     grades: u64,
     steps: u32,
 }
 
-impl Follower {
+impl LedgerAndBusReader {
     /// Polls the ledger and the bus once. A read position advances only after the records are
     /// durable.
     ///
@@ -47,7 +47,7 @@ impl Follower {
         &mut self,
         ledger: &impl Coordinator,
         bus: &impl Bus,
-        owner: &StoreOwner<S>,
+        owner: &StoreService<S>,
     ) -> PortResult<()> {
         // A failed flush does not end the poll, because new records can still go to the journal
         // while the database is down.
@@ -60,12 +60,12 @@ impl Follower {
     async fn follow_ledger<S: Store>(
         &mut self,
         ledger: &impl Coordinator,
-        owner: &StoreOwner<S>,
+        owner: &StoreService<S>,
     ) -> PortResult<()> {
-        for _ in 0..PAGES_PER_STEP_MAX {
+        for _ in 0..LEDGER_PAGES_PER_POLL_MAX {
             let page = ledger.watch(self.ledger, 0).await?;
             let entries = if page.compacted {
-                ledger.entries(ENDED_ENTRIES_MAX).await?
+                ledger.entries(FINISHED_LEDGER_ENTRIES_MAX).await?
             } else {
                 page.changes
                     .into_iter()
@@ -76,7 +76,7 @@ impl Follower {
                 break;
             }
             for chunk in entries.chunks(ENTRIES_PER_BATCH) {
-                owner.write(Batch::from_entries(chunk)).await?;
+                owner.write(RecordBatch::from_entries(chunk)).await?;
             }
             self.ledger = page.revision;
         }
@@ -86,10 +86,10 @@ impl Follower {
     async fn follow_bus<S: Store>(
         &mut self,
         bus: &impl Bus,
-        owner: &StoreOwner<S>,
+        owner: &StoreService<S>,
     ) -> PortResult<()> {
         self.steps += 1;
-        if self.steps >= STEPS_PER_RESCAN {
+        if self.steps >= POLLS_PER_BUS_RESCAN {
             (self.steps, self.incidents, self.grades) = (0, 0, 0);
         }
         let (incidents, grades) = (IncidentRecord::TOPIC_PREFIX, GRADE_TOPIC_PREFIX);
@@ -97,11 +97,18 @@ impl Follower {
             bus,
             incidents,
             &mut self.incidents,
-            Batch::from_incidents,
+            RecordBatch::from_incidents,
             owner,
         )
         .await?;
-        follow_topics(bus, grades, &mut self.grades, Batch::from_grades, owner).await
+        follow_topics(
+            bus,
+            grades,
+            &mut self.grades,
+            RecordBatch::from_grades,
+            owner,
+        )
+        .await
     }
 }
 
@@ -109,8 +116,8 @@ async fn follow_topics<T: DeserializeOwned, S: Store>(
     bus: &impl Bus,
     prefix: &str,
     revision: &mut u64,
-    batch: fn(&[T]) -> Batch,
-    owner: &StoreOwner<S>,
+    batch: fn(&[T]) -> RecordBatch,
+    owner: &StoreService<S>,
 ) -> PortResult<()> {
     let messages = bus.latest(prefix, *revision).await?;
     for chunk in messages.chunks(MESSAGES_PER_BATCH) {

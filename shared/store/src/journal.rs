@@ -1,6 +1,6 @@
 //! A file that holds batches while the database is unavailable.
 
-use crate::decision::Batch;
+use crate::decision::RecordBatch;
 use crate::sqlite::create_private_parent_folder;
 use picket_core::ports::{PortError, PortResult};
 use std::fs::{File, OpenOptions};
@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 /// Holds one batch per line, in order. Only one process can use a journal at a time.
 #[derive(Debug)]
-pub struct Journal {
+pub struct BatchJournal {
     path: PathBuf,
     bytes_max: u64,
     open: Option<OpenFile>,
@@ -24,7 +24,7 @@ struct OpenFile {
     consumed: u64,
 }
 
-impl Journal {
+impl BatchJournal {
     /// Creates a journal at `path`. The file is created at first use, and never exceeds `bytes_max`
     /// bytes.
     #[must_use]
@@ -54,7 +54,7 @@ impl Journal {
     /// # Errors
     /// Returns `Full` if the journal has no room left, and `Unavailable` if the write fails. In
     /// both cases the journal does not contain the batch.
-    pub fn append(&mut self, batch: &Batch) -> PortResult<()> {
+    pub fn append(&mut self, batch: &RecordBatch) -> PortResult<()> {
         let what = self.description();
         let mut line = serde_json::to_vec(batch).expect("serialization cannot fail");
         line.push(b'\n');
@@ -89,7 +89,7 @@ impl Journal {
     ///
     /// # Errors
     /// Returns `Unavailable` if a file cannot be read or written.
-    pub fn peek_oldest(&mut self) -> PortResult<Option<(Batch, u64)>> {
+    pub fn peek_oldest(&mut self) -> PortResult<Option<(RecordBatch, u64)>> {
         loop {
             let what = self.description();
             let open = self.ensure_open()?;
@@ -200,7 +200,7 @@ mod tests {
     fn survives_crash_during_append() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new/journal");
-        let mut journal = Journal::new(&path, 1 << 20);
+        let mut journal = BatchJournal::new(&path, 1 << 20);
         journal.append(&decision_batch(0..2)).unwrap();
         journal.append(&decision_batch(2..3)).unwrap();
         drop(journal);
@@ -211,7 +211,7 @@ mod tests {
             .write_all(b"{\"decisions\":[")
             .unwrap();
 
-        let mut journal = Journal::new(&path, 1 << 20);
+        let mut journal = BatchJournal::new(&path, 1 << 20);
         let (first, bytes) = journal.peek_oldest().unwrap().unwrap();
         assert_eq!(first, decision_batch(0..2));
         journal.remove_oldest(bytes).unwrap();
@@ -235,7 +235,7 @@ mod tests {
     fn full_journal_rejects_new_batches() {
         let folder = tempfile::tempdir().unwrap();
         let size = serde_json::to_vec(&decision_batch(0..1)).unwrap().len() as u64 + 1;
-        let mut journal = Journal::new(folder.path().join("journal"), size + 10);
+        let mut journal = BatchJournal::new(folder.path().join("journal"), size + 10);
         journal.append(&decision_batch(0..1)).unwrap();
         assert!(matches!(
             journal.append(&decision_batch(1..2)),
@@ -252,7 +252,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("journal");
         std::fs::write(&path, "rubbish\n").unwrap();
-        let mut journal = Journal::new(&path, 1 << 20);
+        let mut journal = BatchJournal::new(&path, 1 << 20);
         journal.append(&decision_batch(0..1)).unwrap();
         assert_eq!(
             journal.peek_oldest().unwrap().unwrap().0,
@@ -267,9 +267,9 @@ mod tests {
     #[test]
     fn rejects_second_process() {
         let folder = tempfile::tempdir().unwrap();
-        let mut first = Journal::new(folder.path().join("journal"), 1 << 20);
+        let mut first = BatchJournal::new(folder.path().join("journal"), 1 << 20);
         first.append(&decision_batch(0..1)).unwrap();
-        let mut second = Journal::new(folder.path().join("journal"), 1 << 20);
+        let mut second = BatchJournal::new(folder.path().join("journal"), 1 << 20);
         assert!(
             second
                 .append(&decision_batch(1..2))

@@ -2,7 +2,7 @@
 //! keeps records longer than the ledger and the bus do.
 //!
 //! The port [`Store`] has two implementations: SQLite and PostgreSQL. One process owns the store.
-//! It reads the ledger and the bus ([`Follower`]), writes the records ([`StoreOwner`]) and answers
+//! It reads the ledger and the bus ([`LedgerAndBusReader`]), writes the records ([`StoreService`]) and answers
 //! queries from other processes.
 //!
 //! The store is for information only. No component reads it to decide whether an action is allowed.
@@ -40,20 +40,22 @@ pub use backend::SqlBackend;
 pub use baselines::Baselines;
 pub use confirmation::{RunbookConfirmation, SignatureVerifier};
 pub use copy::{CopiedTable, copy_to_postgres};
-pub use decision::{Batch, Decision, GRADE_TOPIC_PREFIX};
-pub use documents::{TeamDocument, remedies_by_cause};
-pub use follow::Follower;
-pub use journal::Journal;
+pub use decision::{Decision, GRADE_TOPIC_PREFIX, RecordBatch};
+pub use documents::{RunbookMetadata, remedies_by_cause};
+pub use follow::LedgerAndBusReader;
+pub use journal::BatchJournal;
 pub use location::{AnyStore, StoreLocation};
-pub use measures::{INTERVALS_PER_QUERY_MAX, Measure, MeasureInterval, MeasureQuery, ValueSummary};
+pub use measures::{
+    INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, SummaryInterval, ValueSummary,
+};
 pub use migrations::NEWEST_SCHEMA_VERSION;
-pub use owner::{OwnerStatus, StoreOwner};
+pub use owner::{StoreService, StoreServiceStatus};
 pub use port::{DecisionQuery, IncidentQuery, Store, StoredDecision};
 pub use postgres::{PostgresSettings, PostgresStore, RolePrivileges};
-pub use question::{Answer, QUERY_SUBJECT, Question};
+pub use question::{QUERY_SUBJECT, StoreRequest, StoreResponse};
 pub use retention::{KEEP_BASELINES_MS, PrunedCounts, Retention};
 pub use search::incident_matches_search;
-pub use seen_before::{IncidentOccurrence, RecurrenceSummary, format_times};
+pub use seen_before::{IncidentOccurrence, RecurrenceSummary, format_occurrence_count};
 pub use shadow::{
     ActualOutcome, AgentSummary, EntryContribution, ShadowedAction, Statistic, WeightedEvidence,
     format_utc, render_shadow_csv, render_shadow_html, summarize_by_agent,

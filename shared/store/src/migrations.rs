@@ -155,7 +155,7 @@ pub fn sql_between_versions(from: i64, to: i64, now_ms: i64) -> String {
 
 /// Returns the reason why a database at version `current` cannot be migrated to version `wanted`,
 /// or `None` if it can.
-pub fn refusal_reason(current: i64, wanted: i64) -> Option<String> {
+pub fn migration_refusal_reason(current: i64, wanted: i64) -> Option<String> {
     if current > NEWEST_SCHEMA_VERSION {
         return Some(format!(
             "its schema has version {current}, and this Picket knows versions up to {NEWEST_SCHEMA_VERSION}: use \

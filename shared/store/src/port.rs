@@ -1,8 +1,8 @@
 //! The [`Store`] trait and its query types. The same conformance tests cover SQLite and PostgreSQL.
 
 use crate::backend::SqlBackend;
-use crate::decision::{Batch, Decision};
-use crate::documents::{self, TeamDocument};
+use crate::decision::{Decision, RecordBatch};
+use crate::documents::{self, RunbookMetadata};
 use crate::records;
 use crate::retention::{self, PrunedCounts, Retention};
 use crate::status::{self, StoreStatus};
@@ -21,7 +21,7 @@ pub trait Store: SqlBackend + Sized {
     /// Writes a batch. `Ok` MUST mean that the whole batch is durable. After an error, no record of
     /// the batch is visible. Writing the same batch again changes nothing, and an older state of a
     /// record never replaces a newer one.
-    fn write(&self, batch: &Batch) -> impl Future<Output = PortResult<()>> + Send {
+    fn write(&self, batch: &RecordBatch) -> impl Future<Output = PortResult<()>> + Send {
         self.put(records::batch_rows(batch))
     }
     /// Returns decisions, newest first.
@@ -57,7 +57,7 @@ pub trait Store: SqlBackend + Sized {
     /// Writes a runbook with its passages, replacing any earlier version.
     fn put_document(
         &self,
-        document: &TeamDocument,
+        document: &RunbookMetadata,
         passages: &[TeamPassage],
     ) -> impl Future<Output = PortResult<()>> + Send {
         documents::put(self, document, passages)
@@ -65,7 +65,7 @@ pub trait Store: SqlBackend + Sized {
     /// Replaces a document's metadata and keeps its passages.
     fn update_document(
         &self,
-        document: &TeamDocument,
+        document: &RunbookMetadata,
     ) -> impl Future<Output = PortResult<()>> + Send {
         documents::update(self, document)
     }
@@ -77,7 +77,7 @@ pub trait Store: SqlBackend + Sized {
     fn document(
         &self,
         id: &DocumentId,
-    ) -> impl Future<Output = PortResult<Option<TeamDocument>>> + Send {
+    ) -> impl Future<Output = PortResult<Option<RunbookMetadata>>> + Send {
         documents::get_document(self, id)
     }
     /// Returns the documents after `after`, in the order of their ids.
@@ -85,7 +85,7 @@ pub trait Store: SqlBackend + Sized {
         &self,
         after: &DocumentId,
         max: u32,
-    ) -> impl Future<Output = PortResult<Vec<TeamDocument>>> + Send {
+    ) -> impl Future<Output = PortResult<Vec<RunbookMetadata>>> + Send {
         documents::list(self, after, max)
     }
     /// Returns candidate passages from a keyword search and a vector search. Passages of

@@ -2,12 +2,12 @@
 //! carries both as JSON.
 
 use crate::confirmation::RunbookConfirmation;
-use crate::documents::TeamDocument;
-use crate::owner::OwnerStatus;
+use crate::documents::RunbookMetadata;
+use crate::owner::StoreServiceStatus;
 use crate::shadow::ShadowedAction;
 use crate::{
-    Baselines, IncidentOccurrence, Measure, MeasureQuery, PrunedCounts, RecurrenceSummary,
-    RedactedAuditRecord,
+    Baselines, IncidentOccurrence, MetricSummary, MetricSummaryQuery, PrunedCounts,
+    RecurrenceSummary, RedactedAuditRecord,
 };
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId, ServiceId};
@@ -21,13 +21,13 @@ pub const QUERY_SUBJECT: &str = "picket.store";
 
 /// Maximum size of an answer in bytes of JSON, unless a single record is larger. The limit can
 /// exceed the 1 MiB that the bus accepts per message, because the bus compresses the answer.
-const ANSWER_BYTES_MAX: usize = 2 << 20;
+const RESPONSE_BYTES_MAX: usize = 2 << 20;
 
 /// A request to the process that owns the database. `since_ms` counts back from that process's
 /// current time, because in a demo its clock differs from the caller's.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
-pub enum Question {
+pub enum StoreRequest {
     Status,
     /// Removes records that are past the configured retention. It has no parameters, so a bus
     /// client cannot remove newer records.
@@ -52,14 +52,14 @@ pub enum Question {
     },
     /// Adds one-minute metric summaries.
     PutMeasures {
-        measures: Vec<Measure>,
+        measures: Vec<MetricSummary>,
     },
     /// Lists the names of a service's series.
     Series {
         service: ServiceId,
     },
     Measures {
-        query: MeasureQuery,
+        query: MetricSummaryQuery,
     },
     PutBaselines {
         agent: AgentKind,
@@ -79,7 +79,7 @@ pub enum Question {
     },
     /// Adds or replaces a runbook. `document.added_at` and `document.confirmed_by` are ignored.
     PutDocument {
-        document: TeamDocument,
+        document: RunbookMetadata,
         passages: Vec<TeamPassage>,
     },
     RemoveDocument {
@@ -106,9 +106,9 @@ pub enum Question {
 /// page, and `None` on the last page.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "snake_case")]
-pub enum Answer {
+pub enum StoreResponse {
     Status {
-        status: Box<OwnerStatus>,
+        status: Box<StoreServiceStatus>,
     },
     Pruned {
         pruned: PrunedCounts,
@@ -130,7 +130,7 @@ pub enum Answer {
         names: Vec<String>,
     },
     Measures {
-        measures: Vec<Measure>,
+        measures: Vec<MetricSummary>,
     },
     Baselines {
         services: Vec<Baselines>,
@@ -142,13 +142,13 @@ pub enum Answer {
     },
     /// The document as it is now stored.
     Document {
-        document: TeamDocument,
+        document: RunbookMetadata,
     },
     Removed {
         was_there: bool,
     },
     Documents {
-        documents: Vec<TeamDocument>,
+        documents: Vec<RunbookMetadata>,
         next: Option<DocumentId>,
     },
     Passages {
@@ -169,7 +169,7 @@ pub fn truncate_to_page<T: Serialize, P>(
     let mut bytes = 0;
     let fits = |record: &T| {
         bytes += serde_json::to_vec(record).map_or(0, |text| text.len());
-        bytes <= ANSWER_BYTES_MAX
+        bytes <= RESPONSE_BYTES_MAX
     };
     let fitting = records
         .iter()
@@ -198,10 +198,10 @@ mod tests {
             truncate_to_page(small.clone(), 2, String::clone),
             (small, Some("b".to_owned()))
         );
-        let large = vec!["x".repeat(ANSWER_BYTES_MAX), "y".to_owned()];
+        let large = vec!["x".repeat(RESPONSE_BYTES_MAX), "y".to_owned()];
         assert_eq!(
             truncate_to_page(large.clone(), 9, String::len),
-            (large[..1].to_vec(), Some(ANSWER_BYTES_MAX))
+            (large[..1].to_vec(), Some(RESPONSE_BYTES_MAX))
         );
         assert_eq!(
             truncate_to_page(Vec::<String>::new(), 9, String::len),

@@ -1,7 +1,7 @@
 //! Writes batches, and reads decisions and incidents.
 
 use crate::backend::SqlBackend;
-use crate::decision::{Batch, Decision};
+use crate::decision::{Decision, RecordBatch};
 use crate::measures;
 use crate::port::{DecisionQuery, IncidentQuery, StoredDecision};
 use crate::sql::{Cell, Statement, json_cell, parse_records, text_cell, variant_name};
@@ -37,8 +37,8 @@ const SELECT_INCIDENTS: &str = "
     WHERE updated_at >= $1 AND (opened_at, id) < ($2, $3) AND ($4 = '' OR id = $4)
     ORDER BY opened_at DESC, id DESC LIMIT $5";
 
-pub fn batch_rows(batch: &Batch) -> Vec<TableRows> {
-    let Batch {
+pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
+    let RecordBatch {
         decisions,
         incidents,
         grades,
@@ -51,7 +51,7 @@ pub fn batch_rows(batch: &Batch) -> Vec<TableRows> {
         ),
         (
             &tables::DECISION_INPUTS,
-            incidents.iter().filter_map(inputs_row).collect(),
+            incidents.iter().filter_map(decision_inputs_row).collect(),
         ),
         (
             &tables::INCIDENTS,
@@ -59,7 +59,7 @@ pub fn batch_rows(batch: &Batch) -> Vec<TableRows> {
         ),
         (&tables::GRADES, grades.iter().map(grade_row).collect()),
     ];
-    rows.extend(measures::measure_rows(measures));
+    rows.extend(measures::metric_summary_rows(measures));
     rows.retain(|(_, rows)| !rows.is_empty());
     rows
 }
@@ -90,7 +90,7 @@ fn incident_row(record: &IncidentRecord) -> Vec<Cell> {
     ]
 }
 
-fn inputs_row(record: &IncidentRecord) -> Option<Vec<Cell>> {
+fn decision_inputs_row(record: &IncidentRecord) -> Option<Vec<Cell>> {
     let diagnosis = record.diagnosis.as_ref()?;
     Some(vec![
         text_cell(record.entry.as_ref()?),

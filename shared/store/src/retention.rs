@@ -1,7 +1,7 @@
 //! How long each kind of record is kept, and the removal of older ones.
 
 use crate::backend::SqlBackend;
-use crate::measures::MeasureInterval;
+use crate::measures::SummaryInterval;
 use crate::sql::{Cell, Statement};
 use crate::tables::{self, Table};
 use picket_core::config::StoreSettings;
@@ -60,7 +60,7 @@ pub async fn prune(
 ) -> PortResult<PrunedCounts> {
     let older = |table, column, ms: i64| delete_rows_before(store, table, column, now.plus_ms(-ms));
     let mut measures = 0;
-    for (step, ms) in MeasureInterval::ALL.into_iter().zip(keep.measures_ms) {
+    for (step, ms) in SummaryInterval::ALL.into_iter().zip(keep.measures_ms) {
         measures += store
             .drop_partitions(step.table(), now.plus_ms(-ms).0)
             .await?;

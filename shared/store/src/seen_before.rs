@@ -119,7 +119,11 @@ pub async fn find_earlier_incidents(
 impl fmt::Display for RecurrenceSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bound = if self.may_be_more { "at least " } else { "" };
-        write!(f, "seen before: {bound}{}", format_times(self.times))?;
+        write!(
+            f,
+            "seen before: {bound}{}",
+            format_occurrence_count(self.times)
+        )?;
         for (counts, result) in [
             (&self.helped, "helped"),
             (&self.did_not_help, "did not help"),
@@ -129,7 +133,7 @@ impl fmt::Display for RecurrenceSummary {
                     f,
                     ", {} {result} {}",
                     describe_remedy(*kind),
-                    format_times(*count)
+                    format_occurrence_count(*count)
                 )?;
             }
         }
@@ -137,7 +141,7 @@ impl fmt::Display for RecurrenceSummary {
     }
 }
 
-pub fn format_times(count: u64) -> String {
+pub fn format_occurrence_count(count: u64) -> String {
     match count {
         1 => "once".to_owned(),
         2 => "twice".to_owned(),

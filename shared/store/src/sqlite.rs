@@ -160,7 +160,7 @@ fn migrate(connection: &mut Connection, wanted: i64, now: Timestamp) -> Result<i
     let transaction = Transaction::new(connection, TransactionBehavior::Immediate)?;
     transaction.execute_batch(CREATE_VERSIONS_TABLE)?;
     let current: i64 = transaction.query_row(SELECT_SCHEMA_VERSION, [], |row| row.get(0))?;
-    if let Some(why) = migrations::refusal_reason(current, wanted) {
+    if let Some(why) = migrations::migration_refusal_reason(current, wanted) {
         return Err(PortError::refused("the store", why).into());
     }
     transaction.execute_batch(&migrations::sql_between_versions(current, wanted, now.0))?;

@@ -36,7 +36,7 @@ impl Table {
 
     /// Defines a table of metric summaries. On a key conflict, the row with the higher count is
     /// kept, because an agent that restarts during an interval has seen only part of it.
-    const fn for_measures(name: &'static str) -> Self {
+    const fn for_metric_summaries(name: &'static str) -> Self {
         Self::new(name, 2, "at, series, count, sum, min, max, sketch")
             .replaced_if("excluded.count > known.count")
     }
@@ -91,12 +91,12 @@ pub const BASELINES: Table =
     Table::new("baselines", 2, "agent, service, at, body").replaced_if("excluded.at >= known.at");
 pub const SERIES: Table = Table::new("series", 1, "id, service, name, used_until")
     .replaced_if("excluded.used_until > known.used_until");
-pub const MEASURES_1M: Table = Table::for_measures("measures_1m");
-pub const MEASURES_10M: Table = Table::for_measures("measures_10m");
-pub const MEASURES_60M: Table = Table::for_measures("measures_60m");
+pub const METRIC_SUMMARIES_1M: Table = Table::for_metric_summaries("measures_1m");
+pub const METRIC_SUMMARIES_10M: Table = Table::for_metric_summaries("measures_10m");
+pub const METRIC_SUMMARIES_60M: Table = Table::for_metric_summaries("measures_60m");
 /// The ten-minute and hourly intervals that need another roll-up, with one row for each write that
 /// changed them.
-pub const STALE_STEPS: Table = Table::new("stale_steps", 3, "minutes, at, write_id");
+pub const STALE_INTERVALS: Table = Table::new("stale_steps", 3, "minutes, at, write_id");
 
 /// All tables but the one of migrations. A test compares them with the schema.
 pub const TABLES: [Table; 15] = [
@@ -113,8 +113,8 @@ pub const TABLES: [Table; 15] = [
     AUDIT,
     BASELINES,
     SERIES,
-    MEASURES_1M,
-    MEASURES_10M,
-    MEASURES_60M,
-    STALE_STEPS,
+    METRIC_SUMMARIES_1M,
+    METRIC_SUMMARIES_10M,
+    METRIC_SUMMARIES_60M,
+    STALE_INTERVALS,
 ];

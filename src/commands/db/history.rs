@@ -7,8 +7,8 @@ use crate::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::ServiceId;
 use picket_store::{
-    Answer, INTERVALS_PER_QUERY_MAX, Measure, MeasureInterval, MeasureQuery, Question,
-    RedactedAuditRecord, format_utc,
+    INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, RedactedAuditRecord, StoreRequest,
+    StoreResponse, SummaryInterval, format_utc,
 };
 
 #[derive(Clone, Debug, clap::Args)]
@@ -21,7 +21,7 @@ pub struct MeasuresArgs {
     since: Span,
     /// Time resolution: 1m, 10m or 1h.
     #[arg(long, default_value = "1m", value_name = "TIME", value_parser = parse_step)]
-    step: MeasureInterval,
+    step: SummaryInterval,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -37,21 +37,21 @@ pub struct AuditArgs {
     json: bool,
 }
 
-fn parse_step(text: &str) -> Result<MeasureInterval, &'static str> {
+fn parse_step(text: &str) -> Result<SummaryInterval, &'static str> {
     let ms = text.parse().ok().map(|span: Span| span.ms());
-    let step = MeasureInterval::ALL
+    let step = SummaryInterval::ALL
         .into_iter()
         .find(|step| Some(step.ms()) == ms);
     step.ok_or("the step must be 1m, 10m or 1h")
 }
 
-pub async fn print_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<()> {
-    let measures = read_measures(wiring, args).await?;
+pub async fn print_stored_metrics(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<()> {
+    let measures = read_stored_metrics(wiring, args).await?;
     if args.json {
         return print_json(&measures);
     }
-    let row = |measure: &Measure| {
-        let Measure {
+    let row = |measure: &MetricSummary| {
+        let MetricSummary {
             series, summary, ..
         } = measure;
         let figures = [
@@ -83,16 +83,21 @@ pub async fn print_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Res
     Ok(())
 }
 
-async fn read_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<Vec<Measure>> {
+async fn read_stored_metrics(
+    wiring: &Wiring,
+    args: &MeasuresArgs,
+) -> anyhow::Result<Vec<MetricSummary>> {
     let (bus, service, step) = (
         wiring.connect_bus().await?,
         args.workload.clone(),
         args.step,
     );
-    let Answer::Series { names } = query_store(&bus, &Question::Series { service }).await? else {
+    let StoreResponse::Series { names } =
+        query_store(&bus, &StoreRequest::Series { service }).await?
+    else {
         return unexpected_response_error();
     };
-    let Answer::Status { status } = query_store(&bus, &Question::Status).await? else {
+    let StoreResponse::Status { status } = query_store(&bus, &StoreRequest::Status).await? else {
         return unexpected_response_error();
     };
     let kept_ms = status.keep_measures_ms.into_iter().fold(0, i64::max);
@@ -101,15 +106,15 @@ async fn read_measures(wiring: &Wiring, args: &MeasuresArgs) -> anyhow::Result<V
     for series in names {
         let pages = (0..).map(|page| first.plus_ms(page * INTERVALS_PER_QUERY_MAX * step.ms()));
         for from in pages.take_while(|from| *from <= status.now) {
-            let query = MeasureQuery {
+            let query = MetricSummaryQuery {
                 service: args.workload.clone(),
                 series: series.clone(),
                 step,
                 from,
                 until: status.now,
             };
-            match query_store(&bus, &Question::Measures { query }).await? {
-                Answer::Measures { measures } => all.extend(measures),
+            match query_store(&bus, &StoreRequest::Measures { query }).await? {
+                StoreResponse::Measures { measures } => all.extend(measures),
                 _ => return unexpected_response_error(),
             }
         }
@@ -121,8 +126,8 @@ pub async fn print_audit_records(wiring: &Wiring, args: &AuditArgs) -> anyhow::R
     let (bus, since_ms) = (wiring.connect_bus().await?, args.since.ms());
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let question = Question::Audit { since_ms, after };
-        let Answer::Audit { records, next } = query_store(&bus, &question).await? else {
+        let question = StoreRequest::Audit { since_ms, after };
+        let StoreResponse::Audit { records, next } = query_store(&bus, &question).await? else {
             return unexpected_response_error();
         };
         all.extend(records);

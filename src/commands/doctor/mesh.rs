@@ -11,7 +11,7 @@ use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ports::Coordinator as _;
 use picket_embedding::model;
 use picket_nats::JetStreamBus;
-use picket_store::{Answer, Question};
+use picket_store::{StoreRequest, StoreResponse};
 use std::collections::BTreeMap;
 
 /// Returns a passing check that summarises the configuration. Invalid values were already rejected
@@ -161,8 +161,8 @@ pub fn check_bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> C
 pub async fn check_store(wiring: &Wiring) -> CheckResult {
     let advice =
         "run `picket db status` for details; docs/store.md describes the effects of an outage";
-    match with_timeout(db::connect_and_query_store(wiring, &Question::Status)).await {
-        Ok(Answer::Status { status }) => match status.trouble {
+    match with_timeout(db::connect_and_query_store(wiring, &StoreRequest::Status)).await {
+        Ok(StoreResponse::Status { status }) => match status.trouble {
             None => CheckResult::ok("store", status.place),
             Some(trouble) => CheckResult::warning("store", trouble, advice),
         },

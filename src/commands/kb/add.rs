@@ -10,7 +10,7 @@ use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder;
 use picket_core::time::Timestamp;
 use picket_diagnosis::team::{QuantisedVector, RunbookParseError, TeamPassage, parse_team_runbook};
-use picket_store::{Answer, Question, TeamDocument};
+use picket_store::{RunbookMetadata, StoreRequest, StoreResponse};
 use std::path::PathBuf;
 
 /// Maximum size of the request that stores one document. The bus accepts messages up to 1 MiB.
@@ -71,10 +71,11 @@ pub async fn add_runbooks(wiring: &Wiring, paths: &[PathBuf]) -> anyhow::Result<
 pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Result<ImportSummary> {
     let clone = files::clone_repository(repository).await?;
     let mut summary = store_runbooks(wiring, clone.files()?).await?;
-    for TeamDocument { id, source, .. } in super::fetch_documents(wiring).await? {
+    for RunbookMetadata { id, source, .. } in super::fetch_documents(wiring).await? {
         let is_present = summary.added.contains(&id) || summary.failed.contains(&id);
         if source.starts_with(&clone.source_prefix()) && !is_present {
-            connect_and_query_store(wiring, &Question::RemoveDocument { id: id.clone() }).await?;
+            connect_and_query_store(wiring, &StoreRequest::RemoveDocument { id: id.clone() })
+                .await?;
             summary.removed.push(id);
         }
     }
@@ -103,7 +104,8 @@ async fn store_runbooks(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Res
                 continue;
             }
         };
-        let Answer::Document { document } = connect_and_query_store(wiring, &question).await?
+        let StoreResponse::Document { document } =
+            connect_and_query_store(wiring, &question).await?
         else {
             return unexpected_response_error();
         };
@@ -135,14 +137,14 @@ fn deduplicate(mut files: Vec<RunbookFile>) -> anyhow::Result<Vec<RunbookFile>> 
 fn build_store_request(
     file: &RunbookFile,
     embedder: Option<&dyn Embedder>,
-) -> anyhow::Result<Question> {
+) -> anyhow::Result<StoreRequest> {
     let text = picket_files::read_text(&file.path).context("could not be read")?;
     let text = parse_team_runbook(files::name_without_extensions(&file.path), &text)?;
     let mut passages = text.passages;
     if let Some(embedder) = embedder {
         embed_passages(embedder, &text.title, &mut passages)?;
     }
-    let document = TeamDocument {
+    let document = RunbookMetadata {
         id: file.id.clone(),
         title: text.title,
         source: file.source.clone(),
@@ -151,7 +153,7 @@ fn build_store_request(
         confirmed_by: None,
         passages: 0,
     };
-    let question = Question::PutDocument { document, passages };
+    let question = StoreRequest::PutDocument { document, passages };
     let bytes = serde_json::to_vec(&question)?.len();
     ensure!(
         bytes <= STORE_REQUEST_BYTES_MAX,

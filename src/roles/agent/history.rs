@@ -11,7 +11,8 @@ use picket_core::time::Timestamp;
 use picket_detection::{Detector, LearnedServiceState};
 use picket_nats::JetStreamBus;
 use picket_store::{
-    Answer, Baselines, IncidentOccurrence, Measure, MeasureInterval, Question, ValueSummary,
+    Baselines, IncidentOccurrence, MetricSummary, StoreRequest, StoreResponse, SummaryInterval,
+    ValueSummary,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,11 +22,11 @@ use tokio::task::JoinSet;
 /// restarted agent replays the telemetry since the last save.
 const BASELINE_SAVE_INTERVAL_MS: i64 = 10 * 60_000;
 /// Maximum number of services whose baselines one step uploads, to keep the step short.
-const SERVICES_PER_STEP: usize = 25;
+const BASELINE_UPLOADS_PER_STEP_MAX: usize = 25;
 /// Maximum age of the metrics that are sent to the store. The detector keeps samples this long at
 /// the default interval.
-const MEASURE_BACKLOG_MAX_MS: i64 = 29 * 60_000;
-const LOOKUP_DEADLINE: Duration = Duration::from_secs(120);
+const METRIC_UPLOAD_AGE_MAX_MS: i64 = 29 * 60_000;
+const INCIDENT_LOOKUP_DEADLINE: Duration = Duration::from_secs(120);
 
 pub struct HistorySync {
     bus: JetStreamBus,
@@ -81,7 +82,7 @@ impl HistorySync {
         for (cluster, detector) in agents.live_detectors(now) {
             let outbox = self.clusters.entry(cluster.clone()).or_default();
             if self.writes_measures {
-                outbox.send_measures(&self.bus, detector);
+                outbox.upload_metric_summaries(&self.bus, detector);
             }
             // Save only after the stored baselines are loaded. Otherwise newly learned baselines
             // would overwrite weeks of history.
@@ -125,7 +126,7 @@ struct ClusterUploads {
 }
 
 impl ClusterUploads {
-    fn send_measures(&mut self, bus: &JetStreamBus, detector: &Detector) {
+    fn upload_metric_summaries(&mut self, bus: &JetStreamBus, detector: &Detector) {
         let Some(closed) = detector
             .last_window_end()
             .filter(|_| is_idle(&mut self.measures))
@@ -133,9 +134,9 @@ impl ClusterUploads {
             return;
         };
         let oldest =
-            MeasureInterval::Minute.interval_start(closed.plus_ms(-MEASURE_BACKLOG_MAX_MS));
+            SummaryInterval::Minute.interval_start(closed.plus_ms(-METRIC_UPLOAD_AGE_MAX_MS));
         let at = self.next_minute.max(oldest);
-        let end = at.plus_ms(MeasureInterval::Minute.ms());
+        let end = at.plus_ms(SummaryInterval::Minute.ms());
         if end > closed {
             return;
         }
@@ -144,7 +145,7 @@ impl ClusterUploads {
             detector
                 .series_values_in_period(at..end)
                 .filter_map(|(service, series, values)| {
-                    Some(Measure {
+                    Some(MetricSummary {
                         summary: ValueSummary::from_values(values)?,
                         service: service.clone(),
                         series: series.to_owned(),
@@ -154,7 +155,9 @@ impl ClusterUploads {
         let measures = measures
             .filter(|one| one.validation_error().is_none())
             .collect();
-        let (bus, question) = (bus.clone(), |measures| Question::PutMeasures { measures });
+        let (bus, question) = (bus.clone(), |measures| StoreRequest::PutMeasures {
+            measures,
+        });
         self.measures
             .spawn(async move { send_records(&bus, "store metrics", measures, question).await });
     }
@@ -174,7 +177,10 @@ impl ClusterUploads {
             return;
         }
         self.next_save = now.plus_ms(BASELINE_SAVE_INTERVAL_MS);
-        let rest = self.unsaved.len().saturating_sub(SERVICES_PER_STEP);
+        let rest = self
+            .unsaved
+            .len()
+            .saturating_sub(BASELINE_UPLOADS_PER_STEP_MAX);
         let services = self.unsaved.drain(rest..).filter_map(|service| {
             Some(Baselines {
                 learned: serde_json::to_value(detector.learned_state(&service)?).ok()?,
@@ -183,7 +189,7 @@ impl ClusterUploads {
             })
         });
         let (bus, services) = (bus.clone(), services.collect());
-        let question = move |services| Question::PutBaselines { agent, services };
+        let question = move |services| StoreRequest::PutBaselines { agent, services };
         self.baselines
             .spawn(async move { send_records(&bus, "store baselines", services, question).await });
     }
@@ -199,9 +205,9 @@ async fn load_baselines(
 ) -> Vec<(ServiceId, LearnedServiceState)> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let question = Question::Baselines { agent, after };
+        let question = StoreRequest::Baselines { agent, after };
         let answer = retry("read baselines", || query_store(&bus, &question)).await;
-        let Answer::Baselines { services, next } = answer else {
+        let StoreResponse::Baselines { services, next } = answer else {
             return all;
         };
         for Baselines {
@@ -224,11 +230,11 @@ async fn find_earlier_occurrence(
     bus: JetStreamBus,
     incident: IncidentOccurrence,
 ) -> (IncidentId, Option<String>) {
-    let (id, question) = (incident.id.clone(), Question::SeenBefore { incident });
+    let (id, question) = (incident.id.clone(), StoreRequest::SeenBefore { incident });
     // One incident that cannot be looked up must not block the others.
     let asked = retry("look up earlier incidents", || query_store(&bus, &question));
-    match tokio::time::timeout(LOOKUP_DEADLINE, asked).await {
-        Ok(Answer::SeenBefore { seen }) => (id, seen.map(|seen| seen.to_string())),
+    match tokio::time::timeout(INCIDENT_LOOKUP_DEADLINE, asked).await {
+        Ok(StoreResponse::SeenBefore { seen }) => (id, seen.map(|seen| seen.to_string())),
         _ => (id, None),
     }
 }

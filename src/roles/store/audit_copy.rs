@@ -5,7 +5,7 @@ use crate::roles::actuator::audit_log_file_name;
 use crate::wiring::Wiring;
 use picket_core::ports::AuditLog as _;
 use picket_sqlite::SqliteAuditLog;
-use picket_store::{Question, RedactedAuditRecord};
+use picket_store::{RedactedAuditRecord, StoreRequest};
 use std::time::Duration;
 
 const TASK_DESCRIPTION: &str = "copy audit records to the store";
@@ -38,7 +38,7 @@ pub async fn copy_audit_log(wiring: &Wiring, cluster: &str) {
         let copy = |record| RedactedAuditRecord::from_record(cluster.into(), record);
         let copies = records.into_iter().map(copy).collect();
         send_records(&bus, TASK_DESCRIPTION, copies, |records| {
-            Question::PutAudit { records }
+            StoreRequest::PutAudit { records }
         })
         .await;
     }

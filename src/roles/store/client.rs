@@ -4,7 +4,7 @@ use anyhow::{Context as _, bail};
 use picket_core::ports::PortError;
 use picket_core::retry::Backoff;
 use picket_nats::JetStreamBus;
-use picket_store::{Answer, QUERY_SUBJECT, Question};
+use picket_store::{QUERY_SUBJECT, StoreRequest, StoreResponse};
 use serde::Serialize;
 
 /// Maximum size of the records in one message. The bus accepts messages up to 1 MiB.
@@ -17,7 +17,10 @@ const BACKOFF: Backoff = Backoff {
 const FAILURES_BEFORE_WARNING: u32 = 8;
 
 /// Sends a query to the dashboard process, which runs the store, and returns the response.
-pub async fn query_store(bus: &JetStreamBus, question: &Question) -> anyhow::Result<Answer> {
+pub async fn query_store(
+    bus: &JetStreamBus,
+    question: &StoreRequest,
+) -> anyhow::Result<StoreResponse> {
     let text = match bus.ask(QUERY_SUBJECT, serde_json::to_vec(question)?).await {
         Err(PortError::NotFound { .. }) => bail!(
             "the dashboard, which serves the store, is not running: start `picket dashboard` or \
@@ -26,7 +29,7 @@ pub async fn query_store(bus: &JetStreamBus, question: &Question) -> anyhow::Res
         asked => asked?,
     };
     match serde_json::from_slice(&text).context("the dashboard runs a different release")? {
-        Answer::Failed { why } => bail!("{why} (`picket db status` shows more)"),
+        StoreResponse::Failed { why } => bail!("{why} (`picket db status` shows more)"),
         answer => Ok(answer),
     }
 }
@@ -55,7 +58,7 @@ pub async fn send_records<T: Serialize>(
     bus: &JetStreamBus,
     purpose: &str,
     records: Vec<T>,
-    question: impl Fn(Vec<T>) -> Question,
+    question: impl Fn(Vec<T>) -> StoreRequest,
 ) {
     for part in split_into_messages(purpose, records) {
         let question = question(part);

@@ -5,7 +5,7 @@ use crate::history::{LockRequest, LockResponse, Operation};
 
 /// The current lease on the modelled lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Holder {
+pub struct LockHolder {
     /// `None` if the answer with the token was lost.
     pub token: Option<u64>,
     /// The lease may have expired from this time on.
@@ -17,7 +17,7 @@ pub struct Holder {
 pub struct Lock {
     /// The highest token known to have been granted.
     pub last: u64,
-    pub holder: Option<Holder>,
+    pub holder: Option<LockHolder>,
     /// A lower bound for the current time, raised when a lease is seen to have expired. Calls that
     /// ended before it cannot be ordered next.
     pub now_us: u64,
@@ -58,7 +58,7 @@ impl Lock {
         let until_us = operation.holds_until_us;
         match (operation.asked, operation.response) {
             (LockRequest::Take, LockResponse::Leased(token)) => {
-                let holder = Some(Holder {
+                let holder = Some(LockHolder {
                     token: Some(token),
                     until_us,
                 });
@@ -73,7 +73,7 @@ impl Lock {
             // may end at any time. Therefore all unanswered `Take` calls are equivalent.
             (LockRequest::Take, LockResponse::Unknown) => {
                 self.may_expire_before_end_of(operation).then_some(Self {
-                    holder: Some(Holder {
+                    holder: Some(LockHolder {
                         token: None,
                         until_us: 0,
                     }),
@@ -81,7 +81,7 @@ impl Lock {
                 })
             }
             (LockRequest::Renew(token), LockResponse::Leased(same)) => {
-                let holder = self.holder.map(|h| Holder {
+                let holder = self.holder.map(|h| LockHolder {
                     until_us: h.until_us.max(until_us),
                     ..h
                 });
@@ -102,12 +102,12 @@ impl Lock {
                 .may_expire_before_end_of(operation)
                 .then_some(self.after_lease_expiry()),
             (LockRequest::ReadHolder, LockResponse::Seen(Some(token))) => match self.holder {
-                Some(Holder {
+                Some(LockHolder {
                     token: None,
                     until_us,
                 }) if token > self.last => Some(Self {
                     last: token,
-                    holder: Some(Holder {
+                    holder: Some(LockHolder {
                         token: Some(token),
                         until_us,
                     }),

@@ -39,7 +39,7 @@ fn parse_peer(text: &str) -> Result<(u64, String), String> {
 
 /// Answers are stored for longer than a run, because every acknowledged command
 /// is sent again at the end.
-const ANSWER_RETENTION_MS: i64 = 60 * 60_000;
+const RESPONSE_RETENTION_MS: i64 = 60 * 60_000;
 
 /// How long the coordinator keeps a queued lease request that the client does not poll.
 pub const QUEUE_PLACE_TTL_MS: i64 = 2_000;
@@ -49,7 +49,7 @@ pub const QUEUE_PLACE_TTL_MS: i64 = 2_000;
 pub fn settings() -> Settings {
     Settings {
         demonstration: true,
-        request_retention_ms: ANSWER_RETENTION_MS,
+        request_retention_ms: RESPONSE_RETENTION_MS,
         wait_ttl_ms: QUEUE_PLACE_TTL_MS,
         ..Settings::default()
     }

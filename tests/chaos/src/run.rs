@@ -7,7 +7,7 @@ use crate::nemesis;
 use crate::register::Register;
 use crate::schedule;
 use crate::verdict::{self, RunReport};
-use crate::writer::{SharedState, Writer, WriterRecord, register_scope};
+use crate::writer::{ClientCallHistory, RegisterWriter, SharedState, register_scope};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::Principal;
@@ -100,7 +100,7 @@ async fn run_schedule(
         order.rotate_left(number as usize % ids.len());
         let client = group.client(&writer_principal(number), &order, WRITER_CALL_TIMEOUT_MS)?;
         writers.push(tokio::spawn(
-            Writer::new(number, client, shared.clone(), seed).run_until_closed(),
+            RegisterWriter::new(number, client, shared.clone(), seed).run_until_closed(),
         ));
     }
     let status_client = group.client(&operator_principal(), &ids, 1_000)?;
@@ -188,7 +188,7 @@ pub async fn wait_until_serving(group: &NodeGroup) -> io::Result<Duration> {
 /// command that the coordinator had lost would be applied again and get a different response.
 async fn resend_acknowledged(
     group: &NodeGroup,
-    records: &[WriterRecord],
+    records: &[ClientCallHistory],
 ) -> io::Result<(u64, Vec<String>)> {
     let mut asking = Vec::new();
     for (number, record) in records.iter().enumerate() {

@@ -3,7 +3,7 @@
 use crate::history::{LockRequest, LockResponse, Operation};
 use crate::linearize::{self, SearchResult};
 use crate::register::RegisterContents;
-use crate::writer::WriterRecord;
+use crate::writer::ClientCallHistory;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -64,7 +64,7 @@ impl fmt::Display for RunReport {
 
 /// Checks the recorded calls and the registers.
 #[must_use]
-pub fn check_run(records: &[WriterRecord], registers: &[RegisterContents]) -> RunReport {
+pub fn check_run(records: &[ClientCallHistory], registers: &[RegisterContents]) -> RunReport {
     let mut verdict = RunReport::default();
     for record in records {
         verdict.late += record.late_writes;
@@ -156,7 +156,7 @@ fn check_tokens(scope: usize, granted: &[(u64, &Operation)]) -> Vec<String> {
 fn check_register(
     scope: usize,
     contents: &RegisterContents,
-    records: &[WriterRecord],
+    records: &[ClientCallHistory],
 ) -> Vec<String> {
     let mut found = Vec::new();
     let mut highest = 0;

@@ -56,7 +56,7 @@ pub struct GrantedLease {
 
 /// The calls, leases and errors that one test client recorded for the checks after the run.
 #[derive(Debug, Default)]
-pub struct WriterRecord {
+pub struct ClientCallHistory {
     /// The writer's calls, each with the index of its scope.
     pub operations: Vec<(usize, Operation)>,
     /// The commands that the coordinator acknowledged.
@@ -71,13 +71,13 @@ pub struct WriterRecord {
     pub unexpected: Vec<String>,
 }
 
-pub struct Writer {
+pub struct RegisterWriter {
     pub number: u32,
     client: CoordinatorClient,
     shared: Arc<SharedState>,
     rng: ChaCha8Rng,
     asked: u64,
-    record: WriterRecord,
+    record: ClientCallHistory,
 }
 
 /// A lease that the writer currently uses.
@@ -86,7 +86,7 @@ struct ActiveLease {
     ttl_ms: u64,
 }
 
-impl Writer {
+impl RegisterWriter {
     /// Creates a writer with its own identity and random numbers.
     #[must_use]
     pub fn new(
@@ -102,7 +102,7 @@ impl Writer {
             shared,
             rng,
             asked: 0,
-            record: WriterRecord::default(),
+            record: ClientCallHistory::default(),
         }
     }
 
@@ -112,7 +112,7 @@ impl Writer {
     }
 
     /// Acquires and uses leases in a loop until `closing` is set.
-    pub async fn run_until_closed(mut self) -> WriterRecord {
+    pub async fn run_until_closed(mut self) -> ClientCallHistory {
         while !self.shared.closing.load(Ordering::Relaxed) {
             if self.rng.random_bool(0.15) {
                 self.read_holder().await;

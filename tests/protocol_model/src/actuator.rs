@@ -7,7 +7,7 @@ pub mod writing;
 
 use crate::id::Id;
 use crate::setup::TARGET_COUNT;
-use crate::sink::TargetReading;
+use crate::sink::ObservedTargetState;
 
 /// How far an actuator has got with executing one ledger entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
@@ -49,7 +49,7 @@ pub struct JournaledClaim {
     /// The fencing token of the permit.
     pub token: u8,
     /// The targets as read before the claim.
-    pub before: [TargetReading; TARGET_COUNT],
+    pub before: [ObservedTargetState; TARGET_COUNT],
     /// The target's version after the actuator's last write.
     pub returned: u8,
     pub stage: ClaimStage,

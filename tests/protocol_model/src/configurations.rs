@@ -6,20 +6,20 @@ mod restore;
 mod stop;
 
 pub use limits::{
-    BUDGET, BUDGET_WITH_UNKNOWN_OUTCOMES, COOLDOWN, FACTS, LATE_UNDO_WITH_BUDGET,
-    PROTECTED_WORKLOADS, SEVERITY,
+    BUDGET, BUDGET_WITH_UNKNOWN_OUTCOMES, COOLDOWN, PROTECTED_WORKLOADS, SEVERITY,
+    STALE_OBSERVER_REPORTS, UNDO_AFTER_GOOD_GRADE_WITH_BUDGET,
 };
-pub use restore::{RESTORE, RESTORE_WAIVED};
+pub use restore::{RESTORE, RESTORE_WITHOUT_JOURNAL};
 pub use stop::{STOP, STOP_ALLOWING_UNDOS, STOP_UNDO, STOP_WITH_LATE_WRITES};
 
-use crate::setup::{ActionSpec, Bounds, Phase, Setup};
+use crate::setup::{ActionSpec, AutonomyPhase, Bounds, Setup};
 use crate::witness::Witness;
 
 const ZERO_BOUNDS: Bounds = Setup::DEFAULTS.bounds;
 
 /// One action and everything that can happen to its write: delay, duplication, loss, a crash, a
 /// failover, and other writers.
-pub const PROOF: Setup = Setup {
+pub const UNCERTAIN_WRITE: Setup = Setup {
     name: "proof",
     bounds: Bounds {
         crashes: 1,
@@ -38,9 +38,9 @@ pub const PROOF: Setup = Setup {
     ..Setup::DEFAULTS
 };
 
-/// Like `PROOF`, but status updates change the targets' versions. An unchanged generation then also
+/// Like `UNCERTAIN_WRITE`, but status updates change the targets' versions. An unchanged generation then also
 /// proves that a write did not take effect.
-pub const GENERATION: Setup = Setup {
+pub const UNCERTAIN_WRITE_WITH_STATUS_UPDATES: Setup = Setup {
     name: "generation",
     bounds: Bounds {
         crashes: 1,
@@ -115,7 +115,7 @@ const ACTIONS_ON_SAME_TARGET: &[ActionSpec] = &[
 
 /// Two agents act on the same target. Claims exceed their deadline, and a user resolves them
 /// while writes may still be in flight.
-pub const SUCCESSION: Setup = Setup {
+pub const LEASE_HANDOVER: Setup = Setup {
     name: "succession",
     acts: ACTIONS_ON_SAME_TARGET,
     bounds: Bounds {
@@ -217,7 +217,7 @@ pub const UNDO: Setup = Setup {
 pub const WITHDRAWAL: Setup = Setup {
     name: "withdrawal",
     acts: ACTIONS_ON_SAME_TARGET,
-    phases: [Phase::Assist; 2],
+    phases: [AutonomyPhase::Assist; 2],
     bounds: Bounds {
         registrations: 1,
         withdrawals: 2,
@@ -231,7 +231,7 @@ pub const WITHDRAWAL: Setup = Setup {
 /// A cost-saving action and a repair act on one target, and both finish with a good grade. Then the
 /// observer finds a regression or a user requests an undo, while another writer and the next action
 /// may have changed the target.
-pub const LATE_UNDO: Setup = Setup {
+pub const UNDO_AFTER_GOOD_GRADE: Setup = Setup {
     name: "late undo",
     acts: &[
         ActionSpec {
@@ -377,25 +377,25 @@ pub const OBSERVERS: Setup = Setup {
 };
 
 pub const ALL: &[Setup] = &[
-    PROOF,
-    GENERATION,
+    UNCERTAIN_WRITE,
+    UNCERTAIN_WRITE_WITH_STATUS_UPDATES,
     RETRY,
     RETRY_UNDO,
-    SUCCESSION,
+    LEASE_HANDOVER,
     DEADLINES,
     OLD_JOURNAL,
     LEASES,
     UNDO,
     WITHDRAWAL,
-    LATE_UNDO,
-    LATE_UNDO_WITH_BUDGET,
+    UNDO_AFTER_GOOD_GRADE,
+    UNDO_AFTER_GOOD_GRADE_WITH_BUDGET,
     STOP,
     STOP_UNDO,
     STOP_ALLOWING_UNDOS,
     STOP_WITH_LATE_WRITES,
     SEVERITY,
     PROTECTED_WORKLOADS,
-    FACTS,
+    STALE_OBSERVER_REPORTS,
     BUDGET,
     BUDGET_WITH_UNKNOWN_OUTCOMES,
     COOLDOWN,
@@ -405,5 +405,5 @@ pub const ALL: &[Setup] = &[
     TWO_TARGETS,
     OBSERVERS,
     RESTORE,
-    RESTORE_WAIVED,
+    RESTORE_WITHOUT_JOURNAL,
 ];

@@ -15,10 +15,10 @@ pub mod withdraw;
 
 use crate::id::Id;
 use crate::ledger::EntryState;
-use crate::message::Facts;
+use crate::message::ObserverReport;
 use crate::rules::{Rule, Rules};
-use crate::setup::{ACTUATORS, AGENTS, LEDGER_SLOTS, Phase, SCOPES, TARGET_COUNT};
-use crate::sink::TargetReading;
+use crate::setup::{ACTUATORS, AGENTS, AutonomyPhase, LEDGER_SLOTS, SCOPES, TARGET_COUNT};
+use crate::sink::ObservedTargetState;
 
 /// The ledger's record that an actuator has started to execute an entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
@@ -26,7 +26,7 @@ pub struct Claim {
     /// Epoch of the actuator that claimed.
     pub epoch: u8,
     /// The targets as read before the claim.
-    pub before: [TargetReading; TARGET_COUNT],
+    pub before: [ObservedTargetState; TARGET_COUNT],
 }
 
 /// An entry of the ledger.
@@ -69,7 +69,7 @@ pub struct Entry {
 
 /// Who holds the lease on a scope.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Holder {
+pub enum LeaseHolder {
     /// The ledger entry in this slot.
     Entry(u8),
     /// Automation outside Picket, with the fencing token of its lease.
@@ -116,7 +116,7 @@ pub struct Coordinator {
     /// The ledger.
     pub entries: [Option<Entry>; LEDGER_SLOTS],
     /// The holder of each scope.
-    pub leases: [Option<Holder>; SCOPES],
+    pub leases: [Option<LeaseHolder>; SCOPES],
     /// True while STOP is set.
     pub stopped: bool,
     /// True if STOP allows undos.
@@ -124,7 +124,7 @@ pub struct Coordinator {
     /// Number of STOPs so far.
     pub stop_epoch: u8,
     /// The autonomy phase of each agent.
-    pub phases: [Phase; AGENTS],
+    pub phases: [AutonomyPhase; AGENTS],
     /// Actions whose incident has severity 1 or 2, as bits.
     pub severe: u8,
     /// Actions whose workload is known to need manual approval, as bits.
@@ -134,7 +134,7 @@ pub struct Coordinator {
     /// The replicated clock.
     pub clock: u8,
     /// The newest cluster state that an observer has reported.
-    pub facts: Option<Facts>,
+    pub facts: Option<ObserverReport>,
     /// Number of times that a reservation of disruption budget was released.
     pub releases: u8,
     /// Bitmask of the action groups whose cooldown is running.

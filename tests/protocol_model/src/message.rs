@@ -2,12 +2,12 @@
 //! order and with any delay.
 
 use crate::id::Id;
-use crate::setup::{Phase, TARGET_COUNT};
-use crate::sink::TargetReading;
+use crate::setup::{AutonomyPhase, TARGET_COUNT};
+use crate::sink::ObservedTargetState;
 
 /// An actuator's conclusion about whether an action's writes took effect.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Verdict {
+pub enum WriteOutcome {
     /// Every write took effect.
     Applied {
         /// True if a write was recognised only by the target's content, not by its action id
@@ -39,7 +39,7 @@ pub enum Grade {
 
 /// An observer's report on the state of the cluster.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Facts {
+pub struct ObserverReport {
     /// The observer's epoch.
     pub epoch: u8,
     /// The sequence number of the report within the observer's epoch.
@@ -67,7 +67,7 @@ pub enum Message {
         /// The fencing token of the permit.
         token: u8,
         /// The targets as read before the claim.
-        before: [TargetReading; TARGET_COUNT],
+        before: [ObservedTargetState; TARGET_COUNT],
     },
     /// A write of an action.
     Write {
@@ -97,7 +97,7 @@ pub enum Message {
         id: Id,
         /// The actuator's epoch.
         epoch: u8,
-        verdict: Verdict,
+        verdict: WriteOutcome,
     },
     /// A user's approval of an entry.
     Approve {
@@ -108,7 +108,7 @@ pub enum Message {
     /// A user's request to promote an agent to the next autonomy phase.
     Promote {
         agent: u8,
-        to: Phase,
+        to: AutonomyPhase,
         /// The stop epoch that the user saw.
         stop_epoch: u8,
     },
@@ -131,7 +131,7 @@ pub enum Message {
         stop_epoch: u8,
     },
     /// An observer's report on the state of the cluster.
-    Facts(Facts),
+    Facts(ObserverReport),
     /// A grade from an observer.
     Grade {
         id: Id,

@@ -9,7 +9,7 @@ use crate::ledger::{EntryState, Event};
 use crate::message::{Grade, Message};
 use crate::rules::Rule;
 use crate::setup::{
-    ACTIONS_MAX, ACTUATORS, LEDGER_SLOTS, OBSERVERS, Phase, SCOPES, Setup, is_undo,
+    ACTIONS_MAX, ACTUATORS, AutonomyPhase, LEDGER_SLOTS, OBSERVERS, SCOPES, Setup, is_undo,
 };
 use crate::state::State;
 use crate::step::{ResponseDelivery, Step};
@@ -89,7 +89,7 @@ impl Setup {
                     self.add_grading_steps(slot, steps)
                 }
                 EntryState::Settled if self.bounds.late && !is_undo(slot) => {
-                    self.add_settled_entry_steps(slot, steps)
+                    self.add_finished_entry_steps(slot, steps)
                 }
                 _ => {}
             }
@@ -137,7 +137,7 @@ impl Setup {
         }
     }
 
-    fn add_settled_entry_steps(&self, slot: u8, steps: &mut Vec<Step>) {
+    fn add_finished_entry_steps(&self, slot: u8, steps: &mut Vec<Step>) {
         if self.bounds.regressions
             && (self.action_spec(slot).saving || !self.rules.has(Rule::LateHarmOfSavings))
         {
@@ -357,13 +357,13 @@ impl Setup {
                 world::apply_foreign_write(self, s, sink as usize, equal)
             }
             Step::StatusWrite(sink) => world::apply_status_update(self, s, sink as usize),
-            Step::RemoveFence(sink) => world::remove_fence(self, s, sink as usize),
+            Step::RemoveFence(sink) => world::remove_fencing_token(self, s, sink as usize),
             Step::Tick => world::tick(self, s),
             Step::RegisterObserver(observer) => {
                 world::register_observer(self, s, observer as usize)
             }
-            Step::BeginReading(observer) => world::begin_reading(self, s, observer as usize),
-            Step::Read(observer) => world::read_and_post_facts(self, s, observer as usize),
+            Step::BeginReading(observer) => world::begin_cluster_read(self, s, observer as usize),
+            Step::Read(observer) => world::read_cluster_and_report(self, s, observer as usize),
             Step::Disrupt => world::take_down_foreign_pod(self, s),
             Step::PodsRecover(slot) => world::recover_pods(self, s, slot),
             Step::Backup => {
@@ -374,7 +374,7 @@ impl Setup {
                 s.counts.restores += 1;
                 restore::restore(self, s)
             }
-            Step::RestoreFence(sink) => restore::raise_fence(self, s, sink as usize),
+            Step::RestoreFence(sink) => restore::raise_fencing_token(self, s, sink as usize),
             Step::Upload(actuator) => restore::upload_journal(self, s, actuator as usize),
             Step::Waive(actuator) => restore::waive_journal(self, s, actuator as usize),
             Step::RestoreDelayPasses => restore::pass_restore_delay(s),
@@ -413,7 +413,7 @@ impl Setup {
                 sink,
                 token,
                 precondition,
-            } => proving::deliver_fence(self, s, id, sink, token, precondition, answered),
+            } => proving::deliver_fencing_request(self, s, id, sink, token, precondition, answered),
             Message::Report { id, epoch, verdict } => {
                 report::handle_report(self, s, id, epoch, verdict)
             }
@@ -426,7 +426,7 @@ impl Setup {
             Message::Undo { id, stop_epoch } => undo::handle_undo_request(self, s, id, stop_epoch),
             Message::Withdraw { id, epoch } => withdraw::withdraw(self, s, id, epoch),
             Message::Release { stop_epoch } => stop::release_stop(self, s, stop_epoch),
-            Message::Facts(facts) => authority::receive_facts(self, s, facts),
+            Message::Facts(facts) => authority::store_observer_report(self, s, facts),
             Message::Grade { id, epoch, grade } => grade::handle_grade(self, s, id, epoch, grade),
             Message::OtherWrite { sink, token } => {
                 world::deliver_automation_write(self, s, sink, token)
@@ -498,9 +498,9 @@ impl Setup {
 
     fn send_promotion(&self, s: &mut State, agent: u8) -> bool {
         let to = match s.coordinator.phases[agent as usize] {
-            Phase::Observe => Phase::Assist,
-            Phase::Assist => Phase::Autonomous,
-            Phase::Autonomous => return false,
+            AutonomyPhase::Observe => AutonomyPhase::Assist,
+            AutonomyPhase::Assist => AutonomyPhase::Autonomous,
+            AutonomyPhase::Autonomous => return false,
         };
         if !self.acts.iter().take(ACTIONS_MAX).any(|a| a.agent == agent) {
             return false;

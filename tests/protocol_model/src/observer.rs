@@ -3,7 +3,7 @@
 
 /// What the coordinator returned before the observer reads the cluster.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
-pub struct PendingReading {
+pub struct PendingClusterRead {
     /// Coordinator time.
     pub echo: u8,
     /// Number of times that a reservation of disruption budget was released.
@@ -20,5 +20,5 @@ pub struct Observer {
     /// Number of cluster reports that it has sent.
     pub seq: u8,
     /// The coordinator's response for the cluster read in progress.
-    pub begun: Option<PendingReading>,
+    pub begun: Option<PendingClusterRead>,
 }

@@ -1,7 +1,7 @@
 //! The invariants and the states that must be reachable, as properties for the checker. Most
 //! invariants are checked in the step that could violate them, and two after every step.
 
-use crate::actuator::writing::check_scopes;
+use crate::actuator::writing::check_scopes_are_exclusive;
 use crate::coordinator::Entry;
 use crate::invariant::Invariant;
 use crate::ledger::EntryState;
@@ -27,7 +27,7 @@ pub fn all_properties(setup: &Setup) -> Vec<Property<Setup>> {
 
 /// Checks the invariants that depend on the whole state.
 pub fn check_state(setup: &Setup, s: &mut State) {
-    check_scopes(setup, s);
+    check_scopes_are_exclusive(setup, s);
     let broken = s
         .coordinator
         .entries

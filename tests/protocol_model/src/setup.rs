@@ -22,7 +22,7 @@ pub const RESTORE_EPOCHS: usize = 2;
 /// run unattended.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "docs/protocol.md names them")]
-pub enum Phase {
+pub enum AutonomyPhase {
     Observe,
     Assist,
     Autonomous,
@@ -148,7 +148,7 @@ pub struct Setup {
     /// Actions that agents can propose.
     pub acts: &'static [ActionSpec],
     /// The initial autonomy phase of each agent.
-    pub phases: [Phase; AGENTS],
+    pub phases: [AutonomyPhase; AGENTS],
     /// Number of pods that may be down at once.
     pub budget: u8,
     pub bounds: Bounds,
@@ -165,7 +165,7 @@ impl Setup {
     pub const DEFAULTS: Self = Self {
         name: "",
         acts: &[ActionSpec::SINGLE_WRITE],
-        phases: [Phase::Autonomous; AGENTS],
+        phases: [AutonomyPhase::Autonomous; AGENTS],
         budget: 1,
         bounds: Bounds {
             crashes: 0,

@@ -20,7 +20,7 @@ pub struct TargetObject {
 
 /// The state of a target when it was read.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct TargetReading {
+pub struct ObservedTargetState {
     /// The version, which a write can require.
     pub version: u8,
     pub generation: u8,
@@ -30,8 +30,8 @@ pub struct TargetReading {
 
 impl TargetObject {
     #[must_use]
-    pub const fn read(&self) -> TargetReading {
-        TargetReading {
+    pub const fn read(&self) -> ObservedTargetState {
+        ObservedTargetState {
             version: self.version,
             generation: self.generation,
             content: self.content,

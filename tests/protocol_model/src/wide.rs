@@ -1,7 +1,7 @@
 //! Wider configurations that combine the topics of the others. The search takes
 //! minutes; run them with `--all`.
 
-use crate::setup::{ActionSpec, Bounds, Phase, Setup};
+use crate::setup::{ActionSpec, AutonomyPhase, Bounds, Setup};
 use crate::witness::Witness;
 
 const ZERO_BOUNDS: Bounds = Setup::DEFAULTS.bounds;
@@ -43,7 +43,7 @@ pub const ONE_TARGET: Setup = Setup {
 /// resolutions, regressions and undos.
 pub const TWO_STOPS: Setup = Setup {
     name: "wide: stop",
-    phases: [Phase::Assist; 2],
+    phases: [AutonomyPhase::Assist; 2],
     bounds: Bounds {
         keeping_stops: true,
         stops: 2,
@@ -105,7 +105,7 @@ pub const BUDGET: Setup = Setup {
 };
 
 /// Two actions, a disruption budget of one pod, and observer reports that expire.
-pub const FACTS: Setup = Setup {
+pub const BUDGET_WITH_STALE_OBSERVER_REPORTS: Setup = Setup {
     name: "wide: facts",
     acts: &[
         ActionSpec {
@@ -222,7 +222,7 @@ pub const ALL: &[Setup] = &[
     ONE_TARGET,
     TWO_STOPS,
     BUDGET,
-    FACTS,
+    BUDGET_WITH_STALE_OBSERVER_REPORTS,
     SCOPES,
     WRITES,
     RESTORE_WITH_TIMEOUTS,

@@ -232,12 +232,12 @@ impl Witness {
             }
             Self::AppliedOnRetry => {
                 Property::sometimes("an action lands on a retry", |_, s: &State| {
-                    entries(s).any(|e| !is_undo(e.id.slot) && landed_on_retry(s, e))
+                    entries(s).any(|e| !is_undo(e.id.slot) && took_effect_on_retry(s, e))
                 })
             }
             Self::UndoneOnRetry => {
                 Property::sometimes("an undo lands on a retry", |_, s: &State| {
-                    entries(s).any(|e| is_undo(e.id.slot) && landed_on_retry(s, e))
+                    entries(s).any(|e| is_undo(e.id.slot) && took_effect_on_retry(s, e))
                 })
             }
             Self::UndoneUnderStop => Property::sometimes(
@@ -295,7 +295,7 @@ fn entries(s: &State) -> impl Iterator<Item = crate::coordinator::Entry> + '_ {
 
 /// Returns true if the entry took effect after more than one write was sent. The retry must be the
 /// one that succeeded, because it is sent only when the first write can no longer apply.
-fn landed_on_retry(s: &State, entry: crate::coordinator::Entry) -> bool {
+fn took_effect_on_retry(s: &State, entry: crate::coordinator::Entry) -> bool {
     let is_its_write = |m: &Message| matches!(m, Message::Write { id, .. } if *id == entry.id);
     entry.landed != 0 && s.network.iter().filter(is_its_write).count() > 1
 }

@@ -2,7 +2,7 @@
 
 use crate::id::Id;
 use crate::setup::{Setup, TARGET_COUNT, is_undo, parent_of, written_content};
-use crate::sink::TargetReading;
+use crate::sink::ObservedTargetState;
 use crate::state::State;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -95,6 +95,6 @@ pub fn read_targets(setup: &Setup, s: &State, id: Id) -> WriteEvidence {
 
 /// Returns true if the target's generation is unchanged since it was read.
 #[must_use]
-pub fn unchanged_since(s: &State, sink: u8, before: &[TargetReading; TARGET_COUNT]) -> bool {
+pub fn unchanged_since(s: &State, sink: u8, before: &[ObservedTargetState; TARGET_COUNT]) -> bool {
     s.sinks[sink as usize].generation == before[sink as usize].generation
 }

@@ -1,10 +1,10 @@
 //! The environment: other writers, other automation, time, and pods that come back.
 
 use crate::coordinator::entries::{grant_lease, next_token};
-use crate::coordinator::{Holder, authority};
+use crate::coordinator::{LeaseHolder, authority};
 use crate::invariant::Invariant;
-use crate::message::{Facts, Message};
-use crate::observer::PendingReading;
+use crate::message::{Message, ObserverReport};
+use crate::observer::PendingClusterRead;
 use crate::rules::Rule;
 use crate::setup::{FOREIGN_CONTENT, Setup, written_content};
 use crate::state::State;
@@ -38,7 +38,7 @@ pub fn apply_status_update(setup: &Setup, s: &mut State, sink: usize) -> bool {
 
 /// Another writer replaces a target with a copy that has no fencing token. The generation stays the
 /// same.
-pub fn remove_fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
+pub fn remove_fencing_token(setup: &Setup, s: &mut State, sink: usize) -> bool {
     if s.counts.fence_removals == setup.bounds.fence_removals || s.sinks[sink].token == 0 {
         return false;
     }
@@ -59,7 +59,7 @@ pub fn automation_takes_lease(setup: &Setup, s: &mut State, scope: usize) -> boo
     }
     s.counts.other_leases += 1;
     let token = next_token(setup, s);
-    grant_lease(s, scope, Holder::Other(token), token);
+    grant_lease(s, scope, LeaseHolder::Other(token), token);
     s.network.send(Message::OtherWrite {
         sink: scope as u8,
         token,
@@ -85,8 +85,8 @@ pub fn deliver_automation_write(setup: &Setup, s: &mut State, sink: u8, token: u
 /// unresolved claim if the rule `LeaseCoversClaim` is off.
 pub fn lease_expires(setup: &Setup, s: &mut State, scope: usize) -> bool {
     let ends = match s.coordinator.leases[scope] {
-        Some(Holder::Other(_)) => true,
-        Some(Holder::Entry(slot)) => {
+        Some(LeaseHolder::Other(_)) => true,
+        Some(LeaseHolder::Entry(slot)) => {
             let claimed =
                 s.coordinator.entries[slot as usize].is_some_and(|e| e.state.is_unresolved());
             claimed && !setup.rules.has(Rule::LeaseCoversClaim)
@@ -134,14 +134,14 @@ pub fn register_observer(setup: &Setup, s: &mut State, observer: usize) -> bool 
 }
 
 /// An observer asks the coordinator for the time and the entries with a reservation.
-pub fn begin_reading(setup: &Setup, s: &mut State, observer: usize) -> bool {
+pub fn begin_cluster_read(setup: &Setup, s: &mut State, observer: usize) -> bool {
     let known = s.observers[observer];
     if s.counts.readings == setup.bounds.readings || known.epoch == 0 || known.begun.is_some() {
         return false;
     }
     s.counts.readings += 1;
     let reserved = crate::coordinator::limits::reserved_action_bits(setup, s);
-    s.observers[observer].begun = Some(PendingReading {
+    s.observers[observer].begun = Some(PendingClusterRead {
         echo: s.coordinator.clock,
         releases: s.coordinator.releases,
         reserved,
@@ -151,7 +151,7 @@ pub fn begin_reading(setup: &Setup, s: &mut State, observer: usize) -> bool {
 
 /// The observer reads the cluster and reports its state. It attributes pods that are down without a
 /// reservation to others.
-pub fn read_and_post_facts(setup: &Setup, s: &mut State, observer: usize) -> bool {
+pub fn read_cluster_and_report(setup: &Setup, s: &mut State, observer: usize) -> bool {
     let Some(begun) = s.observers[observer].begun.take() else {
         return false;
     };
@@ -166,7 +166,7 @@ pub fn read_and_post_facts(setup: &Setup, s: &mut State, observer: usize) -> boo
         .filter(|a| leftover & (1 << a) != 0)
         .map(|a| setup.acts[a].cost)
         .sum();
-    s.network.send(Message::Facts(Facts {
+    s.network.send(Message::Facts(ObserverReport {
         epoch: s.observers[observer].epoch,
         seq: s.observers[observer].seq,
         echo: begun.echo,

@@ -104,7 +104,7 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
         ..BenchmarkReport::default()
     };
     if options.is_part_selected(Part::Cycles) {
-        report.cycles = measure_cycles(&programs, &folder, options, with_etcd)?;
+        report.cycles = measure_acquire_release_throughput(&programs, &folder, options, with_etcd)?;
     }
     if options.is_part_selected(Part::Failover) {
         measure_failovers(&programs, &folder, options, with_etcd, &mut report)?;
@@ -125,7 +125,7 @@ pub fn run(options: &CoordinatorOptions) -> anyhow::Result<()> {
 
 /// Measures the throughput of acquire-and-release cycles. Each run gets a newly started cluster
 /// with no data, and nothing else runs meanwhile.
-fn measure_cycles(
+fn measure_acquire_release_throughput(
     programs: &BuiltPrograms,
     folder: &Path,
     options: &CoordinatorOptions,
@@ -135,21 +135,25 @@ fn measure_cycles(
     for clients in &options.clients {
         let (mut picket, mut standing, mut fresh) = (Vec::new(), Vec::new(), Vec::new());
         for round in 1..=options.rounds {
-            let load = LoadArguments::new(*clients, options.seconds);
+            let load = LoadGeneratorArguments::new(*clients, options.seconds);
             picket.push(print_result(
                 &format!("picket, {clients} clients, round {round}"),
                 CoordinatorCluster::start(programs, &folder.join("picket"))?
-                    .run_load(&load.with_extra_options(&[]))?,
+                    .run_load_generator(&load.with_extra_options(&[]))?,
             ));
             if with_etcd {
                 let etcd = EtcdCluster::start(programs, &folder.join("etcd"))?;
                 standing.push(print_result(
                     "etcd, standing lease",
-                    etcd.run_load(&load.with_extra_options(&["--run", "standing"]))?,
+                    etcd.run_load_generator(&load.with_extra_options(&["--run", "standing"]))?,
                 ));
                 fresh.push(print_result(
                     "etcd, fresh leases",
-                    etcd.run_load(&load.with_extra_options(&["--run", "fresh", "--fresh-leases"]))?,
+                    etcd.run_load_generator(&load.with_extra_options(&[
+                        "--run",
+                        "fresh",
+                        "--fresh-leases",
+                    ]))?,
                 ));
             }
         }
@@ -165,13 +169,13 @@ fn measure_cycles(
 
 /// Command-line options for one run of a load generator. The generators for Picket and for etcd
 /// take the same options.
-struct LoadArguments {
+struct LoadGeneratorArguments {
     clients: String,
     connections: String,
     seconds: String,
 }
 
-impl LoadArguments {
+impl LoadGeneratorArguments {
     fn new(clients: usize, seconds: f64) -> Self {
         let connections = clients.div_ceil(64).clamp(1, CONNECTIONS_MAX);
         Self {
@@ -247,7 +251,7 @@ fn measure_held_leases(
     let load = ["--clients", HELD_LEASES_CLIENT_COUNT, "--seconds", &seconds];
     let p99 = |picket: &CoordinatorCluster, what: &str| -> anyhow::Result<f64> {
         let rounds = (0..options.rounds).map(|_| {
-            let measured = print_result(what, picket.run_load(&load)?);
+            let measured = print_result(what, picket.run_load_generator(&load)?);
             measured["acquire_p99_ms"]
                 .as_f64()
                 .context("no acquire_p99_ms")
@@ -255,7 +259,7 @@ fn measure_held_leases(
         Ok(median(rounds.collect::<anyhow::Result<_>>()?))
     };
     report.p99_empty_ms = Some(p99(&picket, "picket, empty")?);
-    picket.run_load(&["--clients", "256", "--fill", &options.leases.to_string()])?;
+    picket.run_load_generator(&["--clients", "256", "--fill", &options.leases.to_string()])?;
     report.leases = Some(options.leases);
     report.p99_full_ms = Some(p99(&picket, "picket, full")?);
     let resident = picket
@@ -279,7 +283,7 @@ fn measure_restart(
     report: &mut BenchmarkReport,
 ) -> anyhow::Result<()> {
     let mut picket = CoordinatorCluster::start(programs, &folder.join("picket"))?;
-    picket.run_load(&["--fill-log-mb", &options.log_mb.to_string()])?;
+    picket.run_load_generator(&["--fill-log-mb", &options.log_mb.to_string()])?;
     let (log_mb, seconds) = picket.measure_node_restart()?;
     println!(
         "picket, restart with a log of {log_mb} MB: {seconds:.1} s until it answers a \

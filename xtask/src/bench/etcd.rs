@@ -127,7 +127,7 @@ impl EtcdCluster {
     ///
     /// # Errors
     /// Returns an error if the load generator fails.
-    pub fn run_load(&self, options: &[&str]) -> anyhow::Result<Value> {
+    pub fn run_load_generator(&self, options: &[&str]) -> anyhow::Result<Value> {
         measure::run_and_parse_json(self.load_command_factory(options)())
     }
 
@@ -143,7 +143,7 @@ impl EtcdCluster {
             .map(u32::to_string)
             .collect::<Vec<_>>()
             .join(",");
-        let report = self.run_load(&[
+        let report = self.run_load_generator(&[
             "--run",
             &format!("failover-{pids}"),
             "--kill-leader-of",

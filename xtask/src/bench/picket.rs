@@ -121,7 +121,7 @@ impl CoordinatorCluster {
     ///
     /// # Errors
     /// Returns an error if the load generator fails.
-    pub fn run_load(&self, options: &[&str]) -> anyhow::Result<Value> {
+    pub fn run_load_generator(&self, options: &[&str]) -> anyhow::Result<Value> {
         measure::run_and_parse_json(self.load_command_factory(options)())
     }
 
@@ -138,7 +138,7 @@ impl CoordinatorCluster {
             .map(|(pid, id)| format!("{id}={pid}"))
             .collect::<Vec<_>>()
             .join(",");
-        let report = self.run_load(&["--kill-leader-of", &pids])?;
+        let report = self.run_load_generator(&["--kill-leader-of", &pids])?;
         self.group.restart_exited()?;
         self.wait_until_ready()?;
         report["failover_ms"].as_f64().context("no failover_ms")

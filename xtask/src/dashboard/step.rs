@@ -11,13 +11,13 @@ use std::time::Duration;
 const TAIL_LINES: usize = 40;
 
 /// A running step of the dashboard build, shown with a spinner.
-pub struct Step {
+pub struct BuildStep {
     bar: ProgressBar,
     name: String,
     began: std::time::Instant,
 }
 
-impl Step {
+impl BuildStep {
     pub fn begin(name: &str) -> Self {
         let bar = ProgressBar::new_spinner();
         if let Ok(style) =

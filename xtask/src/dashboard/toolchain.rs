@@ -6,7 +6,7 @@
 //! built once from the sources.
 
 use super::WASM_TARGET;
-use super::step::Step;
+use super::step::BuildStep;
 use crate::cargo::cargo;
 use anyhow::{Context as _, Result, bail};
 use std::ffi::OsString;
@@ -95,7 +95,7 @@ fn ensure_rustup_target() -> Result<Toolchain> {
     if target_is_installed() {
         return Ok(Toolchain::Rustup);
     }
-    let step = Step::begin("fetch the WebAssembly target");
+    let step = BuildStep::begin("fetch the WebAssembly target");
     let mut add = Command::new("rustup");
     add.args(["target", "add", WASM_TARGET]);
     step.run(add, "rustup")?;
@@ -170,7 +170,7 @@ fn download_and_unpack_packages(cache: &Path, root: &Path) -> Result<()> {
     let packages = cache.join("packages");
     fs::create_dir_all(&packages)?;
     download_packages(&packages)?;
-    let step = Step::begin("unpack Debian's WebAssembly compiler");
+    let step = BuildStep::begin("unpack Debian's WebAssembly compiler");
     let staging = cache.join("root.new");
     super::reset_folder(&staging)?;
     for package in super::read_dir(&packages)? {
@@ -198,7 +198,7 @@ fn download_and_unpack_packages(cache: &Path, root: &Path) -> Result<()> {
 
 fn download_packages(folder: &Path) -> Result<()> {
     let fetch = || {
-        let step = Step::begin("download Debian's WebAssembly compiler");
+        let step = BuildStep::begin("download Debian's WebAssembly compiler");
         let mut apt = Command::new("apt-get");
         apt.current_dir(folder)
             .args(["-o", "APT::Sandbox::User=root", "download"])
@@ -207,7 +207,7 @@ fn download_packages(folder: &Path) -> Result<()> {
     };
     let Err(first) = fetch() else { return Ok(()) };
     // A new container has no package lists yet.
-    let step = Step::begin("refresh the package lists");
+    let step = BuildStep::begin("refresh the package lists");
     let refreshed = [
         &["apt-get", "update"][..],
         &["sudo", "-n", "apt-get", "update"],
@@ -284,7 +284,7 @@ fn library_path(usr: &Path) -> OsString {
 /// Compiles the standard library once, as a dependency of an empty program, and copies it to where
 /// the compiler looks for it.
 fn build_std(cache: &Path, root: &Path, libraries: &Path) -> Result<()> {
-    let step = Step::begin("compile Rust's standard library for WebAssembly");
+    let step = BuildStep::begin("compile Rust's standard library for WebAssembly");
     let hello = cache.join("hello");
     super::reset_folder(&hello)?;
     fs::create_dir_all(hello.join("src"))?;

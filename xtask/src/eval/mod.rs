@@ -68,7 +68,7 @@ pub fn run(options: &EvalOptions) -> anyhow::Result<()> {
             }
             let report = serde_json::from_slice(&out.stdout)
                 .with_context(|| format!("`picket {}` printed no JSON", run.arguments.join(" ")))?;
-            rows.push(table::Row {
+            rows.push(table::RowResult {
                 label: run.label.clone(),
                 report,
                 took: begun.elapsed(),

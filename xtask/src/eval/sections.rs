@@ -63,7 +63,7 @@ pub fn all_sections(inputs: &EvalInputs<'_>) -> Vec<EvalSection> {
         itbench_section(inputs),
         runbook_retrieval_section(inputs),
         scenarios_section(inputs),
-        emitter_settings_section(inputs),
+        telemetry_settings_section(inputs),
         fault_free_day_section(inputs),
     ]
 }
@@ -276,7 +276,7 @@ fn scenarios_section(inputs: &EvalInputs<'_>) -> EvalSection {
     }
 }
 
-fn emitter_settings_section(inputs: &EvalInputs<'_>) -> EvalSection {
+fn telemetry_settings_section(inputs: &EvalInputs<'_>) -> EvalSection {
     let (seeds, from) = (inputs.seeds.to_string(), inputs.from.to_string());
     let row = |label, name| {
         row_command(

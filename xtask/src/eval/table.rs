@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 /// The result of one run.
-pub struct Row {
+pub struct RowResult {
     pub label: String,
     /// The JSON that the command printed.
     pub report: Value,
@@ -16,7 +16,7 @@ pub struct Row {
 /// Formats a section's results as Markdown: the commands, the machine and the table.
 pub fn section_markdown(
     section: &EvalSection,
-    rows: &[Row],
+    rows: &[RowResult],
     machine: &str,
     profile: &str,
     revision: &str,
@@ -143,7 +143,7 @@ mod tests {
             ],
         };
         let report = json!({"a": 0.126, "part": 3, "whole": 4, "violations": {"I1": 2, "I2": 1}, "list": [1, 9], "none": null});
-        let rows = [Row {
+        let rows = [RowResult {
             label: "one".into(),
             report,
             took: Duration::from_secs(7),

@@ -41,7 +41,7 @@ enum FittedFunction {
 
 /// The serialised form of a [`Calibrator`]: the fitted function and a summary of its input data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Snapshot {
+struct CalibratorSnapshot {
     map: FittedFunction,
     judged: usize,
     lowest: f64,
@@ -55,12 +55,12 @@ struct Snapshot {
 /// the fitted range, calibration may lower a confidence but never raises it. Otherwise a weak
 /// candidate could pass the threshold only because stronger ones were correct.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(try_from = "Snapshot", into = "Snapshot")]
-pub struct Calibrator(Snapshot);
+#[serde(try_from = "CalibratorSnapshot", into = "CalibratorSnapshot")]
+pub struct Calibrator(CalibratorSnapshot);
 
 impl Default for Calibrator {
     fn default() -> Self {
-        Self(Snapshot {
+        Self(CalibratorSnapshot {
             map: FittedFunction::Identity,
             judged: 0,
             lowest: 0.0,
@@ -96,7 +96,7 @@ impl Calibrator {
                 .map(JudgedConfidence::clamped_confidence)
                 .fold(start, pick)
         };
-        Self(Snapshot {
+        Self(CalibratorSnapshot {
             map,
             judged: judged.len(),
             lowest: bound(f64::min, 1.0),
@@ -111,7 +111,7 @@ impl Calibrator {
             return 0.0;
         }
         let stated = stated.clamp(0.0, 1.0);
-        let Snapshot {
+        let CalibratorSnapshot {
             lowest, highest, ..
         } = self.0;
         let calibrated = if stated < lowest {
@@ -156,17 +156,17 @@ impl Calibrator {
     }
 }
 
-impl From<Calibrator> for Snapshot {
+impl From<Calibrator> for CalibratorSnapshot {
     fn from(calibrator: Calibrator) -> Self {
         calibrator.0
     }
 }
 
-impl TryFrom<Snapshot> for Calibrator {
+impl TryFrom<CalibratorSnapshot> for Calibrator {
     type Error = InvalidSnapshot;
 
     /// Checks the values, because a stored calibrator may be damaged or edited by hand.
-    fn try_from(snapshot: Snapshot) -> Result<Self, InvalidSnapshot> {
+    fn try_from(snapshot: CalibratorSnapshot) -> Result<Self, InvalidSnapshot> {
         let ratio = |x: f64| (0.0..=1.0).contains(&x);
         if !ratio(snapshot.lowest) || !ratio(snapshot.highest) || snapshot.lowest > snapshot.highest
         {

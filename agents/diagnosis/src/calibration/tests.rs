@@ -40,7 +40,10 @@ fn judgements_with_counts(confidence: f64, right: usize, wrong: usize) -> Vec<Ju
         .collect()
 }
 
-fn calibrate_all(calibrator: &Calibrator, judged: &[JudgedConfidence]) -> Vec<JudgedConfidence> {
+fn calibrate_all_confidences(
+    calibrator: &Calibrator,
+    judged: &[JudgedConfidence],
+) -> Vec<JudgedConfidence> {
     judged
         .iter()
         .map(|j| JudgedConfidence {
@@ -89,7 +92,7 @@ fn every_method_corrects_overconfidence() {
             (calibrator.method(), calibrator.judged_count()),
             (method, n)
         );
-        let after = calibrate_all(&calibrator, &fresh);
+        let after = calibrate_all_confidences(&calibrator, &fresh);
         let after = (
             expected_calibration_error(&after).unwrap(),
             brier_score(&after).unwrap(),
@@ -106,7 +109,7 @@ fn cross_fit_uses_held_out_data() {
     // The confidence is unrelated to the outcome here, but a fit to the same points would still
     // find a pattern in the noise.
     let coin = SeededRng(11).simulate_judgements(1_200, 0.5, |_| 0.5);
-    let own = calibrate_all(&Calibrator::fit(&coin), &coin);
+    let own = calibrate_all_confidences(&Calibrator::fit(&coin), &coin);
     let crossed = cross_fit(&coin, 5);
     assert!(
         brier_score(&own).unwrap() < 0.25 && brier_score(&crossed).unwrap() > 0.249,
@@ -135,7 +138,7 @@ fn cross_fit_uses_held_out_data() {
 }
 
 #[test]
-fn correction_grows_with_sample_size() {
+fn confidence_correction_grows_with_sample_size() {
     assert_eq!(Calibrator::fit(&[]), Calibrator::default());
     assert!((Calibrator::default().apply(0.37) - 0.37).abs() < f64::EPSILON);
     let after = |n| Calibrator::fit(&judgements_with_counts(0.9, 0, n)).apply(0.9);
@@ -285,7 +288,7 @@ fn snapshot_round_trips_and_rejects_invalid() {
 
 /// Returns the smallest squared error of all ways to divide the values into blocks
 /// with non-decreasing means.
-fn least_squares_by_trying_all(values: &[(f64, f64)]) -> f64 {
+fn brute_force_least_squared_error(values: &[(f64, f64)]) -> f64 {
     let mean = |block: &[(f64, f64)]| {
         block.iter().map(|(v, w)| v * w).sum::<f64>() / block.iter().map(|(_, w)| w).sum::<f64>()
     };
@@ -312,12 +315,12 @@ fn least_squares_by_trying_all(values: &[(f64, f64)]) -> f64 {
 
 proptest! {
     #[test]
-    fn pooling_matches_exhaustive_search(values in prop::collection::vec((-2.0..2.0_f64, 0.1..5.0_f64), 1..9)) {
+    fn isotonic_fit_matches_exhaustive_search(values in prop::collection::vec((-2.0..2.0_f64, 0.1..5.0_f64), 1..9)) {
         let fitted = isotonic::pool_adjacent_violators(&values);
         prop_assert_eq!(fitted.len(), values.len());
         prop_assert!(fitted.windows(2).all(|w| w[0] <= w[1]), "{:?}", fitted);
         let error: f64 = fitted.iter().zip(&values).map(|(f, (v, w))| w * (v - f).powi(2)).sum();
-        prop_assert!(error <= least_squares_by_trying_all(&values) + 1e-9);
+        prop_assert!(error <= brute_force_least_squared_error(&values) + 1e-9);
     }
 
     #[test]

@@ -105,7 +105,7 @@ impl std::fmt::Debug for Compressor {
 /// Returns a startup message if `context_compression` is `llmlingua`, which selects Picket's
 /// extractive compression and not the published model.
 #[must_use]
-pub const fn startup_note(chosen: Compression) -> Option<&'static str> {
+pub const fn llmlingua_startup_note(chosen: Compression) -> Option<&'static str> {
     match chosen {
         Compression::Llmlingua => Some(
             "context_compression: llmlingua selects picket's own extractive compression (whole \

@@ -146,7 +146,7 @@ fn a_code_block_that_does_not_fit_is_left_out_whole() {
 }
 
 #[test]
-fn shared_budget_prefers_higher_rank() {
+fn shared_token_budget_prefers_higher_ranked_text() {
     let text = "The queue is long. Nobody reads it.";
     let kept = compress("queue", &[text, text, text], 6, &estimate_token_count);
     assert_eq!(kept.texts, ["The queue is long.", "", ""]);
@@ -185,14 +185,14 @@ fn changes_only_passage_text() {
 #[test]
 fn llmlingua_setting_prints_note() {
     assert!(
-        startup_note(Compression::Llmlingua)
+        llmlingua_startup_note(Compression::Llmlingua)
             .unwrap()
             .contains("not used")
     );
     assert_eq!(
         (
-            startup_note(Compression::None),
-            startup_note(Compression::Extractive)
+            llmlingua_startup_note(Compression::None),
+            llmlingua_startup_note(Compression::Extractive)
         ),
         (None, None)
     );
@@ -240,7 +240,7 @@ proptest! {
     }
 
     #[test]
-    fn units_leave_out_nothing_but_white_space(text in arbitrary_markdown()) {
+    fn splitting_markdown_drops_only_white_space(text in arbitrary_markdown()) {
         let mut end = 0;
         for unit in split_into_units(&text) {
             prop_assert!(unit.range.start >= end && text[end..unit.range.start].trim().is_empty(), "{:?} in {:?}", unit, text);

@@ -29,16 +29,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of incidents for which model answers are cached. The incident with the oldest
 /// question is evicted first.
-const INCIDENTS_MAX: usize = 128;
+const CACHED_INCIDENTS_MAX: usize = 128;
 /// Maximum number of times that the models are asked about one incident. They are asked again when
 /// the evidence points to another cause; at the limit, their last answers are kept.
 const QUESTIONS_PER_INCIDENT_MAX: u32 = 4;
 /// Number of top candidate causes whose runbook passages are sent to the models.
 const CANDIDATES_WITH_PASSAGES: usize = 3;
-/// If a model's server fails this often in a row, the model is not asked for `BACKOFF_MS`.
+/// If a model's server fails this often in a row, the model is not asked for `FAILING_MODEL_BACKOFF_MS`.
 /// Otherwise every incident would wait for its timeout.
 const CONSECUTIVE_FAILURES_MAX: u32 = 3;
-const BACKOFF_MS: i64 = 60_000;
+const FAILING_MODEL_BACKOFF_MS: i64 = 60_000;
 
 /// The configured language models, with their token and spending limits.
 #[derive(Clone, Debug)]
@@ -58,7 +58,7 @@ pub struct ModelPanel<M> {
     pub compressor: Option<Compressor>,
 }
 
-struct PanelState {
+struct ModelPanelState {
     spend: SpendTracker,
     consultations: BTreeMap<IncidentId, ModelConsultation>,
     /// For each model: the number of its server's failures in a row, and the time of the last one.
@@ -67,13 +67,13 @@ struct PanelState {
 
 /// A [`DiagnosticEngine`] that asks models for their opinion on the built-in engine's result.
 /// Without models it behaves like the built-in engine.
-pub struct AdvisedEngine<M> {
+pub struct ModelAssistedEngine<M> {
     evidence: EvidenceEngine,
     panel: ModelPanel<M>,
-    state: Mutex<PanelState>,
+    state: Mutex<ModelPanelState>,
 }
 
-impl<M> std::fmt::Debug for AdvisedEngine<M> {
+impl<M> std::fmt::Debug for ModelAssistedEngine<M> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("AdvisedEngine")
             .field("evidence", &self.evidence)
@@ -82,11 +82,11 @@ impl<M> std::fmt::Debug for AdvisedEngine<M> {
     }
 }
 
-impl<M: ModelClient> AdvisedEngine<M> {
+impl<M: ModelClient> ModelAssistedEngine<M> {
     #[must_use]
     pub fn new(evidence: EvidenceEngine, panel: ModelPanel<M>) -> Self {
         let failures = vec![(0, Timestamp(0)); panel.models.len()];
-        let state = PanelState {
+        let state = ModelPanelState {
             spend: SpendTracker::new(panel.caps),
             consultations: BTreeMap::new(),
             failures,
@@ -98,7 +98,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
         }
     }
 
-    fn lock_state(&self) -> MutexGuard<'_, PanelState> {
+    fn lock_state(&self) -> MutexGuard<'_, ModelPanelState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -144,7 +144,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
         );
         let calls = (0..self.panel.models.len())
             .map(|place| {
-                self.start_call(&mut state, place, incident, &question, rounds, context.now)
+                self.start_model_call(&mut state, place, incident, &question, rounds, context.now)
             })
             .collect();
         let consultation = ModelConsultation {
@@ -158,7 +158,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
         state
             .consultations
             .insert(incident.id.clone(), consultation);
-        if state.consultations.len() > INCIDENTS_MAX {
+        if state.consultations.len() > CACHED_INCIDENTS_MAX {
             let oldest = state
                 .consultations
                 .iter()
@@ -192,9 +192,9 @@ impl<M: ModelClient> AdvisedEngine<M> {
         Ok(found)
     }
 
-    fn start_call(
+    fn start_model_call(
         &self,
-        state: &mut PanelState,
+        state: &mut ModelPanelState,
         place: usize,
         incident: &Incident,
         question: &ModelQuestion,
@@ -203,7 +203,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
     ) -> ModelCallState {
         let (model, price) = &self.panel.models[place];
         let (failures, last) = state.failures[place];
-        if failures >= CONSECUTIVE_FAILURES_MAX && now.since_ms(last) < BACKOFF_MS {
+        if failures >= CONSECUTIVE_FAILURES_MAX && now.since_ms(last) < FAILING_MODEL_BACKOFF_MS {
             let why = format!(
                 "its server failed {failures} times in a row, so requests are paused for a minute"
             );
@@ -334,7 +334,7 @@ impl<M: ModelClient> AdvisedEngine<M> {
     }
 }
 
-impl<M: ModelClient> DiagnosticEngine for AdvisedEngine<M> {
+impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
     async fn diagnose(
         &self,
         incident: &Incident,

@@ -16,7 +16,7 @@ mod prompt;
 mod question;
 mod spend;
 
-pub use advised::{AdvisedEngine, ModelPanel};
+pub use advised::{ModelAssistedEngine, ModelPanel};
 pub use prices::{ModelPrice, price_of};
 pub use question::ModelQuestion;
 pub use spend::SpendingLimits;

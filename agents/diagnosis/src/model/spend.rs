@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 const HOUR_MS: i64 = 3_600_000;
 /// Number of incidents whose costs are remembered; the one that was asked about longest ago is
 /// removed first. The hourly limit holds in any case.
-const INCIDENTS_MAX: usize = 1024;
+const TRACKED_INCIDENTS_MAX: usize = 1024;
 
 /// Spending limits in micro-dollars.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl SpendTracker {
         });
         self.incidents
             .insert(incident.clone(), (spent + micro_usd, now));
-        if self.incidents.len() > INCIDENTS_MAX {
+        if self.incidents.len() > TRACKED_INCIDENTS_MAX {
             let oldest = self
                 .incidents
                 .iter()
@@ -167,16 +167,16 @@ mod tests {
     }
 
     #[test]
-    fn incident_history_is_bounded() {
+    fn number_of_tracked_incidents_is_bounded() {
         let mut spend = SpendTracker::new(SpendingLimits {
             hour_micro_usd: u64::MAX,
             incident_micro_usd: 10,
         });
-        for n in 0..2 * INCIDENTS_MAX {
+        for n in 0..2 * TRACKED_INCIDENTS_MAX {
             spend
                 .reserve(&format!("i{n}").into(), 1, timestamp_at_second(n as i64))
                 .unwrap();
         }
-        assert_eq!(spend.incidents.len(), INCIDENTS_MAX);
+        assert_eq!(spend.incidents.len(), TRACKED_INCIDENTS_MAX);
     }
 }

@@ -1,8 +1,8 @@
 //! Gathers evidence by comparing a service with its callers, its callees and unrelated services.
 
 use super::{
-    Observation, RECENT_ROLLOUT_AGE_MAX_MS, SignEvaluator, is_independent_of_request_metrics,
-    is_local_symptom, latest_change_before,
+    DiagnosticSignEvaluator, Observation, RECENT_ROLLOUT_AGE_MAX_MS,
+    is_independent_of_request_metrics, is_local_symptom, latest_change_before,
 };
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::evidence::EvidenceSource;
@@ -27,7 +27,7 @@ fn is_unhealthy(service: &ServiceId, incident: &Incident) -> bool {
     })
 }
 
-impl<'a> SignEvaluator<'a> {
+impl<'a> DiagnosticSignEvaluator<'a> {
     pub(super) fn observe_degradation(&self) -> Observation {
         let name = &self.service.name;
         if let (None, Some(outage)) = (
@@ -67,8 +67,8 @@ impl<'a> SignEvaluator<'a> {
     pub(super) fn observe_unhealthy_callee(&self) -> Observation {
         let name = &self.service.name;
         let own = self
-            .own_anomaly(Symptom::DependencyLatencyHigh)
-            .or_else(|| self.own_anomaly(Symptom::DependencyErrorsHigh));
+            .earliest_anomaly_with_symptom(Symptom::DependencyLatencyHigh)
+            .or_else(|| self.earliest_anomaly_with_symptom(Symptom::DependencyErrorsHigh));
         let callee = self
             .callees
             .iter()
@@ -118,7 +118,7 @@ impl<'a> SignEvaluator<'a> {
         };
         let late = first.since_ms(earliest);
         self.observation_from_condition(
-            late <= self.window_ms(SIMULTANEOUS_ONSET_TOLERANCE_MS, 1),
+            late <= self.window_for_reports_ms(SIMULTANEOUS_ONSET_TOLERANCE_MS, 1),
             EvidenceSource::Graph,
             Some(first),
             format!("no service deviated before {name}"),
@@ -143,8 +143,8 @@ impl<'a> SignEvaluator<'a> {
     }
 
     fn error_or_latency_anomaly(&self) -> Option<&'a Anomaly> {
-        self.own_anomaly(Symptom::ErrorRateHigh)
-            .or_else(|| self.own_anomaly(Symptom::LatencyHigh))
+        self.earliest_anomaly_with_symptom(Symptom::ErrorRateHigh)
+            .or_else(|| self.earliest_anomaly_with_symptom(Symptom::LatencyHigh))
             .or_else(|| self.caller_anomaly(false))
     }
 
@@ -156,7 +156,7 @@ impl<'a> SignEvaluator<'a> {
         let has_other_symptom = self
             .anomalies_of(self.service)
             .any(|a| a.symptom != Symptom::ReplicasUnavailable && is_local_symptom(a.symptom));
-        self.own_anomaly(Symptom::ReplicasUnavailable)
+        self.earliest_anomaly_with_symptom(Symptom::ReplicasUnavailable)
             .filter(|_| known.desired > 0 && known.ready == 0 && !has_other_symptom)
     }
 
@@ -188,7 +188,7 @@ impl<'a> SignEvaluator<'a> {
         let Some(first) = self.first_onset() else {
             return Vec::new();
         };
-        let spread_ms = self.window_ms(COMMON_CAUSE_WINDOW_MS, 2);
+        let spread_ms = self.window_for_reports_ms(COMMON_CAUSE_WINDOW_MS, 2);
         let bad = |service: &'a ServiceId| {
             self.anomalies_of(service)
                 .filter(|a| matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh))

@@ -1,6 +1,6 @@
 //! The result of checking one condition of a service, such as "had a recent rollout".
 
-use super::{SignEvaluator, describe_measured_and_usual};
+use super::{DiagnosticSignEvaluator, describe_measured_and_usual};
 use picket_core::anomaly::Anomaly;
 use picket_core::evidence::EvidenceSource;
 use picket_core::time::Timestamp;
@@ -27,7 +27,7 @@ impl Observation {
     }
 }
 
-impl SignEvaluator<'_> {
+impl DiagnosticSignEvaluator<'_> {
     /// Builds the result of a check. If the condition does not hold, the evidence source is
     /// `Absence` instead of `source`. `at` defaults to now.
     pub(super) fn build_observation(

@@ -1,7 +1,9 @@
 //! Gathers evidence from a service's memory, CPU and connection pools.
 
-use super::{Observation, SignEvaluator, is_independent_of_request_metrics, is_local_symptom};
-use crate::intervals::container_window_ms;
+use super::{
+    DiagnosticSignEvaluator, Observation, is_independent_of_request_metrics, is_local_symptom,
+};
+use crate::intervals::window_for_container_samples_ms;
 use picket_core::anomaly::{DetectorKind, Symptom};
 use picket_core::evidence::EvidenceSource;
 
@@ -19,7 +21,7 @@ const LOW_CPU_SHARE_OF_LIMIT: f64 = 0.6;
 /// The working set counts as at the memory limit at or above this share of it.
 const FULL_MEMORY_SHARE_OF_LIMIT: f64 = 0.9;
 
-impl SignEvaluator<'_> {
+impl DiagnosticSignEvaluator<'_> {
     pub(super) fn observe_own_resource_problem(&self) -> Observation {
         let name = &self.service.name;
         self.observation_from_optional_anomaly(
@@ -72,7 +74,9 @@ impl SignEvaluator<'_> {
         let name = &self.service.name;
         let long_ms =
             self.memory_rise_threshold_ms(LEAK_MEMORY_RISE_MIN_MS, LEAK_MEMORY_RISE_MIN_REPORTS);
-        let short = self.own_anomaly(Symptom::OomKilled).is_some()
+        let short = self
+            .earliest_anomaly_with_symptom(Symptom::OomKilled)
+            .is_some()
             && self.memory_rise_duration_ms().is_none_or(|ms| ms < long_ms);
         self.observation_from_condition(
             short,
@@ -120,10 +124,16 @@ impl SignEvaluator<'_> {
             |u| format!("{:.0} % of its limit", u * 100.0),
         );
         let near = self.cpu_utilization().map_or_else(
-            || self.own_anomaly(Symptom::CpuHigh).is_some(),
+            || {
+                self.earliest_anomaly_with_symptom(Symptom::CpuHigh)
+                    .is_some()
+            },
             |u| {
                 u >= HIGH_CPU_SHARE_OF_LIMIT
-                    || (u >= LOW_CPU_SHARE_OF_LIMIT && self.own_anomaly(Symptom::CpuHigh).is_some())
+                    || (u >= LOW_CPU_SHARE_OF_LIMIT
+                        && self
+                            .earliest_anomaly_with_symptom(Symptom::CpuHigh)
+                            .is_some())
             },
         );
         self.observation_from_condition(
@@ -138,11 +148,15 @@ impl SignEvaluator<'_> {
 
     pub(super) fn observe_low_cpu_use(&self) -> Observation {
         let name = &self.service.name;
-        let high = self.own_anomaly(Symptom::CpuHigh).is_some();
+        let high = self
+            .earliest_anomaly_with_symptom(Symptom::CpuHigh)
+            .is_some();
         let modest = match self.cpu_utilization() {
             Some(used) => Some(used < LOW_CPU_SHARE_OF_LIMIT && !high),
             None if high => Some(false),
-            None => self.own_anomaly(Symptom::CpuLow).map(|_| true),
+            None => self
+                .earliest_anomaly_with_symptom(Symptom::CpuLow)
+                .map(|_| true),
         };
         let Some(modest) = modest else {
             return self.observation_without_data("CPU");
@@ -158,11 +172,15 @@ impl SignEvaluator<'_> {
 
     pub(super) fn observe_requests_waiting(&self) -> Observation {
         let name = &self.service.name;
-        if let Some(pool) = self.own_anomaly(Symptom::ConnectionsSaturated) {
+        if let Some(pool) = self.earliest_anomaly_with_symptom(Symptom::ConnectionsSaturated) {
             self.observation_from_anomaly(pool, format!("requests to {name} wait for a connection"))
         } else if self.readings.is_some_and(|r| r.pools_full.is_some()) {
             self.absent_observation(format!("{name} has connections left"))
-        } else if self.cpu_utilization().is_some() && self.own_anomaly(Symptom::CpuLow).is_none() {
+        } else if self.cpu_utilization().is_some()
+            && self
+                .earliest_anomaly_with_symptom(Symptom::CpuLow)
+                .is_none()
+        {
             self.absent_observation(format!("CPU of {name} is as busy as usual"))
         } else {
             self.observation_without_data("a connection pool")
@@ -191,16 +209,16 @@ impl SignEvaluator<'_> {
     /// seen. Usage that is high but constant does not count.
     fn memory_rise_duration_ms(&self) -> Option<i64> {
         let rise = self
-            .own_anomaly(Symptom::MemoryHigh)
+            .earliest_anomaly_with_symptom(Symptom::MemoryHigh)
             .filter(|a| a.detector == DetectorKind::Forecast)?;
         let until = self
-            .own_anomaly(Symptom::OomKilled)
+            .earliest_anomaly_with_symptom(Symptom::OomKilled)
             .map_or(rise.last_seen, |kill| kill.onset);
         Some(until.since_ms(rise.onset))
     }
 
     fn memory_rise_threshold_ms(&self, least_ms: i64, reports: i64) -> i64 {
-        container_window_ms(least_ms, reports, self.service, self.context)
+        window_for_container_samples_ms(least_ms, reports, self.service, self.context)
     }
 
     fn cpu_utilization(&self) -> Option<f64> {

@@ -1,7 +1,7 @@
 //! Checks whether a rollout preceded the first harmful symptom.
 
-use super::{Observation, SignEvaluator};
-use crate::intervals::window_ms;
+use super::{DiagnosticSignEvaluator, Observation};
+use crate::intervals::window_for_reports_ms;
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind};
@@ -30,8 +30,8 @@ pub fn latest_change_before<'a>(
     least_ms: i64,
     context: &'a DiagnosisContext,
 ) -> Option<&'a ChangeEvent> {
-    let within_ms = -window_ms(CHANGE_TIMESTAMP_TOLERANCE_MS, 1, service, context)
-        ..=window_ms(least_ms, 3, service, context);
+    let within_ms = -window_for_reports_ms(CHANGE_TIMESTAMP_TOLERANCE_MS, 1, service, context)
+        ..=window_for_reports_ms(least_ms, 3, service, context);
     context
         .changes
         .iter()
@@ -45,7 +45,7 @@ pub fn latest_change_before<'a>(
 /// limits also create revisions.
 fn is_caused_by_own_action(change: &ChangeEvent, context: &DiagnosisContext) -> bool {
     let within_ms = -CHANGE_TIMESTAMP_TOLERANCE_MS
-        ..=window_ms(OWN_ACTION_TO_REVISION_MAX_MS, 2, &change.service, context);
+        ..=window_for_reports_ms(OWN_ACTION_TO_REVISION_MAX_MS, 2, &change.service, context);
     context
         .changes
         .iter()
@@ -65,7 +65,7 @@ fn was_rolled_back(change: &ChangeEvent, first: Timestamp, context: &DiagnosisCo
         .any(|c| c.at > change.at && c.at < first)
 }
 
-impl<'a> SignEvaluator<'a> {
+impl<'a> DiagnosticSignEvaluator<'a> {
     pub(super) fn observe_rollout_before_harm(&self, least_ms: i64) -> Observation {
         let name = &self.service.name;
         let Some(change) = self.rollout_before_first_harm(least_ms) else {

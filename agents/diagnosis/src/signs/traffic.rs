@@ -1,6 +1,6 @@
 //! Gathers evidence from a service's request rate.
 
-use super::{Observation, SignEvaluator};
+use super::{DiagnosticSignEvaluator, Observation};
 use picket_core::anomaly::Symptom;
 use picket_core::evidence::EvidenceSource;
 
@@ -14,7 +14,7 @@ const SURGE_OVER_TRAFFIC_RATIO: f64 = 1.2;
 /// With fewer requests per second, a service counts as unused.
 const IDLE_REQUESTS_PER_SECOND: f64 = 0.01;
 
-impl SignEvaluator<'_> {
+impl DiagnosticSignEvaluator<'_> {
     pub(super) fn observe_missing_request_metrics(&self) -> Observation {
         let name = &self.service.name;
         self.observation_from_condition(
@@ -43,13 +43,14 @@ impl SignEvaluator<'_> {
 
     pub(super) fn observe_sustained_traffic(&self) -> Observation {
         let name = &self.service.name;
-        let Some(since) = self.own_anomaly(Symptom::TrafficHigh) else {
+        let Some(since) = self.earliest_anomaly_with_symptom(Symptom::TrafficHigh) else {
             return self.observation_without_data("how long traffic is high");
         };
         let seconds = self.context.now.since_ms(since.onset) / 1000;
         self.observation_from_condition(
             seconds * 1000
-                >= self.window_ms(SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS),
+                >= self
+                    .window_for_reports_ms(SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS),
             EvidenceSource::Anomaly,
             Some(since.last_seen),
             format!("the higher load on {name} has lasted {seconds} s"),
@@ -96,7 +97,9 @@ impl SignEvaluator<'_> {
     }
 
     fn is_traffic_high(&self) -> bool {
-        let shown = self.own_anomaly(Symptom::TrafficHigh).is_some();
+        let shown = self
+            .earliest_anomaly_with_symptom(Symptom::TrafficHigh)
+            .is_some();
         self.traffic_ratio().map_or(shown, |ratio| {
             ratio >= HIGH_TRAFFIC_RATIO || (shown && ratio >= SURGE_OVER_TRAFFIC_RATIO)
         })

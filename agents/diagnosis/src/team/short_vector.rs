@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn preserves_direction() {
+    fn quantising_preserves_vector_direction() {
         let short = QuantisedVector::quantise(&[0.6, -0.8, 0.0]);
         assert_eq!(short.to_string(), "[95,-127,0]");
         assert_eq!(short.to_string().parse(), Ok(short.clone()));

@@ -158,7 +158,7 @@ fn single_symptom_names_no_cause() {
 }
 
 #[test]
-fn low_confidence_reports_percentage() {
+fn low_confidence_abstention_reports_percentage() {
     // The service `index` has some symptoms of a stuck process, but no exhausted connection pool.
     let scene = IncidentScene::new(120)
         .with_symptom("index", Symptom::LatencyHigh, 60)
@@ -205,7 +205,7 @@ fn does_not_shrink_services_in_use() {
 }
 
 #[test]
-fn idle_needs_full_observation_window() {
+fn idle_diagnosis_needs_full_observation_window() {
     let quiet = |days: f64| {
         let scene = IncidentScene::new(120)
             .with_agent(AgentKind::FinOps)
@@ -260,7 +260,7 @@ fn idle_needs_full_observation_window() {
 }
 
 #[test]
-fn proposes_no_action_without_readings() {
+fn proposes_no_action_without_service_metrics() {
     let mut scene = IncidentScene::new(90)
         .with_symptom("cart", Symptom::OomKilled, 40)
         .with_symptom("cart", Symptom::Restarts, 40);

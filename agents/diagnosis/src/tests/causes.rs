@@ -421,7 +421,7 @@ fn a_protected_service_is_diagnosed_but_not_touched() {
 }
 
 #[test]
-fn the_container_that_was_killed_gets_more_memory() {
+fn raises_memory_limit_of_oom_killed_container() {
     let container = |name: &str, mib: f64| ContainerReading {
         name: name.into(),
         role: ContainerRole::Main,

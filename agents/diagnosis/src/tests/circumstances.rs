@@ -16,7 +16,7 @@ fn memory_leak_scene() -> IncidentScene {
 }
 
 #[track_caller]
-fn assert_outcome(scene: &IncidentScene, proposes: bool, text: &str) {
+fn assert_proposal_and_sentence(scene: &IncidentScene, proposes: bool, text: &str) {
     let Diagnosis {
         verdict, sentence, ..
     } = scene.diagnose();
@@ -28,13 +28,13 @@ fn assert_outcome(scene: &IncidentScene, proposes: bool, text: &str) {
 }
 
 #[test]
-fn proposal_says_that_the_next_sync_reverts_it() {
+fn proposal_warns_that_argo_cd_sync_will_revert_it() {
     let managed = |readings: &mut Readings| {
         readings.circumstances.owner = Some(ManagingTool::ArgoCd {
             application: "shop".into(),
         });
     };
-    assert_outcome(
+    assert_proposal_and_sentence(
         &bad_release_scene().edit_readings("cart", managed),
         true,
         "(application shop): the next sync reverts",
@@ -55,22 +55,22 @@ fn restart_waits_for_a_recent_drain_and_rollback_does_not() {
             });
         })
     };
-    assert_outcome(
+    assert_proposal_and_sentence(
         &drained(memory_leak_scene(), 900),
         false,
         "node n1 is being drained",
     );
-    assert_outcome(&drained(memory_leak_scene(), -1000), true, "restart");
-    assert_outcome(&drained(bad_release_scene(), 900), true, "revision 3");
+    assert_proposal_and_sentence(&drained(memory_leak_scene(), -1000), true, "restart");
+    assert_proposal_and_sentence(&drained(bad_release_scene(), 900), true, "revision 3");
 }
 
 #[test]
-fn names_the_command_for_a_blocking_pod() {
+fn suggests_kubectl_delete_for_pod_that_blocks_rollout() {
     for (scene, proposes) in [(bad_release_scene(), true), (memory_leak_scene(), false)] {
         let scene = scene.edit_readings("cart", |r| {
             r.circumstances.blocking_pod = Some("cart-2".into())
         });
-        assert_outcome(&scene, proposes, "kubectl -n shop delete pod cart-2");
+        assert_proposal_and_sentence(&scene, proposes, "kubectl -n shop delete pod cart-2");
     }
 }
 
@@ -79,17 +79,17 @@ fn proposes_no_change_that_the_update_strategy_would_block() {
     let held = |scene: IncidentScene, hold| {
         scene.edit_readings("cart", |r| r.circumstances.update_hold = Some(hold))
     };
-    assert_outcome(
+    assert_proposal_and_sentence(
         &held(bad_release_scene(), UpdateHold::OnDelete),
         false,
         "OnDelete",
     );
-    assert_outcome(
+    assert_proposal_and_sentence(
         &held(memory_leak_scene(), UpdateHold::Partition(2)),
         false,
         "partition",
     );
-    assert_outcome(
+    assert_proposal_and_sentence(
         &held(bad_release_scene(), UpdateHold::Partition(2)),
         true,
         "revision 3",
@@ -125,30 +125,30 @@ fn does_not_restore_the_release_that_it_rolled_back() {
         at: timestamp_at_second(980),
         what: "roll east/shop/cart back to revision 2".to_owned(),
     });
-    assert_outcome(&claimed, true, "back to revision 2");
+    assert_proposal_and_sentence(&claimed, true, "back to revision 2");
     let applied = claimed.edit_readings("cart", |r| {
         let revisions = &mut r.circumstances.history.revisions;
         revisions.rotate_right(1);
         revisions[0].number = 5;
         r.revision = Some((5, 4));
     });
-    assert_outcome(&applied, false, "already been rolled back");
+    assert_proposal_and_sentence(&applied, false, "already been rolled back");
 }
 
 #[test]
 fn rollback_says_why_it_needs_approval() {
     let no_record = "needs approval: there is no record that revision 3 was healthy";
-    assert_outcome(&bad_release_scene(), true, no_record);
+    assert_proposal_and_sentence(&bad_release_scene(), true, no_record);
     let chart = two_bad_releases_scene().edit_readings("cart", |r| {
         r.circumstances.history.is_from_chart = true;
     });
-    assert_outcome(&chart, true, "reverting the release in git");
+    assert_proposal_and_sentence(&chart, true, "reverting the release in git");
     let helm = chart.edit_readings("cart", |r| {
         let release = "shop".into();
         r.circumstances.owner = Some(ManagingTool::Helm { release });
     });
-    assert_outcome(&helm, true, "needs approval");
-    assert_outcome(&helm, true, "`helm rollback shop`");
+    assert_proposal_and_sentence(&helm, true, "needs approval");
+    assert_proposal_and_sentence(&helm, true, "`helm rollback shop`");
 }
 
 #[test]
@@ -157,5 +157,5 @@ fn proposes_no_action_for_openshift_deployment_config() {
     let scene = IncidentScene::new(1000)
         .with_rollout(config, 850)
         .with_symptom(config, Symptom::CrashLoop, 870);
-    assert_outcome(&scene, false, "does not modify OpenShift DeploymentConfigs");
+    assert_proposal_and_sentence(&scene, false, "does not modify OpenShift DeploymentConfigs");
 }

@@ -124,7 +124,7 @@ fn every_cause_and_every_remedy_has_a_runbook() {
 }
 
 #[test]
-fn embeds_every_runbook_file() {
+fn binary_includes_every_runbook_file() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("runbooks");
     let mut files: Vec<_> = std::fs::read_dir(folder)
         .unwrap()

@@ -5,7 +5,7 @@ mod failures;
 
 use super::*;
 use crate::compress::{Compressor, estimate_token_count};
-use crate::model::{AdvisedEngine, ModelPanel, ModelPrice, SpendingLimits};
+use crate::model::{ModelAssistedEngine, ModelPanel, ModelPrice, SpendingLimits};
 use picket_core::action::Digest;
 use picket_core::cause::Cause;
 use picket_core::knowledge::Document;
@@ -15,12 +15,13 @@ use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-type Responder = Box<dyn Fn(&ModelRequest) -> Result<String, UnusableReason> + Send + Sync>;
+type MockModelResponder =
+    Box<dyn Fn(&ModelRequest) -> Result<String, UnusableReason> + Send + Sync>;
 
 /// A model whose answers the test controls.
 pub(super) struct MockModel {
     name: &'static str,
-    respond: Responder,
+    respond: MockModelResponder,
     answers: AtomicBool,
     pub(super) asked: Mutex<BTreeMap<Digest, ModelRequest>>,
 }
@@ -88,12 +89,12 @@ pub(super) fn engine_with_models(
     models: &[&Arc<MockModel>],
     caps: SpendingLimits,
     settings: EngineSettings,
-) -> AdvisedEngine<SharedModel> {
+) -> ModelAssistedEngine<SharedModel> {
     let models = models
         .iter()
         .map(|m| (SharedModel((*m).clone()), PRICE))
         .collect();
-    AdvisedEngine::new(
+    ModelAssistedEngine::new(
         EvidenceEngine::new(retriever.clone(), settings),
         ModelPanel {
             models,
@@ -218,7 +219,7 @@ fn agreeing_model_is_recorded_without_changing_the_diagnosis() {
 }
 
 #[test]
-fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
+fn compressed_passages_fit_token_budget_and_support_the_answer() {
     const BUDGET: usize = 60;
     let shown = |compressor: Option<Compressor>| {
         let model = model_with_fixed_answer("sage", "bad_deployment", "pricing", "rollback");
@@ -229,7 +230,7 @@ fn passages_are_shown_within_the_budget_and_still_support_the_answer() {
             wait_ms: 0,
             compressor,
         };
-        let engine = AdvisedEngine::new(
+        let engine = ModelAssistedEngine::new(
             EvidenceEngine::new(RETRIEVER.clone(), EngineSettings::default()),
             panel,
         );
@@ -303,7 +304,7 @@ fn models_get_identical_independent_requests() {
 
 /// The test tries every cause on every service.
 #[test]
-fn dissent_lowers_the_confidence_and_agreement_never_raises_it() {
+fn model_disagreement_lowers_confidence_and_agreement_never_raises_it() {
     let mut dissents = 0;
     for scene in [
         crash_looping_rollout_scene(),
@@ -449,7 +450,7 @@ fn model_request_contains_no_secrets() {
 }
 
 #[test]
-fn strong_rival_blocks_cause_at_any_threshold() {
+fn strong_competing_cause_blocks_diagnosis_at_any_threshold() {
     let low = EngineSettings {
         min_confidence: 0.5,
         min_confidence_irreversible: 0.5,

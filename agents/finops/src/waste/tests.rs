@@ -167,7 +167,7 @@ fn idle_finding_is_actionable_after_two_weeks() {
 }
 
 #[test]
-fn idle_needs_three_times_longest_pause() {
+fn idle_time_must_reach_three_times_the_longest_earlier_pause() {
     let mut monthly = SimulatedWorkload::new(Some(7));
     monthly.findings_after_days(10.0);
     monthly.served = Some(8);

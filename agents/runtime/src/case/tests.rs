@@ -144,7 +144,7 @@ fn reports_impossible_action_and_delays_retry() {
     };
     let why = "not done: the HorizontalPodAutoscaler cart sets its replicas".to_owned();
     let mut case = sample_case();
-    case.apply_entry(
+    case.apply_ledger_entry(
         &withdrawn_entry(LimitRule::NotPossible, None),
         Timestamp(1_000),
         4,
@@ -160,7 +160,7 @@ fn reports_impossible_action_and_delays_retry() {
         ),
         "a refused action must be proposed again after the retry delay"
     );
-    case.apply_entry(
+    case.apply_ledger_entry(
         &withdrawn_entry(LimitRule::NotPossible, Some("human:kim")),
         Timestamp(1_000),
         4,
@@ -215,13 +215,13 @@ fn abstaining_diagnosis(why: Abstention) -> Diagnosis {
 fn resumes_work_on_reopened_incident() {
     let mut case = sample_case();
     case.give_up();
-    assert!(!case.is_due(Timestamp(60_000)));
+    assert!(!case.is_diagnosis_due(Timestamp(60_000)));
     case.reopen(Timestamp(65_000), Timestamp(60_000));
-    assert!(!case.is_due(Timestamp(60_000)) && case.is_due(Timestamp(65_000)));
+    assert!(!case.is_diagnosis_due(Timestamp(60_000)) && case.is_diagnosis_due(Timestamp(65_000)));
     case.mark_waiting_for_ledger();
     case.reopen(Timestamp(80_000), Timestamp(75_000));
     assert!(
-        case.is_in_flight(),
+        case.has_action_in_flight(),
         "reopening must not abandon an action in flight"
     );
 }
@@ -253,17 +253,17 @@ fn relapse_reopens_case() {
     case.incident.anomalies = vec![anomaly(95)];
     case.reopen_if_symptoms_returned(Timestamp(105_000), 5_000);
     assert!(
-        !case.is_due(Timestamp(105_000)),
+        !case.is_diagnosis_due(Timestamp(105_000)),
         "a symptom from before the recovery must not reopen the case"
     );
     case.incident.anomalies = vec![anomaly(120)];
     case.reopen_if_symptoms_returned(Timestamp(120_000), 60_000);
     assert!(
-        !case.is_due(Timestamp(120_000)),
+        !case.is_diagnosis_due(Timestamp(120_000)),
         "a symptom within two report intervals of the recovery must not reopen the case"
     );
     case.reopen_if_symptoms_returned(Timestamp(120_000), 5_000);
-    assert!(case.is_due(Timestamp(120_000)));
+    assert!(case.is_diagnosis_due(Timestamp(120_000)));
     assert!(
         case.tried.contains(&RemediationKind::RolloutRestart),
         "after a relapse, the remedy must count as tried"

@@ -16,9 +16,9 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 const SIMULATION_START: Timestamp = Timestamp(1_797_555_300_000);
 const MEMORY_LIMIT_BYTES: f64 = 536_870_912.0;
-const PODS: usize = 2;
+const PODS_PER_SERVICE: usize = 2;
 /// Suffixes of the pods' names. The last one belongs to the pod that a release adds.
-const POD_NAME_SUFFIXES: [&str; PODS + 1] = ["x2x7p", "9kdzm", "h4tqs"];
+const POD_NAME_SUFFIXES: [&str; PODS_PER_SERVICE + 1] = ["x2x7p", "9kdzm", "h4tqs"];
 /// The hashes of the pod templates before and after a release.
 const POD_TEMPLATE_HASHES: [&str; 2] = ["6f9c7d5b8", "5c8d4f7b9"];
 const ORDERS_INDEX: usize = 1;
@@ -110,7 +110,7 @@ impl SimulatedCluster {
                         started: -1,
                         ..PodCounters::default()
                     };
-                    PODS
+                    PODS_PER_SERVICE
                 ];
                 SERVICES.len()
             ],
@@ -127,7 +127,7 @@ impl SimulatedCluster {
         };
         match (with, fault) {
             (FaultTrigger::Release, Fault::CrashLoop) => self.pods[ORDERS_INDEX].push(new),
-            (FaultTrigger::Release, _) => self.pods[ORDERS_INDEX] = vec![new; PODS],
+            (FaultTrigger::Release, _) => self.pods[ORDERS_INDEX] = vec![new; PODS_PER_SERVICE],
             _ => {}
         }
         self.with = with;
@@ -156,7 +156,7 @@ impl SimulatedCluster {
                 // Only the pod that the release added does not start.
                 let fault = if fault == Fault::CrashLoop
                     && self.with == FaultTrigger::Release
-                    && pod < PODS
+                    && pod < PODS_PER_SERVICE
                 {
                     Fault::None
                 } else {
@@ -174,7 +174,8 @@ impl SimulatedCluster {
                         fault_age_s,
                     ));
                 }
-                if pod < PODS && second % 60 == (17 * service as i64 + 29 * pod as i64) / 5 * 5 % 60
+                if pod < PODS_PER_SERVICE
+                    && second % 60 == (17 * service as i64 + 29 * pod as i64) / 5 * 5 % 60
                 {
                     sent.extend(self.sdk_signals(service, pod, at, fault));
                 }

@@ -128,7 +128,7 @@ impl LeaseGuard {
                     let (tokens, _) = parse_grant(answer)?;
                     // An earlier poll may have granted the lease, with its answer lost. Renew the
                     // lease to get a known start time.
-                    return Self::renew_and_hold(client, &options, tokens).await;
+                    return Self::renew_and_start_holding_lease(client, &options, tokens).await;
                 }
                 // Poll again: whether or not this poll arrived, the next one returns the queue
                 // position or the lease.
@@ -144,7 +144,7 @@ impl LeaseGuard {
         }
     }
 
-    async fn renew_and_hold(
+    async fn renew_and_start_holding_lease(
         client: &CoordinatorClient,
         options: &LeaseOptions,
         tokens: BTreeMap<Scope, FencingToken>,

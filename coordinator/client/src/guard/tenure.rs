@@ -175,7 +175,7 @@ mod tests {
 
     /// Returns the coordinator's answer to a lease request that it applied at `now_ms` on its
     /// clock.
-    fn grant_at(now_ms: i64) -> Granted {
+    fn lease_answer_at(now_ms: i64) -> Granted {
         Granted {
             expires_at: Timestamp(now_ms + TTL_MS),
             preempt_at: None,
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn reliance_allows_for_notice_clock_jump_and_drift() {
+    fn safe_lease_time_allows_for_preemption_clock_jump_and_drift() {
         let terms = test_terms();
         assert_eq!(
             terms.reliance(TTL_MS),
@@ -206,7 +206,7 @@ mod tests {
             "a TTL within the possible clock jump should not be relied on at all"
         );
         let sent = Instant::now();
-        let tenure = Tenure::begin(terms, TTL_MS, sent, grant_at(1_000_000));
+        let tenure = Tenure::begin(terms, TTL_MS, sent, lease_answer_at(1_000_000));
         assert_eq!(
             tenure.until(),
             sent + ms(12_600),
@@ -219,19 +219,19 @@ mod tests {
     #[test]
     fn renewal_never_shortens_the_lease() {
         let sent = Instant::now();
-        let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, grant_at(1_000_000));
-        tenure.confirm(sent + ms(4_000), grant_at(1_004_100));
+        let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, lease_answer_at(1_000_000));
+        tenure.confirm(sent + ms(4_000), lease_answer_at(1_004_100));
         assert_eq!(tenure.until(), sent + ms(16_600));
         // The answer to an earlier renewal arrives late. It must not shorten the lease.
-        tenure.confirm(sent + ms(3_000), grant_at(1_003_000));
+        tenure.confirm(sent + ms(3_000), lease_answer_at(1_003_000));
         assert_eq!(tenure.until(), sent + ms(16_600));
     }
 
     #[test]
     fn preemption_notice_sets_lease_end_in_coordinator_time() {
         let sent = Instant::now();
-        let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, grant_at(1_000_000));
-        tenure.confirm(sent + ms(4_000), grant_at(1_004_000));
+        let mut tenure = Tenure::begin(test_terms(), TTL_MS, sent, lease_answer_at(1_000_000));
+        tenure.confirm(sent + ms(4_000), lease_answer_at(1_004_000));
         // At 1_006_000 the coordinator announced that it will preempt the lease in 15 s.
         let noticed = Granted {
             expires_at: Timestamp(1_021_000),
@@ -249,7 +249,7 @@ mod tests {
         tenure.confirm(sent + ms(12_000), noticed);
         assert_eq!(tenure.until(), ends);
         // The higher-priority request left the queue, so this renewal extends the lease again.
-        tenure.confirm(sent + ms(13_000), grant_at(1_013_000));
+        tenure.confirm(sent + ms(13_000), lease_answer_at(1_013_000));
         assert_eq!((tenure.until(), tenure.notice()), (sent + ms(25_600), None));
     }
 

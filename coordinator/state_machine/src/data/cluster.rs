@@ -75,7 +75,7 @@ impl RecentActivity {
 
     /// Records that the observer posted facts. Resets `watched_since` if the gap since its previous
     /// post exceeds three times `facts_ttl_ms`.
-    pub(crate) fn record_reading(
+    pub(crate) fn record_facts_posted(
         &mut self,
         now: Timestamp,
         gap_ms: Option<i64>,

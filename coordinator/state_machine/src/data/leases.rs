@@ -311,7 +311,7 @@ impl LeaseTable {
     }
 
     /// Forgets the oldest fencing tokens of unleased scopes until at most `max` remain.
-    pub(crate) fn evict_oldest_tokens(&mut self, max: usize) {
+    pub(crate) fn evict_oldest_free_scope_tokens(&mut self, max: usize) {
         while self.last.len() > max {
             if let Some((_, scope)) = self.last.pop_first() {
                 self.index.last_of.remove(&scope);

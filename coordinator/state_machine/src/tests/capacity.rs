@@ -261,7 +261,7 @@ fn bounds_clusters() {
 }
 
 #[test]
-fn bounds_episodes() {
+fn limits_remembered_judged_incidents() {
     let mut w = world_with(Settings {
         episodes_max: 2,
         ..demo_settings()

@@ -10,7 +10,7 @@ use picket_core::outcome::Adjudication;
 use picket_core::phase::{Phase, PhaseState};
 use picket_core::time::Timestamp;
 
-fn foreign_evidence_command(w: &World, entry: &EntryId, agrees: bool) -> Command {
+fn manual_change_evidence_command(w: &World, entry: &EntryId, agrees: bool) -> Command {
     let evidence = ForeignEvidence {
         agrees,
         what: "rolled it back".into(),
@@ -32,7 +32,7 @@ fn sre_phase_state(w: &World) -> PhaseState {
 fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
     let mut w = World::with_settings_and_phase(demo_settings(), Phase::Observe);
     let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
-    let said = foreign_evidence_command(&w, &id, true);
+    let said = manual_change_evidence_command(&w, &id, true);
     assert_eq!(w.send(&observer(), said), Reply::Done);
     assert_eq!(
         (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
@@ -44,7 +44,7 @@ fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
         ("kubectl-rollout", w.now),
         "the manual change should be stored with its author and the coordinator's time"
     );
-    let again = foreign_evidence_command(&w, &id, false);
+    let again = manual_change_evidence_command(&w, &id, false);
     assert_eq!(w.send(&observer(), again), Reply::Done);
     assert_eq!(
         (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
@@ -73,7 +73,7 @@ fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
 fn contradicting_change_counts_against_agent() {
     let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
-    let said = foreign_evidence_command(&w, &id, false);
+    let said = manual_change_evidence_command(&w, &id, false);
     assert_eq!(w.send(&observer(), said), Reply::Done);
     assert_eq!(
         (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
@@ -91,16 +91,16 @@ fn evidence_needs_current_observer_and_unclaimed_entry() {
         Principal::Agent(AgentKind::Sre),
         Principal::Observer("west".into()),
     ] {
-        let said = foreign_evidence_command(&w, &id, true);
+        let said = manual_change_evidence_command(&w, &id, true);
         assert_eq!(refusal_rules(w.send(&who, said)), [L::NotAllowed], "{who}");
     }
-    let mut deposed = foreign_evidence_command(&w, &id, true);
+    let mut deposed = manual_change_evidence_command(&w, &id, true);
     if let Command::ForeignEvidence { observer_epoch, .. } = &mut deposed {
         *observer_epoch = 0;
     }
     assert_eq!(refusal_rules(w.send(&observer(), deposed)), [L::NotAllowed]);
     w.claim(&id);
-    let said = foreign_evidence_command(&w, &id, true);
+    let said = manual_change_evidence_command(&w, &id, true);
     assert_eq!(
         refusal_rules(w.send(&observer(), said)),
         [L::NotAllowed],

@@ -105,7 +105,7 @@ fn scaling_cluster_dns_to_zero_needs_approval() {
 }
 
 #[test]
-fn claim_rechecks_guard() {
+fn claim_rechecks_workload_protection() {
     let mut w = World::new();
     let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     set_facts(&mut w, &service("shop", 1), |known| {
@@ -129,7 +129,7 @@ fn claim_rechecks_guard() {
 }
 
 #[test]
-fn queued_entry_rechecks_guard_when_granted() {
+fn queued_entry_rechecks_workload_protection_when_granted() {
     let mut w = World::new();
     let first = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     let (second, ruling) = w.propose(resize_proposal(service("shop", 2)));
@@ -164,12 +164,12 @@ fn undo_needs_no_approval() {
 }
 
 /// A state machine at rule level 1, to which the test posts cluster facts.
-struct FirstLevelNode {
+struct NodeAtFirstRuleLevel {
     state: State,
     said: u64,
 }
 
-impl FirstLevelNode {
+impl NodeAtFirstRuleLevel {
     fn send(&mut self, who: &Principal, command: Command) -> Response {
         self.said += 1;
         let request = Request {
@@ -228,13 +228,13 @@ impl FirstLevelNode {
 /// Replaying a log at rule level 1 gives the same decisions and stored bytes as the release that
 /// wrote it.
 #[test]
-fn first_rule_level_ignores_guards() {
+fn first_rule_level_ignores_workload_protection() {
     let newer = sample_facts();
     let mut older = newer.clone();
     for known in older.services.values_mut() {
         (known.guard, known.kept_ready) = (Guard::Unknown, None);
     }
-    let [mut one, mut other] = [newer, older].map(FirstLevelNode::with_facts);
+    let [mut one, mut other] = [newer, older].map(NodeAtFirstRuleLevel::with_facts);
     assert_eq!(one.state.rule_level(), RuleLevel::FIRST);
     for node in [&mut one, &mut other] {
         let proposal = Proposal {
@@ -261,7 +261,7 @@ fn first_rule_level_ignores_guards() {
             "{answer:?}"
         );
     }
-    let bytes = |node: &FirstLevelNode| serde_json::to_string(&node.state).unwrap();
+    let bytes = |node: &NodeAtFirstRuleLevel| serde_json::to_string(&node.state).unwrap();
     assert_eq!(bytes(&one), bytes(&other));
     for unknown in ["guard", "kept_ready", "I13", "rule_level"] {
         assert!(

@@ -84,7 +84,7 @@ fn lease_on(w: &World, scope: &Scope) -> Option<LeaseView> {
     w.state.lease(scope)
 }
 
-fn holder_of(w: &World, scope: &Scope) -> String {
+fn lease_holder_of(w: &World, scope: &Scope) -> String {
     lease_on(w, scope).map_or_else(|| "nobody".into(), |l| l.holder)
 }
 
@@ -110,7 +110,7 @@ fn first_come_first_served_within_a_priority() {
     release_lease(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
     let mut last = first[&repo_scope(1)];
     for name in ["b", "c", "d"] {
-        assert_eq!(holder_of(&w, &repo_scope(1)), format!("human:{name}"));
+        assert_eq!(lease_holder_of(&w, &repo_scope(1)), format!("human:{name}"));
         let tokens = expect_granted(&mut w, name, &[repo_scope(1)], P::Repair);
         assert!(tokens[&repo_scope(1)] > last, "(I2)");
         assert_eq!(
@@ -126,7 +126,7 @@ fn first_come_first_served_within_a_priority() {
         last = tokens[&repo_scope(1)];
         release_lease(&mut w, name, &repo_scope(1), last);
     }
-    assert_eq!(holder_of(&w, &repo_scope(1)), "nobody");
+    assert_eq!(lease_holder_of(&w, &repo_scope(1)), "nobody");
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn waiter_expires_unless_client_repeats_request() {
         "a client whose slot expired should rejoin at the back of the queue"
     );
     release_lease(&mut w, "a", &repo_scope(1), first[&repo_scope(1)]);
-    assert_eq!(holder_of(&w, &repo_scope(1)), "human:b");
+    assert_eq!(lease_holder_of(&w, &repo_scope(1)), "human:b");
 }
 
 #[test]
@@ -166,10 +166,10 @@ fn uncollected_lease_expires_with_queue_slot() {
         ("human:dead", w.now.plus_ms(QUEUE_SLOT_TTL_MS - 4_000))
     );
     w.advance_ms(QUEUE_SLOT_TTL_MS - 4_001);
-    assert_eq!(holder_of(&w, &repo_scope(1)), "human:dead");
+    assert_eq!(lease_holder_of(&w, &repo_scope(1)), "human:dead");
     w.advance_ms(1);
     assert_eq!(
-        holder_of(&w, &repo_scope(1)),
+        lease_holder_of(&w, &repo_scope(1)),
         "human:b",
         "a lease that is never collected should expire with the queue slot, not its TTL"
     );
@@ -207,7 +207,10 @@ fn waiters_keep_order_on_all_scopes() {
     assert_eq!(tokens.len(), 2, "both scopes should be granted together");
     release_lease(&mut w, "both", &repo_scope(2), tokens[&repo_scope(2)]);
     assert_eq!(
-        (holder_of(&w, &repo_scope(1)), holder_of(&w, &repo_scope(2))),
+        (
+            lease_holder_of(&w, &repo_scope(1)),
+            lease_holder_of(&w, &repo_scope(2))
+        ),
         ("nobody".into(), "human:late".into()),
         "releasing the lease should free all its scopes"
     );
@@ -246,12 +249,18 @@ fn a_lease_is_renewed_as_a_whole() {
     );
     w.advance_ms(59_999);
     assert_eq!(
-        (holder_of(&w, &repo_scope(1)), holder_of(&w, &repo_scope(2))),
+        (
+            lease_holder_of(&w, &repo_scope(1)),
+            lease_holder_of(&w, &repo_scope(2))
+        ),
         ("human:a".into(), "human:a".into())
     );
     w.advance_ms(1);
     assert_eq!(
-        (holder_of(&w, &repo_scope(1)), holder_of(&w, &repo_scope(2))),
+        (
+            lease_holder_of(&w, &repo_scope(1)),
+            lease_holder_of(&w, &repo_scope(2))
+        ),
         ("nobody".into(), "nobody".into())
     );
     let late = Command::RenewLease {
@@ -266,7 +275,7 @@ fn a_lease_is_renewed_as_a_whole() {
 }
 
 #[test]
-fn higher_class_preempts_holder_after_notice_and_gets_new_token() {
+fn higher_priority_preempts_lease_after_grace_period_and_gets_new_token() {
     let mut w = World::new();
     let saver = expect_granted(&mut w, "saver", &[repo_scope(1)], P::Savings);
     expect_queued(&mut w, "other saver", &[repo_scope(1)], P::Savings);
@@ -301,7 +310,7 @@ fn higher_class_preempts_holder_after_notice_and_gets_new_token() {
     expect_queued(&mut w, "container", &[repo_scope(1)], P::Containment);
     expect_queued(&mut w, "other saver", &[repo_scope(1)], P::Savings);
     w.advance_ms(5_999);
-    assert_eq!(holder_of(&w, &repo_scope(1)), "human:saver");
+    assert_eq!(lease_holder_of(&w, &repo_scope(1)), "human:saver");
     w.advance_ms(1);
     let token =
         expect_granted(&mut w, "container", &[repo_scope(1)], P::Containment)[&repo_scope(1)];
@@ -319,14 +328,14 @@ fn higher_class_preempts_holder_after_notice_and_gets_new_token() {
 }
 
 #[test]
-fn withdraws_notice_when_waiter_leaves() {
+fn cancels_preemption_when_waiter_leaves() {
     let mut w = World::new();
     expect_granted(&mut w, "saver", &[repo_scope(1)], P::Savings);
     expect_queued(&mut w, "container", &[repo_scope(1)], P::Containment);
     w.advance_ms(QUEUE_SLOT_TTL_MS);
     assert_eq!(
         (
-            holder_of(&w, &repo_scope(1)),
+            lease_holder_of(&w, &repo_scope(1)),
             lease_on(&w, &repo_scope(1)).unwrap().preempt_at
         ),
         ("human:saver".into(), None)
@@ -351,7 +360,7 @@ fn agents_and_automation_share_one_queue() {
     assert_eq!(w.entry_state(&saver), S::Permitted, "notice");
     w.advance_ms(1);
     assert_eq!(
-        (w.entry_state(&saver), holder_of(&w, &shop_scope())),
+        (w.entry_state(&saver), lease_holder_of(&w, &shop_scope())),
         (S::Cancelled, "human:container".into())
     );
     w.advance_and_post_facts();
@@ -418,7 +427,7 @@ fn an_open_claim_is_never_preempted() {
         expect_queued(&mut w, "container", &[shop_scope()], P::Containment);
     }
     assert_eq!(
-        (w.entry_state(&saver), holder_of(&w, &shop_scope())),
+        (w.entry_state(&saver), lease_holder_of(&w, &shop_scope())),
         (S::Claimed, saver.to_string())
     );
     w.report(
@@ -427,7 +436,7 @@ fn an_open_claim_is_never_preempted() {
             why: "the fence".into(),
         },
     );
-    assert_eq!(holder_of(&w, &shop_scope()), "human:container");
+    assert_eq!(lease_holder_of(&w, &shop_scope()), "human:container");
 }
 
 /// A steady stream of repair-priority requests delays a savings-priority request, but not forever.
@@ -441,7 +450,7 @@ fn low_priority_waiter_does_not_starve() {
     expect_queued(&mut w, "saver", &[repo_scope(1)], P::Savings);
     let begun = w.now;
     let mut n = 0;
-    while holder_of(&w, &repo_scope(1)) != "human:saver" {
+    while lease_holder_of(&w, &repo_scope(1)) != "human:saver" {
         n += 1;
         assert!(
             w.now.since_ms(begun) <= demo_settings().starvation_ms + 4_000,
@@ -453,7 +462,7 @@ fn low_priority_waiter_does_not_starve() {
         expect_queued(&mut w, "saver", &[repo_scope(1)], P::Savings);
         w.advance_ms(4_000);
         release_lease(&mut w, &held.0, &repo_scope(1), held.1);
-        if holder_of(&w, &repo_scope(1)) == format!("human:{next}") {
+        if lease_holder_of(&w, &repo_scope(1)) == format!("human:{next}") {
             held = (
                 next.clone(),
                 expect_granted(&mut w, &next, &[repo_scope(1)], P::Repair)[&repo_scope(1)],
@@ -481,7 +490,7 @@ fn undo_precedes_starved_waiters() {
     }
     w.grade(&id, regressed_outcome());
     let child = w.entry(&id).child.unwrap();
-    assert_eq!(holder_of(&w, &shop_scope()), child.to_string());
+    assert_eq!(lease_holder_of(&w, &shop_scope()), child.to_string());
 }
 
 #[test]

@@ -120,7 +120,7 @@ pub enum Move {
 }
 
 /// Generates whether the operator acts on a dashboard page that predates the newest STOP.
-fn arbitrary_page_is_stale() -> impl Strategy<Value = bool> {
+fn arbitrary_dashboard_is_stale() -> impl Strategy<Value = bool> {
     prop::bool::weighted(0.2)
 }
 
@@ -135,8 +135,8 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
         3 => entry.prop_map(|entry| Move::Approve { entry }),
         3 => entry.prop_map(|entry| Move::Refresh { entry }),
         1 => entry.prop_map(|entry| Move::Deny { entry }),
-        2 => (entry, arbitrary_page_is_stale()).prop_map(|(entry, late)| Move::Undo { entry, late }),
-        3 => (entry, 0u8..3, arbitrary_page_is_stale()).prop_map(|(entry, how, late)| Move::Resolve { entry, how, late }),
+        2 => (entry, arbitrary_dashboard_is_stale()).prop_map(|(entry, late)| Move::Undo { entry, late }),
+        3 => (entry, 0u8..3, arbitrary_dashboard_is_stale()).prop_map(|(entry, how, late)| Move::Resolve { entry, how, late }),
     ];
     let people = prop_oneof![
         1 => any::<bool>().prop_map(|keep_undos| Move::Stop { keep_undos }),
@@ -144,8 +144,8 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
         1 => entry.prop_map(|entry| Move::StopTwiceThenRegress { entry }),
         2 => entry.prop_map(|entry| Move::UndoInconclusive { entry }),
         1 => Just(Move::Fence),
-        1 => arbitrary_page_is_stale().prop_map(|late| Move::Resume { late }),
-        3 => (0u8..3, 0u8..3, arbitrary_page_is_stale()).prop_map(|(agent, phase, late)| Move::Phase { agent, phase, late }),
+        1 => arbitrary_dashboard_is_stale().prop_map(|late| Move::Resume { late }),
+        3 => (0u8..3, 0u8..3, arbitrary_dashboard_is_stale()).prop_map(|(agent, phase, late)| Move::Phase { agent, phase, late }),
         1 => (0u8..3).prop_map(|phase| Move::Cap { phase }),
         1 => Just(Move::Violation),
         2 => (1_000i64..60_000).prop_map(|ms| Move::Freeze { ms }),
@@ -179,7 +179,7 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
 
 /// Inserts a 100 ms pause before each step that posts cluster facts. Otherwise the checks would
 /// compare actions permitted at the same instant with facts that they did not use.
-pub fn insert_pauses_before_readings(acts: Vec<Move>) -> Vec<Move> {
+pub fn insert_pauses_before_posting_facts(acts: Vec<Move>) -> Vec<Move> {
     let steps = acts.into_iter().flat_map(|act| {
         if matches!(act, Move::Read { .. } | Move::ProposeOverBudget { .. }) {
             vec![Move::AdvanceTime { ms: 100 }, act]

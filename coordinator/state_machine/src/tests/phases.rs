@@ -12,7 +12,7 @@ use picket_core::phase::{GateRule, Phase, PhaseState};
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 
-fn judge_episode(w: &mut World, episode: &str, correct: bool) {
+fn judge_incident(w: &mut World, episode: &str, correct: bool) {
     let adjudication = Adjudication {
         incident: "inc".into(),
         agent: AgentKind::Sre,
@@ -57,7 +57,7 @@ fn promotion_goes_one_phase_at_a_time() {
         [L::NotAllowed]
     );
     for n in 0..160 {
-        judge_episode(&mut w, &format!("e{n}"), true);
+        judge_incident(&mut w, &format!("e{n}"), true);
         w.advance_ms(3_600_000);
     }
     assert_eq!(
@@ -68,7 +68,7 @@ fn promotion_goes_one_phase_at_a_time() {
     assert_eq!(promote_sre_agent(&mut w, Phase::Assist), Reply::Done);
     assert_eq!(promote_sre_agent(&mut w, Phase::Autonomous), Reply::Done);
     assert!(!sre_phase_state(&w).by_fiat);
-    judge_episode(&mut w, "x", false);
+    judge_incident(&mut w, "x", false);
     assert_eq!(
         sre_phase_state(&w).phase,
         Phase::Autonomous,
@@ -77,16 +77,16 @@ fn promotion_goes_one_phase_at_a_time() {
 }
 
 #[test]
-fn an_episode_counts_once_a_day() {
+fn a_judged_incident_counts_once_a_day() {
     let mut w = World::with_settings_and_phase(demo_settings(), Phase::Observe);
-    judge_episode(&mut w, "same", true);
-    judge_episode(&mut w, "same", false);
+    judge_incident(&mut w, "same", true);
+    judge_incident(&mut w, "same", false);
     assert_eq!(
         (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
         (1, 1)
     );
     w.advance_ms(24 * 3_600_000);
-    judge_episode(&mut w, "same", false);
+    judge_incident(&mut w, "same", false);
     assert_eq!(
         (sre_phase_state(&w).episodes, sre_phase_state(&w).correct),
         (2, 1)
@@ -96,9 +96,9 @@ fn an_episode_counts_once_a_day() {
 #[test]
 fn records_outcomes_of_stated_probabilities() {
     let mut w = World::new();
-    judge_episode(&mut w, "one", true);
-    judge_episode(&mut w, "one", true);
-    judge_episode(&mut w, "two", false);
+    judge_incident(&mut w, "one", true);
+    judge_incident(&mut w, "one", true);
+    judge_incident(&mut w, "two", false);
     let judged = sre_phase_state(&w).reliability.to_samples();
     assert_eq!(
         (judged.len(), judged.iter().filter(|j| j.right).count()),
@@ -124,7 +124,7 @@ fn low_accuracy_demotes_agent_by_one_phase() {
     assert!(sre_phase_state(&w).by_fiat);
     let mut n = 0;
     while sre_phase_state(&w).phase == Phase::Autonomous && n < 50 {
-        judge_episode(&mut w, &format!("e{n}"), false);
+        judge_incident(&mut w, &format!("e{n}"), false);
         n += 1;
     }
     assert!((1..50).contains(&n));
@@ -255,7 +255,7 @@ fn unjudged_diagnosis_counts_as_wrong_after_a_week() {
 }
 
 #[test]
-fn diagnosis_is_sampled_once_and_dropped_when_evidence_restarts() {
+fn diagnosis_is_sampled_once_and_dropped_when_accuracy_record_is_reset() {
     let mut w = world_sampling_every_diagnosis();
     w.propose(memory_limit_proposal(service("shop", 1)));
     w.propose(memory_limit_proposal(service("shop", 1)));

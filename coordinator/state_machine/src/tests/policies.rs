@@ -35,7 +35,7 @@ fn set_policy(w: &mut World, policy: Policy) -> Reply {
     )
 }
 
-fn namespace_cap(namespace: &str, at_most: Phase) -> PhaseCap {
+fn autonomy_cap_for_namespace(namespace: &str, at_most: Phase) -> PhaseCap {
     PhaseCap {
         agent: None,
         kind: None,
@@ -207,7 +207,7 @@ fn rejects_concurrent_and_invalid_policy_updates() {
         refusal_rules(set_policy(
             &mut w,
             Policy {
-                caps: vec![namespace_cap("x", Phase::Assist); 65],
+                caps: vec![autonomy_cap_for_namespace("x", Phase::Assist); 65],
                 ..policy_with_version(2)
             }
         )),
@@ -227,14 +227,14 @@ fn rejects_concurrent_and_invalid_policy_updates() {
 }
 
 #[test]
-fn cap_lowers_phase_and_cancels_barred_entries() {
+fn autonomy_cap_lowers_phase_and_cancels_forbidden_entries() {
     let mut w = World::new();
     let barred = w.expect_permitted(memory_limit_proposal(service("pay", 1)));
     let free = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     set_policy(
         &mut w,
         Policy {
-            caps: vec![namespace_cap("pay", Phase::Observe)],
+            caps: vec![autonomy_cap_for_namespace("pay", Phase::Observe)],
             ..policy_with_version(1)
         },
     );
@@ -250,8 +250,8 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
         &mut w,
         Policy {
             caps: vec![
-                namespace_cap("shop", Phase::Assist),
-                namespace_cap("pay", Phase::Autonomous),
+                autonomy_cap_for_namespace("shop", Phase::Assist),
+                autonomy_cap_for_namespace("pay", Phase::Autonomous),
             ],
             ..policy_with_version(2)
         },
@@ -267,7 +267,7 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
     set_policy(
         &mut w,
         Policy {
-            caps: vec![namespace_cap("shop", Phase::Autonomous)],
+            caps: vec![autonomy_cap_for_namespace("shop", Phase::Autonomous)],
             ..policy_with_version(1)
         },
     );
@@ -279,7 +279,7 @@ fn cap_lowers_phase_and_cancels_barred_entries() {
 }
 
 #[test]
-fn model_change_resets_agent_evidence() {
+fn model_change_resets_agent_accuracy_record() {
     let mut w = World::new();
     let adjudication = Adjudication {
         incident: "inc".into(),

@@ -119,7 +119,7 @@ fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_from_read_time() {
 }
 
 #[test]
-fn m9_changes_apply_only_to_last_reading() {
+fn m9_incremental_update_applies_only_to_newest_facts() {
     let mut w = World::new();
     w.advance_and_post_facts();
     let before = w.facts.clone();

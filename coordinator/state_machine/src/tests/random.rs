@@ -3,7 +3,7 @@
 //! state.
 
 use super::acts::CheckedWorld;
-use super::moves::{Move, arbitrary_move, insert_pauses_before_readings};
+use super::moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
 use super::world::*;
 use crate::{Reply, State, apply};
 use picket_core::coordination::{AttributedRequest, Command, LeasePriority, Request};
@@ -19,7 +19,7 @@ proptest! {
     #[test]
     fn random_commands_preserve_invariants(acts in prop::collection::vec(arbitrary_move(), 1..120), held in any::<bool>()) {
         let mut watched = CheckedWorld::new(World::with_settings_and_phase(crate::Settings { lease_through_observing: held, ..demo_settings() }, Phase::Autonomous));
-        for act in &insert_pauses_before_readings(acts) {
+        for act in &insert_pauses_before_posting_facts(acts) {
             watched.step(act);
         }
         watched.step(&Move::Snapshot);
@@ -75,7 +75,7 @@ fn random_sequences_reach_every_state() {
             .unwrap()
             .current();
         let mut watched = CheckedWorld::new(World::new());
-        for act in &insert_pauses_before_readings(acts) {
+        for act in &insert_pauses_before_posting_facts(acts) {
             watched.step(act);
             queued += usize::from(
                 watched

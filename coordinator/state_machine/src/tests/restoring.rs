@@ -231,7 +231,7 @@ fn resume_after_restore_waits_for_fences_journals_and_delay() {
 }
 
 #[test]
-fn release_checks_each_condition() {
+fn resume_after_restore_checks_each_condition() {
     for (fenced, journal, passed) in [
         (false, true, true),
         (true, false, true),
@@ -258,7 +258,7 @@ fn release_checks_each_condition() {
 }
 
 #[test]
-fn nothing_is_undone_before_the_release_even_when_stop_keeps_undos() {
+fn nothing_is_undone_during_a_restore_even_when_stop_allows_undos() {
     let mut lost = World::new();
     let id = lost.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     let mut w = restored_world(&lost);
@@ -361,7 +361,7 @@ fn backup_revision_cannot_exceed_ledger() {
 }
 
 #[test]
-fn release_waits_for_writes_in_flight() {
+fn resume_after_restore_waits_for_writes_in_flight() {
     let mut lost = World::new();
     let known = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     lost.claim(&known);

@@ -1,7 +1,7 @@
 //! A snapshot is complete: no answer depends on data that is kept elsewhere.
 
 use super::acts::CheckedWorld;
-use super::moves::{Move, arbitrary_move, insert_pauses_before_readings};
+use super::moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
 use super::world::*;
 use crate::State;
 use picket_core::phase::Phase;
@@ -19,7 +19,7 @@ proptest! {
         after in prop::collection::vec(arbitrary_move(), 1..60),
     ) {
         let mut watched = CheckedWorld::new(World::with_settings_and_phase(demo_settings(), Phase::Autonomous));
-        for act in &insert_pauses_before_readings(before) {
+        for act in &insert_pauses_before_posting_facts(before) {
             watched.step(act);
         }
         let json = serde_json::to_string(&watched.w.state).unwrap();
@@ -27,7 +27,7 @@ proptest! {
         prop_assert_eq!(&read, &watched.w.state);
         prop_assert_eq!(serde_json::to_string(&read).unwrap(), json);
         watched.w.twin = read;
-        for act in insert_pauses_before_readings(after) {
+        for act in insert_pauses_before_posting_facts(after) {
             watched.step(&act);
             watched.step(&Move::Retry { back: 0 });
         }

@@ -161,7 +161,7 @@ fn an_undo_is_not_undone() {
 }
 
 #[test]
-fn operator_can_undo_settled_action() {
+fn operator_can_undo_completed_action() {
     let mut w = World::new();
     let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.grade(&id, recovered_outcome());
@@ -207,7 +207,7 @@ fn operator_can_undo_settled_action() {
 }
 
 #[test]
-fn a_late_undo_that_fails_can_be_repeated() {
+fn failed_undo_of_completed_action_can_be_retried() {
     let mut w = World::new();
     let id = w.propose_and_apply(memory_limit_proposal(service("shop", 1)));
     w.grade(&id, recovered_outcome());
@@ -331,7 +331,7 @@ fn late_regression_pages_when_undo_fails() {
 }
 
 #[test]
-fn queued_late_undo_rechecks_budget() {
+fn queued_undo_of_completed_action_rechecks_budget() {
     let mut w = World::new();
     let id = w.propose_and_apply(resize_proposal(service("shop", 1)));
     w.grade(&id, recovered_outcome());

@@ -1,6 +1,6 @@
 //! The text of a refusal depends on the rule level.
 
-use super::workload_kinds::world_at_level;
+use super::workload_kinds::world_at_rule_level;
 use super::world::*;
 use crate::{Reply, RuleLevel};
 use picket_core::coordination::{Command, Request};
@@ -10,7 +10,7 @@ use picket_core::proposal::Proposal;
 #[test]
 fn low_confidence_names_the_setting_that_applies() {
     let reason = |level, mut proposal: Proposal| {
-        let mut w = world_at_level(level);
+        let mut w = world_at_rule_level(level);
         proposal.confidence = 0.5;
         let (id, _) = w.propose(proposal);
         w.entry(&id).violations[0].reason.clone()
@@ -32,7 +32,7 @@ fn low_confidence_names_the_setting_that_applies() {
 }
 
 #[test]
-fn retry_keeps_its_text_after_the_level_rises() {
+fn retry_gets_same_refusal_text_after_rule_level_rises() {
     let refusal = |w: &mut World, id: &str| {
         let request = Request {
             request_id: id.into(),
@@ -43,7 +43,7 @@ fn retry_keeps_its_text_after_the_level_rises() {
             other => panic!("{other:?}"),
         }
     };
-    let mut w = world_at_level(RuleLevel::FOURTH);
+    let mut w = world_at_rule_level(RuleLevel::FOURTH);
     let before = refusal(&mut w, "before");
     assert!(before.contains("may not say this"), "{before}");
     let level = RuleLevel::FIFTH.0;

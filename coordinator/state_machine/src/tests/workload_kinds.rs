@@ -18,7 +18,7 @@ fn add_workload(w: &mut World, kind: &str, pods: u32) -> ServiceId {
     id
 }
 
-pub(super) fn world_at_level(level: RuleLevel) -> World {
+pub(super) fn world_at_rule_level(level: RuleLevel) -> World {
     let mut w = World::new();
     let mut state = w.state.clone();
     state.rule_level = level;
@@ -75,7 +75,7 @@ fn daemon_sets_do_not_enlarge_the_budget_from_the_fifth_level() {
         (RuleLevel::FOURTH, S::Permitted),
         (RuleLevel::FIFTH, S::Denied),
     ] {
-        let mut w = world_at_level(level);
+        let mut w = world_at_rule_level(level);
         let other = w.facts.services.get_mut(&service("pay", 0)).unwrap();
         other.disrupted_by_others = 16;
         add_workload(&mut w, "DaemonSet", 500);
@@ -86,7 +86,7 @@ fn daemon_sets_do_not_enlarge_the_budget_from_the_fifth_level() {
 
 #[test]
 fn fourth_level_accepts_only_deployments() {
-    let mut w = world_at_level(RuleLevel::FOURTH);
+    let mut w = world_at_rule_level(RuleLevel::FOURTH);
     let proposal = Box::new(memory_limit_proposal(add_workload(
         &mut w,
         "StatefulSet",

@@ -19,7 +19,7 @@ use acts::CheckedWorld;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use moves::{Move, arbitrary_move, insert_pauses_before_readings};
+use moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
 use picket_core::action::Digest;
 use picket_core::coordination::{AttributedRequest, Command, Request};
 use picket_core::foreign::ForeignEvidence;
@@ -84,7 +84,7 @@ impl ReplayedGroup {
 }
 
 /// Sends the commands that the random test steps never generate.
-fn send_remaining_commands(world: &mut World) {
+fn send_commands_missing_from_random_steps(world: &mut World) {
     let proposal = memory_limit_proposal(service("shop", 7));
     let question = build_rule_question(&world.state, &proposal);
     let answer = RuleAnswer {
@@ -218,13 +218,13 @@ fn play_random_run(seed: u8) -> World {
         demo_settings(),
         Phase::Autonomous,
     ));
-    for act in insert_pauses_before_readings(acts) {
+    for act in insert_pauses_before_posting_facts(acts) {
         // Skip restores: they replace the state, so replaying the log could not reproduce them.
         if !matches!(act, Move::Restore | Move::RestoreAfterLostClaims) {
             watched.step(&act);
         }
     }
-    send_remaining_commands(&mut watched.w);
+    send_commands_missing_from_random_steps(&mut watched.w);
     watched.w
 }
 

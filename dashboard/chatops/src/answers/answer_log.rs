@@ -9,22 +9,22 @@ use std::sync::{Mutex, PoisonError};
 
 /// Maximum number of sent diagnoses in the log. The oldest are removed first, because their
 /// incidents ended long ago.
-const ANSWERS_MAX: usize = 4096;
+const LOGGED_REPLIES_MAX: usize = 4096;
 /// Maximum number of diagnoses that one receiver gets for one incident. This limits the number of
 /// messages if the diagnosis keeps changing.
-const ANSWERS_PER_INCIDENT_MAX: usize = 3;
+const REPLIES_PER_INCIDENT_MAX: usize = 3;
 
 /// Records which diagnoses were sent in reply to alerts, and to which receivers.
 #[derive(Debug)]
-pub struct AnswerLog {
+pub struct AlertReplyLog {
     path: PathBuf,
-    answers: Mutex<VecDeque<AnswerKey>>,
+    answers: Mutex<VecDeque<AlertReplyKey>>,
 }
 
 /// Identifies a sent diagnosis as (receiver, incident id, verdict).
-type AnswerKey = (String, String, String);
+type AlertReplyKey = (String, String, String);
 
-impl AnswerLog {
+impl AlertReplyLog {
     /// Opens the file, or starts with an empty record if the file does not exist.
     ///
     /// # Errors
@@ -48,7 +48,7 @@ impl AnswerLog {
             .peekable();
         same.peek().is_some()
             && (same.clone().any(|(_, _, known)| known == verdict)
-                || same.count() >= ANSWERS_PER_INCIDENT_MAX)
+                || same.count() >= REPLIES_PER_INCIDENT_MAX)
     }
 
     /// Records that a diagnosis was sent to the receiver `to`. If the file cannot be written, the
@@ -59,7 +59,7 @@ impl AnswerLog {
     pub fn record(&self, to: &str, incident: &str, verdict: &str) -> PortResult<()> {
         let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
         answers.push_back((to.to_owned(), incident.to_owned(), verdict.to_owned()));
-        while answers.len() > ANSWERS_MAX {
+        while answers.len() > LOGGED_REPLIES_MAX {
             answers.pop_front();
         }
         write_json(&self.path, &*answers)
@@ -100,10 +100,10 @@ mod tests {
     fn limits_answers_per_verdict_and_incident() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("answered.json");
-        let answer_log = AnswerLog::open(path.clone()).unwrap();
+        let answer_log = AlertReplyLog::open(path.clone()).unwrap();
         assert!(!answer_log.should_skip("grafana", "i1", "a"));
         answer_log.record("grafana", "i1", "a").unwrap();
-        let answer_log = AnswerLog::open(path.clone()).unwrap();
+        let answer_log = AlertReplyLog::open(path.clone()).unwrap();
         assert!(
             answer_log.should_skip("grafana", "i1", "a")
                 && !answer_log.should_skip("thread", "i1", "a")
@@ -116,7 +116,7 @@ mod tests {
         assert!(answer_log.should_skip("grafana", "i1", "d"));
         std::fs::write(&path, "{").unwrap();
         assert!(matches!(
-            AnswerLog::open(path),
+            AlertReplyLog::open(path),
             Err(PortError::Damaged { .. })
         ));
     }

@@ -1,7 +1,7 @@
 //! Watches the incidents on the bus and sends their diagnoses to one receiver, such as Grafana.
 //! Each receiver has its own task, so that an unavailable server does not delay the others.
 
-use super::answer_log::AnswerLog;
+use super::answer_log::AlertReplyLog;
 use super::finding::AlertDiagnosis;
 use crate::retry::RetryLimits;
 use picket_core::ids::IncidentId;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 /// Sends the diagnosis of an incident to one receiver, in reply to the incident's alerts.
 pub trait DiagnosisSender: Send + Sync + 'static {
-    /// The receiver's name in metrics and in the [`AnswerLog`].
+    /// The receiver's name in metrics and in the [`AlertReplyLog`].
     const TO: &'static str;
 
     /// Sends the diagnosis. MUST return `NotFound` only if a retry may succeed soon, because the
@@ -54,9 +54,9 @@ impl Default for NotifierIntervals {
 const BUS_DEADLINE: Duration = Duration::from_secs(10);
 /// Maximum number of diagnoses waiting to be sent. Beyond it, diagnoses of the newest incidents are
 /// dropped.
-const PENDING_ANSWERS_MAX: usize = 500;
+const PENDING_REPLIES_MAX: usize = 500;
 
-struct PendingAnswer {
+struct PendingAlertReply {
     finding: AlertDiagnosis,
     due: Instant,
     tried: u32,
@@ -66,10 +66,10 @@ struct PendingAnswer {
 pub struct DiagnosisNotifier<B, A> {
     bus: B,
     answer: A,
-    answer_log: Arc<AnswerLog>,
+    answer_log: Arc<AlertReplyLog>,
     pace: NotifierIntervals,
     revision: u64,
-    waiting: BTreeMap<IncidentId, PendingAnswer>,
+    waiting: BTreeMap<IncidentId, PendingAlertReply>,
 }
 
 impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
@@ -77,7 +77,7 @@ impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
     pub const fn new(
         bus: B,
         answer: A,
-        answer_log: Arc<AnswerLog>,
+        answer_log: Arc<AlertReplyLog>,
         pace: NotifierIntervals,
     ) -> Self {
         Self {
@@ -99,7 +99,7 @@ impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
             if let Err(error) = self.poll_incidents().await {
                 tracing::warn!(%error, to = A::TO, "cannot read incidents; retrying");
             }
-            self.send_due_answers().await;
+            self.send_due_alert_replies().await;
         }
     }
 
@@ -118,7 +118,7 @@ impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
             let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
                 continue;
             };
-            self.schedule_answer(
+            self.schedule_alert_reply(
                 record.incident.id.clone(),
                 AlertDiagnosis::from_incident_record(&record),
             );
@@ -126,7 +126,7 @@ impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
         Ok(())
     }
 
-    fn schedule_answer(&mut self, id: IncidentId, finding: Option<AlertDiagnosis>) {
+    fn schedule_alert_reply(&mut self, id: IncidentId, finding: Option<AlertDiagnosis>) {
         let new = finding.filter(|finding| {
             !self
                 .answer_log
@@ -136,7 +136,7 @@ impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
             self.waiting.remove(&id);
             return;
         };
-        let is_full = self.waiting.len() >= PENDING_ANSWERS_MAX;
+        let is_full = self.waiting.len() >= PENDING_REPLIES_MAX;
         match self.waiting.get_mut(&id) {
             Some(waiting) if waiting.finding.verdict == finding.verdict => {
                 waiting.finding = finding
@@ -144,7 +144,7 @@ impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
             None if is_full => {}
             _ => drop(self.waiting.insert(
                 id,
-                PendingAnswer {
+                PendingAlertReply {
                     finding,
                     due: Instant::now() + self.pace.settle,
                     tried: 0,
@@ -153,7 +153,7 @@ impl<B: Bus, A: DiagnosisSender> DiagnosisNotifier<B, A> {
         }
     }
 
-    async fn send_due_answers(&mut self) {
+    async fn send_due_alert_replies(&mut self) {
         let now = Instant::now();
         let due: Vec<IncidentId> = self
             .waiting

@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of stored proposals. The oldest are removed first.
-const PROPOSALS_MAX: usize = 500;
+const SILENCE_PROPOSALS_MAX: usize = 500;
 /// Maximum number of alerts that one confirmation silences. A longer list is too hard to review.
 const ALERTS_PER_SILENCE_MAX: usize = 20;
 /// How long a proposed silence can be confirmed.
@@ -125,7 +125,7 @@ impl AlertSilencer {
         let mut proposals = self.lock();
         proposals.retain(|known| known.incident != proposal.incident);
         proposals.push(proposal);
-        let too_many = proposals.len().saturating_sub(PROPOSALS_MAX);
+        let too_many = proposals.len().saturating_sub(SILENCE_PROPOSALS_MAX);
         proposals.drain(..too_many);
         write_json(&self.path, &*proposals)
     }

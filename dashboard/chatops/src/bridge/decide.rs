@@ -1,7 +1,7 @@
 //! Decides which notifications to send about a ledger entry, based only on its state and on the
 //! notifications already sent.
 
-use super::sent_log::{ChatMessageStage, LastMessage, OpenAlert, SentLog};
+use super::sent_log::{ChatMessageStage, LastMessage, OpenAlert, SentMessageLog};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -118,7 +118,7 @@ pub fn needs_operator(entry: &LedgerEntry) -> bool {
 /// time on the mesh's clock. No approval is requested after its deadline.
 #[must_use]
 pub fn due_entry_messages(
-    previous: &SentLog,
+    previous: &SentMessageLog,
     entry: &LedgerEntry,
     now: Timestamp,
 ) -> Vec<OutgoingMessage> {
@@ -149,7 +149,10 @@ pub fn due_entry_messages(
 /// Returns the messages that close the open chat messages and the alert of an entry that was
 /// removed from the ledger.
 #[must_use]
-pub fn due_messages_for_removed_entry(previous: &SentLog, id: &EntryId) -> Vec<OutgoingMessage> {
+pub fn due_messages_for_removed_entry(
+    previous: &SentMessageLog,
+    id: &EntryId,
+) -> Vec<OutgoingMessage> {
     let Some(sent_log) = previous.messages_for(id) else {
         return Vec::new();
     };

@@ -3,7 +3,7 @@
 use super::entry_cache::EntryCache;
 use super::pending::{MessageSubject, QueueItem};
 use super::queue::ChannelQueue;
-use super::sent_log::SentLogFile;
+use super::sent_log::SentMessageLogFile;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Maximum number of finished entries to include in a full read of the ledger.
-const SETTLED_ENTRIES_MAX: usize = 1000;
+const FINISHED_ENTRIES_MAX: usize = 1000;
 /// Timeout of one watch call. While STOP is set or after a queue overflow, this is also the
 /// interval between full reads of the ledger.
 const LEDGER_WATCH_TIMEOUT_MS: u64 = 5000;
@@ -24,7 +24,7 @@ const CALL_DEADLINE: Duration = Duration::from_secs(10);
 pub struct LedgerFollower<C> {
     coordinator: C,
     entry_cache: Arc<EntryCache>,
-    store: Arc<SentLogFile>,
+    store: Arc<SentMessageLogFile>,
     queues: Vec<Arc<ChannelQueue>>,
     clock: Clock,
     watch_ms: u64,
@@ -40,7 +40,7 @@ impl<C: Coordinator> LedgerFollower<C> {
     pub fn new(
         coordinator: C,
         entry_cache: Arc<EntryCache>,
-        store: Arc<SentLogFile>,
+        store: Arc<SentMessageLogFile>,
         queues: Vec<Arc<ChannelQueue>>,
         clock: Clock,
     ) -> Self {
@@ -95,7 +95,7 @@ impl<C: Coordinator> LedgerFollower<C> {
             BTreeSet::new()
         };
         let entries: Vec<LedgerEntry> = if self.needs_full_read {
-            with_timeout(0, "entries", self.coordinator.entries(SETTLED_ENTRIES_MAX)).await?
+            with_timeout(0, "entries", self.coordinator.entries(FINISHED_ENTRIES_MAX)).await?
         } else {
             page.changes
                 .into_iter()

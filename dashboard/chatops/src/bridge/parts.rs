@@ -5,9 +5,9 @@ use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
 use super::pending::{MessageSubject, QueueItem};
 use super::problems::ProblemsView;
 use super::queue::ChannelQueue;
-use super::sent_log::{SentLog, SentLogFile};
+use super::sent_log::{SentMessageLog, SentMessageLogFile};
 use picket_core::ids::EntryId;
-use picket_core::parts::{Part, PartHealth, PartState, PartStatesProvider};
+use picket_core::parts::{ComponentHealthProvider, Part, PartHealth, PartState};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl From<PartState> for ComponentHealthUpdate {
 /// one when it works again.
 #[must_use]
 pub fn due_component_messages(
-    previous: &SentLog,
+    previous: &SentMessageLog,
     update: &ComponentHealthUpdate,
 ) -> Vec<OutgoingMessage> {
     let is_broken = match update.state.standing {
@@ -54,7 +54,7 @@ pub fn due_component_messages(
 /// its health is unknown.
 #[must_use]
 pub fn due_health_messages(
-    previous: &SentLog,
+    previous: &SentMessageLog,
     id: &EntryId,
     is_broken: Option<bool>,
 ) -> Vec<OutgoingMessage> {
@@ -91,14 +91,14 @@ pub fn due_health_messages(
 /// Checks the components and the workloads, and queues the necessary messages.
 pub struct HealthNotifier {
     /// Returns the current state of the components.
-    pub parts: PartStatesProvider,
+    pub parts: ComponentHealthProvider,
     /// How long a problem of a component must last before it is reported, so that a restart causes
     /// no message.
     pub grace_period: Duration,
     /// Returns the workload problems to report.
     pub problems: ProblemsView,
     /// The log of messages sent about components and workloads. Ledger entries have a separate log.
-    pub store: Arc<SentLogFile>,
+    pub store: Arc<SentMessageLogFile>,
     pub queues: Vec<Arc<ChannelQueue>>,
 }
 

@@ -6,7 +6,7 @@ use super::decide::{
 };
 use super::parts::{ComponentHealthUpdate, due_component_messages};
 use super::problems::{ProblemUpdate, due_problem_messages};
-use super::sent_log::SentLog;
+use super::sent_log::SentMessageLog;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::time::Timestamp;
@@ -49,7 +49,7 @@ impl MessageSubject {
     /// Returns the messages that are still needed on all channels. `now` is the time on the mesh's
     /// clock.
     #[must_use]
-    pub fn due_messages(&self, sent_log: &SentLog, now: Timestamp) -> Vec<OutgoingMessage> {
+    pub fn due_messages(&self, sent_log: &SentMessageLog, now: Timestamp) -> Vec<OutgoingMessage> {
         match self {
             Self::Entry(entry) => due_entry_messages(sent_log, entry, now),
             Self::Gone(id) => due_messages_for_removed_entry(sent_log, id),

@@ -2,7 +2,7 @@
 
 use super::decide::OutgoingMessage;
 use super::parts::due_health_messages;
-use super::sent_log::SentLog;
+use super::sent_log::SentMessageLog;
 use picket_core::ids::{EntryId, IncidentId, ServiceId};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
@@ -47,6 +47,9 @@ impl From<WorkloadProblem> for ProblemUpdate {
 /// Returns the messages that are still needed for a problem: one when it starts, and one when it
 /// has ended.
 #[must_use]
-pub fn due_problem_messages(previous: &SentLog, update: &ProblemUpdate) -> Vec<OutgoingMessage> {
+pub fn due_problem_messages(
+    previous: &SentMessageLog,
+    update: &ProblemUpdate,
+) -> Vec<OutgoingMessage> {
     due_health_messages(previous, &update.id, Some(!update.problem.is_over))
 }

@@ -4,7 +4,7 @@
 use super::decide::{MessageKind, NotificationChannel};
 pub use super::pending::MessageSubject;
 use super::pending::{EnqueueOutcome, PendingItems, QueueItem};
-use crate::slack::client::PostRef;
+use crate::slack::client::PostedMessageRef;
 use picket_core::ids::EntryId;
 use picket_core::ports::{PortError, PortResult};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -23,8 +23,8 @@ pub trait ChannelSender: Send + Sync + 'static {
         kind: MessageKind,
         subject: &MessageSubject,
         stop_epoch: u64,
-        post: Option<&PostRef>,
-    ) -> impl Future<Output = PortResult<Option<PostRef>>> + Send;
+        post: Option<&PostedMessageRef>,
+    ) -> impl Future<Output = PortResult<Option<PostedMessageRef>>> + Send;
 }
 
 /// Maximum number of queued entries per channel.

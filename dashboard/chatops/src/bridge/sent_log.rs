@@ -6,7 +6,7 @@
 //! alert.
 
 use super::decide::{MessageKind, NotificationChannel, OutgoingMessage};
-use crate::slack::client::PostRef;
+use crate::slack::client::PostedMessageRef;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ports::{PortError, PortResult};
@@ -38,7 +38,7 @@ pub struct LastMessage {
     pub step: usize,
     /// Reference to the posted message, if the channel supports editing it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub post: Option<PostRef>,
+    pub post: Option<PostedMessageRef>,
 }
 
 /// An open PagerDuty alert about a ledger entry.
@@ -82,16 +82,16 @@ impl EntryMessages {
 /// no message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct SentLog {
+pub struct SentMessageLog {
     entries: BTreeMap<EntryId, EntryMessages>,
     noted: u64,
 }
 
-/// Maximum number of ledger entries in a [`SentLog`]. The coordinator has far fewer unfinished
+/// Maximum number of ledger entries in a [`SentMessageLog`]. The coordinator has far fewer unfinished
 /// ones.
 pub const ENTRIES_MAX: usize = 4096;
 
-impl SentLog {
+impl SentMessageLog {
     /// Returns the open messages about a ledger entry.
     #[must_use]
     pub fn messages_for(&self, id: &EntryId) -> Option<&EntryMessages> {
@@ -110,7 +110,7 @@ impl SentLog {
         &mut self,
         sent: &OutgoingMessage,
         looks: bool,
-        post: Option<PostRef>,
+        post: Option<PostedMessageRef>,
     ) -> Option<EntryId> {
         self.noted += 1;
         let noted = self.noted;
@@ -164,17 +164,17 @@ impl SentLog {
     }
 }
 
-/// A [`SentLog`] that is saved to a file after every change.
+/// A [`SentMessageLog`] that is saved to a file after every change.
 #[derive(Debug)]
-pub struct SentLogFile {
+pub struct SentMessageLogFile {
     path: PathBuf,
-    sent_log: Mutex<SentLog>,
+    sent_log: Mutex<SentMessageLog>,
 }
 
 /// Maximum size of the file, far more than [`ENTRIES_MAX`] entries need.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-impl SentLogFile {
+impl SentMessageLogFile {
     /// Opens the file, or starts with an empty record if it does not exist.
     ///
     /// # Errors
@@ -200,7 +200,7 @@ impl SentLogFile {
                 }
                 serde_json::from_slice(&bytes).map_err(|e| damaged(e.to_string()))?
             }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => SentLog::default(),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => SentMessageLog::default(),
             Err(error) => return Err(file_unavailable_error(&path, &error)),
         };
         Ok(Self {
@@ -210,7 +210,7 @@ impl SentLogFile {
     }
 
     /// Calls `at` with the in-memory log and returns its result.
-    pub fn read<R>(&self, at: impl FnOnce(&SentLog) -> R) -> R {
+    pub fn read<R>(&self, at: impl FnOnce(&SentMessageLog) -> R) -> R {
         at(&self.sent_log.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -219,7 +219,7 @@ impl SentLogFile {
     /// # Errors
     /// `Unavailable` if the file cannot be written. After a restart, messages sent
     /// since then are repeated.
-    pub fn update_and_save<R>(&self, edit: impl FnOnce(&mut SentLog) -> R) -> PortResult<R> {
+    pub fn update_and_save<R>(&self, edit: impl FnOnce(&mut SentMessageLog) -> R) -> PortResult<R> {
         let mut sent_log = self.sent_log.lock().unwrap_or_else(PoisonError::into_inner);
         let result = edit(&mut sent_log);
         // Write while holding the lock, so that an older state cannot overwrite a newer one.
@@ -235,12 +235,12 @@ impl SentLogFile {
     /// Records a message about an entry.
     ///
     /// # Errors
-    /// Same as [`SentLogFile::update_and_save`].
+    /// Same as [`SentMessageLogFile::update_and_save`].
     pub fn record(
         &self,
         sent: &OutgoingMessage,
         entry: Option<&LedgerEntry>,
-        post: Option<PostRef>,
+        post: Option<PostedMessageRef>,
     ) -> PortResult<()> {
         let looks = entry.is_some_and(|e| {
             super::decide::needs_operator(e)

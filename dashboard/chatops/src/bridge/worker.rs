@@ -4,7 +4,7 @@
 use super::decide::{MessageKind, OutgoingMessage};
 use super::pending::{MessageSubject, QueueItem};
 use super::queue::{ChannelQueue, ChannelSender};
-use super::sent_log::SentLogFile;
+use super::sent_log::SentMessageLogFile;
 use crate::retry::RetryLimits;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
@@ -19,9 +19,9 @@ pub struct ChannelWorker<D> {
     /// The queue to process.
     pub queue: Arc<ChannelQueue>,
     /// The recorded messages about ledger entries.
-    pub store: Arc<SentLogFile>,
+    pub store: Arc<SentMessageLogFile>,
     /// The recorded messages about components and workloads.
-    pub parts: Arc<SentLogFile>,
+    pub parts: Arc<SentMessageLogFile>,
     /// The mesh's clock, which a demo may speed up. Approval deadlines use it.
     pub clock: Clock,
     pub pauses: RetryDelays,
@@ -163,7 +163,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
             .find(|out| out.channel == self.queue.channel())
     }
 
-    fn sent_log_for(&self, subject: &MessageSubject) -> &SentLogFile {
+    fn sent_log_for(&self, subject: &MessageSubject) -> &SentMessageLogFile {
         if matches!(
             subject,
             MessageSubject::Part(_) | MessageSubject::Problem(_)
@@ -178,7 +178,7 @@ impl<D: ChannelSender> ChannelWorker<D> {
         &self,
         sent: &OutgoingMessage,
         subject: &MessageSubject,
-        post: Option<crate::slack::client::PostRef>,
+        post: Option<crate::slack::client::PostedMessageRef>,
     ) {
         let noted: PortResult<()> = self
             .sent_log_for(subject)

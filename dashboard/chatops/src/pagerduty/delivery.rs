@@ -5,7 +5,7 @@ use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::{RetryingHttpClient, parse_secure_url};
-use crate::slack::client::PostRef;
+use crate::slack::client::PostedMessageRef;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use picket_core::time::Clock;
@@ -63,8 +63,8 @@ impl ChannelSender for PagerDutyDelivery {
         kind: MessageKind,
         subject: &MessageSubject,
         _: u64,
-        _: Option<&PostRef>,
-    ) -> PortResult<Option<PostRef>> {
+        _: Option<&PostedMessageRef>,
+    ) -> PortResult<Option<PostedMessageRef>> {
         let what = "PagerDuty";
         let body = match (kind, subject) {
             (MessageKind::Raise, MessageSubject::Entry(entry)) => event::entry_trigger_event(

@@ -28,7 +28,7 @@ impl BotToken {
         match self {
             Self::Fixed(_) => None,
             Self::File(file) => file
-                .replacement_for_refused(refused.expose())
+                .replacement_for_refused_token(refused.expose())
                 .map(|token| Secret::new(&*token)),
         }
     }

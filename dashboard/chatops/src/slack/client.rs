@@ -15,7 +15,7 @@ use std::fmt;
 
 /// Identifies a posted message for updates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PostRef {
+pub struct PostedMessageRef {
     /// The channel id from Slack's response.
     pub channel: String,
     /// The message's timestamp, which is its id.
@@ -116,7 +116,7 @@ impl SlackClient {
     ///
     /// # Errors
     /// Same as [`RetryingHttpClient::post`]; also `Refused` if the Web API reports an error with status 200.
-    pub async fn post(&self, message: &SlackMessage) -> PortResult<Option<PostRef>> {
+    pub async fn post(&self, message: &SlackMessage) -> PortResult<Option<PostedMessageRef>> {
         match &self.transport {
             SlackTransport::Webhook(url) => {
                 let what = "Slack's incoming webhook";
@@ -134,7 +134,7 @@ impl SlackClient {
                 Ok(response
                     .channel
                     .zip(response.ts)
-                    .map(|(channel, ts)| PostRef { channel, ts }))
+                    .map(|(channel, ts)| PostedMessageRef { channel, ts }))
             }
         }
     }
@@ -143,7 +143,7 @@ impl SlackClient {
     ///
     /// # Errors
     /// Same as [`SlackClient::post`]; also `NotFound` if the message can no longer be updated.
-    pub async fn update(&self, post: &PostRef, message: &SlackMessage) -> PortResult<()> {
+    pub async fn update(&self, post: &PostedMessageRef, message: &SlackMessage) -> PortResult<()> {
         match &self.transport {
             SlackTransport::Webhook(_) => self.post(message).await.map(drop),
             SlackTransport::Bot { .. } => self
@@ -206,7 +206,7 @@ impl SlackClient {
     ///
     /// # Errors
     /// Same as [`RetryingHttpClient::post`].
-    pub async fn respond_to_press(&self, to: &ResponseUrl, body: &Value) -> PortResult<()> {
+    pub async fn respond_to_button_click(&self, to: &ResponseUrl, body: &Value) -> PortResult<()> {
         let what = "Slack's response_url";
         self.http
             .post(what, to.url(), None, body, |reply| {

@@ -1,7 +1,7 @@
 //! Sends notifications to Slack.
 
 use super::button::ButtonKey;
-use super::client::{PostRef, SlackClient};
+use super::client::{PostedMessageRef, SlackClient};
 use super::message::{self, MessageContext};
 use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
@@ -29,8 +29,8 @@ impl ChannelSender for SlackDelivery {
         kind: MessageKind,
         subject: &MessageSubject,
         stop_epoch: u64,
-        post: Option<&PostRef>,
-    ) -> PortResult<Option<PostRef>> {
+        post: Option<&PostedMessageRef>,
+    ) -> PortResult<Option<PostedMessageRef>> {
         let message = match subject {
             MessageSubject::Entry(entry) => {
                 let context = MessageContext {

@@ -39,14 +39,14 @@ pub enum PayloadError {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Interaction {
     /// A click on a button that approves or denies. The button's signature is not verified yet.
-    Press(Box<UnverifiedPress>),
+    Press(Box<UnverifiedButtonClick>),
     /// Another interaction that needs no response, such as the link to the dashboard.
     Other,
 }
 
 /// A Slack button click whose signed `value` has not been verified yet.
 #[derive(Clone, Debug, PartialEq)]
-pub struct UnverifiedPress {
+pub struct UnverifiedButtonClick {
     /// The account that clicked the button.
     pub user: SlackUser,
     /// The address for the response.
@@ -58,9 +58,9 @@ pub struct UnverifiedPress {
 }
 
 /// A click on a button that Picket signed and that has not expired. Only
-/// [`UnverifiedPress::verify`] creates values of this type.
+/// [`UnverifiedButtonClick::verify`] creates values of this type.
 #[derive(Clone, Debug, PartialEq)]
-pub struct VerifiedPress {
+pub struct VerifiedButtonClick {
     /// The account that clicked the button, as signed by Slack.
     pub user: SlackUser,
     pub verb: ButtonAction,
@@ -79,7 +79,7 @@ pub struct VerifiedPress {
     pub request_id: RequestId,
 }
 
-impl UnverifiedPress {
+impl UnverifiedButtonClick {
     #[must_use]
     pub const fn verb(&self) -> ButtonAction {
         self.verb
@@ -89,7 +89,11 @@ impl UnverifiedPress {
     ///
     /// # Errors
     /// Returns an error if the button was altered, was not signed with this key, or has expired.
-    pub fn verify(self, key: &ButtonKey, now: Timestamp) -> Result<VerifiedPress, ButtonError> {
+    pub fn verify(
+        self,
+        key: &ButtonKey,
+        now: Timestamp,
+    ) -> Result<VerifiedButtonClick, ButtonError> {
         let ApprovalRequest {
             entry,
             digest,
@@ -116,7 +120,7 @@ impl UnverifiedPress {
             pressed_at,
             ..
         } = self;
-        Ok(VerifiedPress {
+        Ok(VerifiedButtonClick {
             user,
             verb,
             entry,
@@ -219,7 +223,7 @@ pub fn parse_interaction(
         .ok_or_else(|| malformed("no action_ts"))?;
     let pressed_at =
         parse_timestamp(&action_ts).ok_or_else(|| malformed("action_ts is not a timestamp"))?;
-    Ok(Interaction::Press(Box::new(UnverifiedPress {
+    Ok(Interaction::Press(Box::new(UnverifiedButtonClick {
         user,
         response_url,
         verb,
@@ -289,13 +293,13 @@ mod tests {
             .into_bytes()
     }
 
-    fn read_with_field(pointer: &str, value: Value) -> Result<Interaction, PayloadError> {
+    fn parse_payload_with_field(pointer: &str, value: Value) -> Result<Interaction, PayloadError> {
         let mut altered = sample_payload();
         *altered.pointer_mut(pointer).unwrap() = value;
         parse_interaction(&encode_as_form(&altered), &allowed_source())
     }
 
-    fn valid_press() -> UnverifiedPress {
+    fn valid_button_click() -> UnverifiedButtonClick {
         match parse_interaction(&encode_as_form(&sample_payload()), &allowed_source()).unwrap() {
             Interaction::Press(press) => *press,
             Interaction::Other => panic!("not a button click"),
@@ -303,8 +307,8 @@ mod tests {
     }
 
     #[test]
-    fn parses_press() {
-        let press = valid_press()
+    fn parses_button_click() {
+        let press = valid_button_click()
             .verify(&test_button_key(), Timestamp(0))
             .unwrap();
         assert_eq!(
@@ -323,46 +327,48 @@ mod tests {
     }
 
     #[test]
-    fn request_id_identifies_press() {
-        let id = |press: UnverifiedPress| {
+    fn request_id_identifies_button_click() {
+        let id = |press: UnverifiedButtonClick| {
             press
                 .verify(&test_button_key(), Timestamp(0))
                 .unwrap()
                 .request_id
         };
-        assert_eq!(id(valid_press()), id(valid_press()));
+        assert_eq!(id(valid_button_click()), id(valid_button_click()));
         let Interaction::Press(later) =
-            read_with_field("/actions/0/action_ts", json!("1548426417.840181")).unwrap()
+            parse_payload_with_field("/actions/0/action_ts", json!("1548426417.840181")).unwrap()
         else {
             panic!()
         };
-        let Interaction::Press(other) = read_with_field("/user/id", json!("U2AB")).unwrap() else {
+        let Interaction::Press(other) =
+            parse_payload_with_field("/user/id", json!("U2AB")).unwrap()
+        else {
             panic!()
         };
-        assert_ne!(id(valid_press()), id(*later));
-        assert_ne!(id(valid_press()), id(*other));
+        assert_ne!(id(valid_button_click()), id(*later));
+        assert_ne!(id(valid_button_click()), id(*other));
     }
 
     #[test]
     fn classifies_other_payloads() {
         assert_eq!(
-            read_with_field("/actions/0/action_id", json!(OPEN_ACTION_ID)),
+            parse_payload_with_field("/actions/0/action_id", json!(OPEN_ACTION_ID)),
             Ok(Interaction::Other)
         );
         assert_eq!(
-            read_with_field("/type", json!("message_action")),
+            parse_payload_with_field("/type", json!("message_action")),
             Ok(Interaction::Other)
         );
         assert_eq!(
-            read_with_field("/team/id", json!("T2AB")),
+            parse_payload_with_field("/team/id", json!("T2AB")),
             Err(PayloadError::Foreign("workspace"))
         );
         assert_eq!(
-            read_with_field("/team", Value::Null),
+            parse_payload_with_field("/team", Value::Null),
             Err(PayloadError::Foreign("workspace"))
         );
         assert_eq!(
-            read_with_field("/api_app_id", json!("A2AB")),
+            parse_payload_with_field("/api_app_id", json!("A2AB")),
             Err(PayloadError::Foreign("app"))
         );
         for (pointer, value) in [
@@ -377,7 +383,7 @@ mod tests {
         ] {
             assert!(
                 matches!(
-                    read_with_field(pointer, value.clone()),
+                    parse_payload_with_field(pointer, value.clone()),
                     Err(PayloadError::Malformed(_))
                 ),
                 "{pointer} {value}"

@@ -2,9 +2,9 @@
 
 use super::button::{ButtonAction, ButtonKey};
 use super::client::SlackClient;
-use super::interaction::{AllowedSource, UnverifiedPress, VerifiedPress};
+use super::interaction::{AllowedSource, UnverifiedButtonClick, VerifiedButtonClick};
 use super::message::{self, MessageContext};
-use super::press_log::{PressLog, PressStatus};
+use super::press_log::{ButtonClickLog, ButtonClickStatus};
 use crate::answers::silence::AlertSilencer;
 use crate::approver::Approver;
 use crate::bridge::decide::MessageKind;
@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Verifies Slack button clicks, submits the decisions to the coordinator and responds in Slack.
-pub struct PressHandler<A> {
+pub struct ButtonClickHandler<A> {
     /// The app's signing secret.
     pub signing: Secret,
     /// Signs and verifies buttons.
@@ -48,21 +48,21 @@ pub struct PressHandler<A> {
     /// Retries of the call to the coordinator, all with the same request id.
     pub backoff: RetryLimits,
     /// Recent button clicks and decisions, for detecting duplicates.
-    pub answered: Mutex<PressLog>,
+    pub answered: Mutex<ButtonClickLog>,
     /// Limits the number of button clicks in progress.
-    pub presses: PressLimiter,
+    pub presses: ButtonClickLimiter,
     /// The proposed silences.
     pub silences: Arc<AlertSilencer>,
 }
 
 /// Limits the number of button clicks in progress.
 #[derive(Clone, Debug)]
-pub struct PressLimiter {
+pub struct ButtonClickLimiter {
     slots: Arc<Semaphore>,
     max: u32,
 }
 
-impl PressLimiter {
+impl ButtonClickLimiter {
     /// Allows `max` button clicks at a time, at least one.
     #[must_use]
     pub fn new(max: u32) -> Self {
@@ -99,7 +99,7 @@ pub const APPROVE_BACKOFF: RetryLimits = RetryLimits {
 
 /// How to respond in Slack to a button click.
 #[derive(Clone, Debug, PartialEq)]
-enum PressReply {
+enum ButtonClickReply {
     /// The coordinator accepted the decision.
     Done,
     /// Respond only to the person who clicked the button. Contains the label
@@ -109,10 +109,10 @@ enum PressReply {
     Silent,
 }
 
-impl<A: Approver> PressHandler<A> {
+impl<A: Approver> ButtonClickHandler<A> {
     /// Handles a button click and responds through its `response_url`. If Slack does not accept the
     /// response, an error is logged.
-    pub async fn handle(&self, unverified: UnverifiedPress) {
+    pub async fn handle(&self, unverified: UnverifiedButtonClick) {
         let (user, verb, to) = (
             unverified.user.clone(),
             unverified.verb(),
@@ -142,16 +142,16 @@ impl<A: Approver> PressHandler<A> {
                 self.confirm_silence(&person, &press).await
             }
             (Ok(person), Ok(press)) => match self.approve_or_deny(&person, &press).await {
-                PressReply::Done => ("done", Some(self.decision_message(&person, &press))),
-                PressReply::Ephemeral(result, text) => {
+                ButtonClickReply::Done => ("done", Some(self.decision_message(&person, &press))),
+                ButtonClickReply::Ephemeral(result, text) => {
                     (result, Some(message::ephemeral_response_body(&text)))
                 }
-                PressReply::Silent => ("repeat", None),
+                ButtonClickReply::Silent => ("repeat", None),
             },
         };
         metrics::counter!("picket_chatops_presses_total", "verb" => verb.as_str(), "result" => result).increment(1);
         if let Some(body) = body
-            && let Err(error) = self.client.respond_to_press(&to, &body).await
+            && let Err(error) = self.client.respond_to_button_click(&to, &body).await
         {
             tracing::error!(%error, result, "cannot send the result of a button click to Slack");
         }
@@ -162,7 +162,7 @@ impl<A: Approver> PressHandler<A> {
     async fn confirm_silence(
         &self,
         person: &ApproverName,
-        press: &VerifiedPress,
+        press: &VerifiedButtonClick,
     ) -> (&'static str, Option<Value>) {
         let incident = press.entry.as_str().into();
         match self
@@ -194,14 +194,21 @@ impl<A: Approver> PressHandler<A> {
         }
     }
 
-    async fn approve_or_deny(&self, person: &ApproverName, press: &VerifiedPress) -> PressReply {
-        let known = self.lock_press_log().record(press);
+    async fn approve_or_deny(
+        &self,
+        person: &ApproverName,
+        press: &VerifiedButtonClick,
+    ) -> ButtonClickReply {
+        let known = self.lock_click_log().record(press);
         match known {
-            PressStatus::Repeat => return PressReply::Silent,
-            PressStatus::Decided(by, verb) => {
-                return PressReply::Ephemeral("late", already_decided_text(verb, by.as_str()));
+            ButtonClickStatus::Repeat => return ButtonClickReply::Silent,
+            ButtonClickStatus::Decided(by, verb) => {
+                return ButtonClickReply::Ephemeral(
+                    "late",
+                    already_decided_text(verb, by.as_str()),
+                );
             }
-            PressStatus::New => {}
+            ButtonClickStatus::New => {}
         }
         let response = self.submit_decision(person, press).await;
         let (result, reply) = match response {
@@ -209,7 +216,10 @@ impl<A: Approver> PressHandler<A> {
                 let why: Vec<_> = violations.into_iter().map(|v| v.reason).collect();
                 (
                     "refused",
-                    PressReply::Ephemeral("refused", self.explain_refusal(press, &why.join("; "))),
+                    ButtonClickReply::Ephemeral(
+                        "refused",
+                        self.explain_refusal(press, &why.join("; ")),
+                    ),
                 )
             }
             // Two users must approve this entry. The request stays open for the second one.
@@ -217,22 +227,22 @@ impl<A: Approver> PressHandler<A> {
                 decision: Decision::AwaitingApproval,
                 ..
             }) => {
-                self.lock_press_log().remove_press(press);
+                self.lock_click_log().remove_click(press);
                 (
                     "first_of_two",
-                    PressReply::Ephemeral(
+                    ButtonClickReply::Ephemeral(
                         "first_of_two",
                         "Approval recorded. One more approval is needed.".to_owned(),
                     ),
                 )
             }
             Ok(_) => {
-                self.lock_press_log()
+                self.lock_click_log()
                     .record_decision(press, person.person());
-                ("done", PressReply::Done)
+                ("done", ButtonClickReply::Done)
             }
             Err(error) => {
-                self.lock_press_log().remove_press(press);
+                self.lock_click_log().remove_click(press);
                 let advice = match &error {
                     PortError::Refused { .. } | PortError::Damaged { .. } => {
                         "Pressing again will not help"
@@ -244,7 +254,7 @@ impl<A: Approver> PressHandler<A> {
                 };
                 (
                     "failed",
-                    PressReply::Ephemeral(
+                    ButtonClickReply::Ephemeral(
                         "failed",
                         format!("Your decision was not confirmed: {error}. {advice}."),
                     ),
@@ -260,7 +270,7 @@ impl<A: Approver> PressHandler<A> {
     async fn submit_decision(
         &self,
         person: &ApproverName,
-        press: &VerifiedPress,
+        press: &VerifiedButtonClick,
     ) -> PortResult<Answer> {
         let mut tried = 0;
         loop {
@@ -315,7 +325,7 @@ impl<A: Approver> PressHandler<A> {
     }
 
     /// Builds the message that replaces the approval request after the decision.
-    fn decision_message(&self, person: &ApproverName, press: &VerifiedPress) -> Value {
+    fn decision_message(&self, person: &ApproverName, press: &VerifiedButtonClick) -> Value {
         let now = (self.clock)();
         let Some(mut entry) = self.entry_cache.get(&press.entry) else {
             return message::decided_by_message(
@@ -353,8 +363,8 @@ impl<A: Approver> PressHandler<A> {
 
     /// Explains a refusal by the coordinator. If another person has already
     /// decided, it names that person.
-    fn explain_refusal(&self, press: &VerifiedPress, why: &str) -> String {
-        if let Some((by, verb)) = self.lock_press_log().decision_for(press) {
+    fn explain_refusal(&self, press: &VerifiedButtonClick, why: &str) -> String {
+        if let Some((by, verb)) = self.lock_click_log().decision_for(press) {
             return already_decided_text(verb, by.as_str());
         }
         if let Some(entry) = self.entry_cache.get(&press.entry)
@@ -376,7 +386,7 @@ impl<A: Approver> PressHandler<A> {
         format!("The coordinator refused: {why}.")
     }
 
-    fn lock_press_log(&self) -> std::sync::MutexGuard<'_, PressLog> {
+    fn lock_click_log(&self) -> std::sync::MutexGuard<'_, ButtonClickLog> {
         self.answered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,7 +2,7 @@
 //! click gets an immediate explanation. The coordinator still makes every decision.
 
 use super::button::ButtonAction;
-use super::interaction::VerifiedPress;
+use super::interaction::VerifiedButtonClick;
 use crate::people::PersonName;
 use picket_core::ids::{EntryId, RequestId};
 use picket_core::time::Timestamp;
@@ -17,7 +17,7 @@ type ApprovalRequestKey = (EntryId, Timestamp);
 
 /// Whether a button click is new, a duplicate, or for a request that is already decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PressStatus {
+pub enum ButtonClickStatus {
     /// The button click is new and must be submitted to the coordinator.
     New,
     /// The same button click was delivered before. The first delivery is answered or in progress.
@@ -28,23 +28,23 @@ pub enum PressStatus {
 
 /// Recent button clicks, grouped by approval request.
 #[derive(Debug, Default)]
-pub struct PressLog {
-    questions: BTreeMap<ApprovalRequestKey, ApprovalRequestPresses>,
+pub struct ButtonClickLog {
+    questions: BTreeMap<ApprovalRequestKey, ApprovalRequestClicks>,
     order: VecDeque<ApprovalRequestKey>,
 }
 
 #[derive(Debug, Default)]
-struct ApprovalRequestPresses {
+struct ApprovalRequestClicks {
     asked: Vec<RequestId>,
     decided: Option<(PersonName, ButtonAction)>,
 }
 
 /// Maximum number of remembered button clicks per approval request.
-const PRESSES_PER_REQUEST_MAX: usize = 64;
+const CLICKS_PER_APPROVAL_REQUEST_MAX: usize = 64;
 
-impl PressLog {
+impl ButtonClickLog {
     /// Records a button click.
-    pub fn record(&mut self, press: &VerifiedPress) -> PressStatus {
+    pub fn record(&mut self, press: &VerifiedButtonClick) -> ButtonClickStatus {
         let key = approval_request_key(press);
         if !self.questions.contains_key(&key) {
             if self.order.len() >= APPROVAL_REQUESTS_MAX
@@ -56,26 +56,26 @@ impl PressLog {
         }
         let question = self.questions.entry(key).or_default();
         if question.asked.contains(&press.request_id) {
-            return PressStatus::Repeat;
+            return ButtonClickStatus::Repeat;
         }
         if let Some((by, verb)) = &question.decided {
-            return PressStatus::Decided(by.clone(), *verb);
+            return ButtonClickStatus::Decided(by.clone(), *verb);
         }
-        if question.asked.len() < PRESSES_PER_REQUEST_MAX {
+        if question.asked.len() < CLICKS_PER_APPROVAL_REQUEST_MAX {
             question.asked.push(press.request_id.clone());
         }
-        PressStatus::New
+        ButtonClickStatus::New
     }
 
     /// Records that the coordinator accepted the decision.
-    pub fn record_decision(&mut self, press: &VerifiedPress, by: &PersonName) {
+    pub fn record_decision(&mut self, press: &VerifiedButtonClick, by: &PersonName) {
         if let Some(question) = self.questions.get_mut(&approval_request_key(press)) {
             question.decided = Some((by.clone(), press.verb));
         }
     }
 
     /// Removes a failed button click, so that the same delivery can be retried.
-    pub fn remove_press(&mut self, press: &VerifiedPress) {
+    pub fn remove_click(&mut self, press: &VerifiedButtonClick) {
         if let Some(question) = self.questions.get_mut(&approval_request_key(press)) {
             question.asked.retain(|id| *id != press.request_id);
         }
@@ -83,7 +83,7 @@ impl PressLog {
 
     /// Returns the user who approved or denied the request, and which of the two they did.
     #[must_use]
-    pub fn decision_for(&self, press: &VerifiedPress) -> Option<(PersonName, ButtonAction)> {
+    pub fn decision_for(&self, press: &VerifiedButtonClick) -> Option<(PersonName, ButtonAction)> {
         self.questions
             .get(&approval_request_key(press))?
             .decided
@@ -91,6 +91,6 @@ impl PressLog {
     }
 }
 
-fn approval_request_key(press: &VerifiedPress) -> ApprovalRequestKey {
+fn approval_request_key(press: &VerifiedButtonClick) -> ApprovalRequestKey {
     (press.entry.clone(), press.expires)
 }

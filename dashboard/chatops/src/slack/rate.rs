@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn sources_are_bounded() {
+    fn number_of_tracked_addresses_is_bounded() {
         let mut limit = RateLimit::new(1.0, 1.0, 2);
         for last in 0..100 {
             limit.allow([10, 0, 0, last].into(), u64::from(last));

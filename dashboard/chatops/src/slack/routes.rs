@@ -2,7 +2,7 @@
 //! validated and acknowledged at once, and the result is sent later to its `response_url`.
 
 use super::interaction::{self, Interaction};
-use super::press::PressHandler;
+use super::press::ButtonClickHandler;
 use super::rate::RateLimit;
 use super::signature::{self, BODY_BYTES_MAX};
 use crate::approver::Approver;
@@ -43,7 +43,7 @@ impl Default for RequestLimits {
 const CLIENT_ADDRESSES_MAX: usize = 4096;
 
 struct InteractionEndpoint<A> {
-    handler: Arc<PressHandler<A>>,
+    handler: Arc<ButtonClickHandler<A>>,
     rate: Mutex<RateLimit>,
     bounds: RequestLimits,
     since: Instant,
@@ -51,7 +51,7 @@ struct InteractionEndpoint<A> {
 
 /// Serves `POST /slack/interactions` and `GET /healthz`. The limit per address requires
 /// [`Router::into_make_service_with_connect_info`] with [`SocketAddr`].
-pub fn router<A: Approver>(handler: Arc<PressHandler<A>>, bounds: RequestLimits) -> Router {
+pub fn router<A: Approver>(handler: Arc<ButtonClickHandler<A>>, bounds: RequestLimits) -> Router {
     let endpoint = InteractionEndpoint {
         handler,
         rate: Mutex::new(RateLimit::new(

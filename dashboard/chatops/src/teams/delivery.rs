@@ -5,7 +5,7 @@ use crate::bridge::decide::{MessageKind, NotificationChannel};
 use crate::bridge::queue::{ChannelSender, MessageSubject};
 use crate::dashboard_link::DashboardLinks;
 use crate::http::{RetryingHttpClient, parse_secure_url};
-use crate::slack::client::PostRef;
+use crate::slack::client::PostedMessageRef;
 use crate::summary::MessageContent;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
@@ -51,8 +51,8 @@ impl ChannelSender for TeamsDelivery {
         kind: MessageKind,
         subject: &MessageSubject,
         _: u64,
-        _: Option<&PostRef>,
-    ) -> PortResult<Option<PostRef>> {
+        _: Option<&PostedMessageRef>,
+    ) -> PortResult<Option<PostedMessageRef>> {
         let what = "the Teams workflow";
         let body = match subject {
             MessageSubject::Entry(entry) => render_entry_card(

@@ -5,7 +5,7 @@ use super::mock::{MockServer, WAIT_TIMEOUT, eventually, http_with_short_backoff}
 use super::slack_shape::check_body;
 use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::alertmanager::{AlertLabels, AlertmanagerClient};
-use picket_chatops::answers::answer_log::AnswerLog;
+use picket_chatops::answers::answer_log::AlertReplyLog;
 use picket_chatops::answers::answerer::{DiagnosisNotifier, DiagnosisSender, NotifierIntervals};
 use picket_chatops::answers::finding::AlertDiagnosis;
 use picket_chatops::answers::grafana::GrafanaAnnotations;
@@ -90,7 +90,7 @@ pub fn incident_from_alert(cause: &str) -> IncidentRecord {
     serde_json::from_value(json!({ "incident": incident, "diagnosis": diagnosis })).unwrap()
 }
 
-fn sample_finding() -> AlertDiagnosis {
+fn sample_diagnosis() -> AlertDiagnosis {
     AlertDiagnosis::from_incident_record(&incident_from_alert("bad_deployment")).unwrap()
 }
 
@@ -103,7 +103,7 @@ fn slack_bot_client(mock: &MockServer) -> Arc<SlackClient> {
 
 #[test]
 fn alert_name_may_contain_a_colon() {
-    let mut finding = sample_finding();
+    let mut finding = sample_diagnosis();
     let anomaly = &mut finding.incident.anomalies[0];
     anomaly.alert = Some("Shop: cart is down".to_owned());
     anomaly.series = "Shop: cart is down: no pod is ready".to_owned();
@@ -113,7 +113,7 @@ fn alert_name_may_contain_a_colon() {
 #[test]
 fn diagnosis_requires_alert_and_verdict() {
     let mut record = incident_from_alert("bad_deployment");
-    assert_eq!(sample_finding().alert_names(), ["KubePodCrashLooping"]);
+    assert_eq!(sample_diagnosis().alert_names(), ["KubePodCrashLooping"]);
     record.incident.anomalies[0].detector = picket_core::anomaly::DetectorKind::Forecast;
     assert_eq!(AlertDiagnosis::from_incident_record(&record), None);
     let mut record = incident_from_alert("bad_deployment");
@@ -155,7 +155,8 @@ async fn annotates_once_despite_failures_and_restarts() {
         },
     };
     let start = || {
-        let answer_log = Arc::new(AnswerLog::open(folder.path().join("answered.json")).unwrap());
+        let answer_log =
+            Arc::new(AlertReplyLog::open(folder.path().join("answered.json")).unwrap());
         let notes = GrafanaAnnotations::new(http_with_short_backoff(), &settings).unwrap();
         tokio::spawn(DiagnosisNotifier::new(bus.clone(), notes, answer_log, pace).run())
     };
@@ -238,7 +239,7 @@ async fn replies_in_alert_thread() {
     );
     assert!(
         matches!(
-            replies.answer(&sample_finding()).await,
+            replies.answer(&sample_diagnosis()).await,
             Err(PortError::NotFound { .. })
         ),
         "a missing alert message should be `NotFound`, so that the reply is retried"
@@ -249,7 +250,7 @@ async fn replies_in_alert_thread() {
         None,
         &json!({ "ok": true, "messages": messages }).to_string(),
     );
-    replies.answer(&sample_finding()).await.unwrap();
+    replies.answer(&sample_diagnosis()).await.unwrap();
     let reply = mock.requests_to("/api/chat.postMessage").remove(0);
     check_body(&reply.body);
     assert_eq!(
@@ -387,7 +388,7 @@ async fn silences_only_confirmed_alerts() {
         dashboard: DashboardLinks::default(),
         clock: Arc::new(wall_clock),
     };
-    proposals.answer(&sample_finding()).await.unwrap();
+    proposals.answer(&sample_diagnosis()).await.unwrap();
     check_body(&mock.requests_to("/api/chat.postMessage").remove(0).body);
     let published = || async {
         serde_json::from_slice::<SilenceProposal>(

@@ -12,12 +12,12 @@ use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
 use picket_chatops::bridge::entry_cache::EntryCache;
 use picket_chatops::bridge::follow::LedgerFollower;
 use picket_chatops::bridge::queue::{ChannelQueue, ChannelSender, MessageSubject};
-use picket_chatops::bridge::sent_log::SentLogFile;
+use picket_chatops::bridge::sent_log::SentMessageLogFile;
 use picket_chatops::bridge::worker::{ChannelWorker, RetryDelays};
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
-use picket_chatops::slack::client::PostRef;
+use picket_chatops::slack::client::PostedMessageRef;
 use picket_chatops::slack::signature::sign;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::ledger::EntryState as S;
@@ -215,7 +215,7 @@ async fn restart_neither_repeats_nor_misses_messages() {
     // A message is recorded only after its response has arrived.
     let told = folder.path().join("state/told.json");
     eventually("all is noted", || {
-        SentLogFile::open(&told).is_ok_and(|s| {
+        SentMessageLogFile::open(&told).is_ok_and(|s| {
             s.read(|sent_log| {
                 ["act-1", "act-2", "act-3"].iter().all(|id| {
                     sent_log.messages_for(&(*id).into()).is_some_and(|e| {
@@ -315,7 +315,7 @@ async fn defers_approval_requests_until_stop_ends() {
         MockServer::start().await,
         ScriptedLedger::new(),
     );
-    let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
+    let store = Arc::new(SentMessageLogFile::open(folder.path().join("told.json")).unwrap());
     let queue = Arc::new(ChannelQueue::new(NotificationChannel::Slack, 8));
     let mut follower = LedgerFollower::new(
         ledger.clone(),
@@ -342,7 +342,7 @@ async fn defers_approval_requests_until_stop_ends() {
 #[tokio::test]
 async fn ignores_stale_change() {
     let (folder, ledger) = (tempfile::tempdir().unwrap(), ScriptedLedger::new());
-    let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
+    let store = Arc::new(SentMessageLogFile::open(folder.path().join("told.json")).unwrap());
     let queue = Arc::new(ChannelQueue::new(NotificationChannel::Slack, 8));
     let entry_cache = Arc::new(EntryCache::default());
     let mut follower = LedgerFollower::new(
@@ -381,8 +381,8 @@ impl ChannelSender for FakeChannel {
         kind: MessageKind,
         subject: &MessageSubject,
         _: u64,
-        _: Option<&PostRef>,
-    ) -> PortResult<Option<PostRef>> {
+        _: Option<&PostedMessageRef>,
+    ) -> PortResult<Option<PostedMessageRef>> {
         if let Some(error) = self.fails.lock().unwrap().pop() {
             return Err(error);
         }
@@ -390,7 +390,7 @@ impl ChannelSender for FakeChannel {
             .lock()
             .unwrap()
             .push((kind, subject.id().to_string()));
-        Ok(Some(PostRef {
+        Ok(Some(PostedMessageRef {
             channel: "C".into(),
             ts: "1".into(),
         }))
@@ -414,7 +414,7 @@ impl BridgeFixture {
             ScriptedLedger::new(),
             FakeChannel::default(),
         );
-        let store = Arc::new(SentLogFile::open(folder.path().join("told.json")).unwrap());
+        let store = Arc::new(SentMessageLogFile::open(folder.path().join("told.json")).unwrap());
         let queue = Arc::new(ChannelQueue::new(NotificationChannel::Slack, max));
         let now = Arc::new(AtomicI64::new(START_TIME.0));
         let clock: picket_core::time::Clock = {
@@ -437,7 +437,7 @@ impl BridgeFixture {
             },
             refused: Duration::from_millis(10),
         };
-        let parts = Arc::new(SentLogFile::open(folder.path().join("parts.json")).unwrap());
+        let parts = Arc::new(SentMessageLogFile::open(folder.path().join("parts.json")).unwrap());
         let worker = ChannelWorker {
             deliver: channel.clone(),
             queue: queue.clone(),

@@ -11,7 +11,7 @@ use picket_chatops::http::RetryingHttpClient;
 use picket_chatops::pagerduty::delivery::PagerDutyDelivery;
 use picket_chatops::retry::RetryLimits;
 use picket_chatops::slack::button::ButtonKey;
-use picket_chatops::slack::client::{PostRef, SlackClient, SlackTransport};
+use picket_chatops::slack::client::{PostedMessageRef, SlackClient, SlackTransport};
 use picket_chatops::slack::delivery::SlackDelivery;
 use picket_chatops::teams::delivery::TeamsDelivery;
 use picket_core::coordination::LedgerEntry;
@@ -151,7 +151,7 @@ async fn reposts_deleted_message() {
         None,
         r#"{"ok":false,"error":"message_not_found"}"#,
     );
-    let old = PostRef {
+    let old = PostedMessageRef {
         channel: "C1AB".into(),
         ts: "1.1".into(),
     };

@@ -7,7 +7,7 @@ use picket_chatops::bridge::decide::{
     MessageKind, NotificationChannel, OutgoingMessage, due_entry_messages,
     due_messages_for_removed_entry,
 };
-use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentLog, SentLogFile};
+use picket_chatops::bridge::sent_log::{ENTRIES_MAX, SentMessageLog, SentMessageLogFile};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState as S, LedgerEvent, next_state};
@@ -20,8 +20,8 @@ fn is_paging(entry: &LedgerEntry) -> bool {
 }
 
 /// Records all messages that are due, and returns them.
-fn send_due(
-    sent_log: &mut SentLog,
+fn send_due_messages(
+    sent_log: &mut SentMessageLog,
     entry: &LedgerEntry,
 ) -> Vec<(NotificationChannel, MessageKind)> {
     let mut sent = Vec::new();
@@ -53,14 +53,20 @@ fn messages_per_state(
     first: LedgerEntry,
     states: &[S],
 ) -> Vec<Vec<MessageKind>> {
-    let mut sent_log = SentLog::default();
+    let mut sent_log = SentMessageLog::default();
     let mut entry = first;
-    let mut all = vec![messages_on(&send_due(&mut sent_log, &entry), channel)];
+    let mut all = vec![messages_on(
+        &send_due_messages(&mut sent_log, &entry),
+        channel,
+    )];
     for to in states {
         entry = move_to(entry, *to);
-        all.push(messages_on(&send_due(&mut sent_log, &entry), channel));
+        all.push(messages_on(
+            &send_due_messages(&mut sent_log, &entry),
+            channel,
+        ));
         assert!(
-            send_due(&mut sent_log, &entry).is_empty(),
+            send_due_messages(&mut sent_log, &entry).is_empty(),
             "a message was repeated"
         );
     }
@@ -121,14 +127,17 @@ fn asks_again_for_second_approval() {
         ]
     );
     // The bridge also asks again if it missed the state between the two requests.
-    let mut sent_log = SentLog::default();
-    send_due(&mut sent_log, &entry_awaiting_approval("a"));
+    let mut sent_log = SentMessageLog::default();
+    send_due_messages(&mut sent_log, &entry_awaiting_approval("a"));
     let again = move_through(
         entry_awaiting_approval("a"),
         &[S::Approved, S::Queued, S::AwaitingApproval],
     );
     assert_eq!(
-        messages_on(&send_due(&mut sent_log, &again), NotificationChannel::Slack),
+        messages_on(
+            &send_due_messages(&mut sent_log, &again),
+            NotificationChannel::Slack
+        ),
         [MessageKind::AskedAgain, MessageKind::Ask]
     );
 }
@@ -159,8 +168,8 @@ fn pages_on_each_failure() {
         ]
     );
     // The buttons of an approval request are removed even if the bridge missed the decision.
-    let mut sent_log = SentLog::default();
-    send_due(
+    let mut sent_log = SentMessageLog::default();
+    send_due_messages(
         &mut sent_log,
         &with_low_severity(entry_awaiting_approval("a")),
     );
@@ -169,7 +178,10 @@ fn pages_on_each_failure() {
         &states[..4],
     );
     assert_eq!(
-        messages_on(&send_due(&mut sent_log, &lost), NotificationChannel::Slack),
+        messages_on(
+            &send_due_messages(&mut sent_log, &lost),
+            NotificationChannel::Slack
+        ),
         [MessageKind::Answered, MessageKind::Page]
     );
 }
@@ -177,11 +189,14 @@ fn pages_on_each_failure() {
 #[test]
 fn sends_nothing_if_no_operator_is_needed() {
     let quiet = with_low_severity(move_to(entry_awaiting_approval("a"), S::Permitted));
-    assert_eq!(send_due(&mut SentLog::default(), &quiet), []);
+    assert_eq!(
+        send_due_messages(&mut SentMessageLog::default(), &quiet),
+        []
+    );
     for state in S::ALL.into_iter().filter(|s| s.is_terminal()) {
         assert_eq!(
-            send_due(
-                &mut SentLog::default(),
+            send_due_messages(
+                &mut SentMessageLog::default(),
                 &move_to(entry_awaiting_approval("a"), state)
             ),
             [],
@@ -190,7 +205,7 @@ fn sends_nothing_if_no_operator_is_needed() {
     }
     // No approval request is sent after its deadline.
     let late = due_entry_messages(
-        &SentLog::default(),
+        &SentMessageLog::default(),
         &with_low_severity(entry_awaiting_approval("a")),
         START_TIME.plus_ms(APPROVAL_TTL_MS),
     );
@@ -213,10 +228,10 @@ fn late_regression_pages_until_resolved() {
         paging: true,
         ..settled.clone()
     };
-    let mut sent_log = SentLog::default();
-    assert_eq!(send_due(&mut sent_log, &settled), []);
+    let mut sent_log = SentMessageLog::default();
+    assert_eq!(send_due_messages(&mut sent_log, &settled), []);
     assert_eq!(
-        send_due(&mut sent_log, &harmful),
+        send_due_messages(&mut sent_log, &harmful),
         [
             (NotificationChannel::Slack, MessageKind::Page),
             (NotificationChannel::Teams, MessageKind::Page),
@@ -224,12 +239,12 @@ fn late_regression_pages_until_resolved() {
         ]
     );
     assert_eq!(
-        send_due(&mut sent_log, &harmful),
+        send_due_messages(&mut sent_log, &harmful),
         [],
         "the page should be sent only once"
     );
     assert_eq!(
-        send_due(&mut sent_log, &settled),
+        send_due_messages(&mut sent_log, &settled),
         [
             (NotificationChannel::Slack, MessageKind::Over),
             (NotificationChannel::Teams, MessageKind::Over),
@@ -324,7 +339,7 @@ fn alerts_by_severity_but_not_for_undo() {
         };
         assert_eq!(
             messages_on(
-                &send_due(&mut SentLog::default(), &entry),
+                &send_due_messages(&mut SentMessageLog::default(), &entry),
                 NotificationChannel::PagerDuty
             )
             .len(),
@@ -336,13 +351,16 @@ fn alerts_by_severity_but_not_for_undo() {
         parent: Some("a".into()),
         ..move_to(entry_awaiting_approval("b"), S::Permitted)
     };
-    assert_eq!(send_due(&mut SentLog::default(), &child), []);
+    assert_eq!(
+        send_due_messages(&mut SentMessageLog::default(), &child),
+        []
+    );
 }
 
 #[test]
 fn closes_removed_entry_on_all_channels() {
-    let mut sent_log = SentLog::default();
-    send_due(&mut sent_log, &entry_awaiting_approval("a"));
+    let mut sent_log = SentMessageLog::default();
+    send_due_messages(&mut sent_log, &entry_awaiting_approval("a"));
     let says: Vec<_> = due_messages_for_removed_entry(&sent_log, &"a".into())
         .into_iter()
         .map(|out| (out.channel, out.kind))
@@ -371,13 +389,13 @@ fn closes_removed_entry_on_all_channels() {
 fn sent_messages_survive_restart() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("told.json");
-    let store = SentLogFile::open(&path).unwrap();
+    let store = SentMessageLogFile::open(&path).unwrap();
     let entry = entry_awaiting_approval("a");
     for out in store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME)) {
         store.record(&out, Some(&entry), None).unwrap();
     }
     drop(store);
-    let store = SentLogFile::open(&path).unwrap();
+    let store = SentMessageLogFile::open(&path).unwrap();
     assert_eq!(
         store.read(|sent_log| due_entry_messages(sent_log, &entry, START_TIME)),
         []
@@ -393,7 +411,7 @@ fn sent_messages_survive_restart() {
         .collect();
     assert_eq!(left, [NotificationChannel::Teams]);
     std::fs::write(&path, b"{\"entries\":7}").unwrap();
-    let Err(PortError::Damaged { why, .. }) = SentLogFile::open(&path) else {
+    let Err(PortError::Damaged { why, .. }) = SentMessageLogFile::open(&path) else {
         panic!("it must be refused")
     };
     assert!(why.contains("move it away"), "{why}");
@@ -401,7 +419,7 @@ fn sent_messages_survive_restart() {
 
 #[test]
 fn full_sent_log_evicts_oldest_entry() {
-    let mut sent_log = SentLog::default();
+    let mut sent_log = SentMessageLog::default();
     let out = |n: usize| OutgoingMessage {
         channel: NotificationChannel::Slack,
         kind: MessageKind::Ask,
@@ -424,23 +442,23 @@ proptest! {
     #[test]
     fn any_history_is_reported_and_closed(events in proptest::collection::vec(0usize..19, 0..40), missed in proptest::collection::vec(any::<bool>(), 40), severity in 1u8..=4) {
         let mut entry = LedgerEntry { severity: Severity::try_from(severity).unwrap(), ..entry_awaiting_approval("a") };
-        let mut sent_log = SentLog::default();
-        send_due(&mut sent_log, &entry);
+        let mut sent_log = SentMessageLog::default();
+        send_due_messages(&mut sent_log, &entry);
         for (n, event) in events.into_iter().enumerate() {
             let Ok(to) = next_state(entry.state, LedgerEvent::ALL[event]) else { continue };
             entry = move_to(entry, to);
             if missed[n] {
                 continue;
             }
-            let sent = messages_on(&send_due(&mut sent_log, &entry), NotificationChannel::Slack);
+            let sent = messages_on(&send_due_messages(&mut sent_log, &entry), NotificationChannel::Slack);
             prop_assert_eq!(sent.contains(&MessageKind::Ask), to == S::AwaitingApproval);
             prop_assert_eq!(sent.contains(&MessageKind::Page), is_paging(&entry));
-            prop_assert!(send_due(&mut sent_log, &entry).is_empty());
+            prop_assert!(send_due_messages(&mut sent_log, &entry).is_empty());
         }
         if !entry.state.is_terminal() {
             entry = move_to(entry, S::Settled);
         }
-        send_due(&mut sent_log, &entry);
+        send_due_messages(&mut sent_log, &entry);
         prop_assert_eq!(sent_log.ids().count(), 0);
     }
 }

@@ -52,7 +52,7 @@ fn slack_body(kind: MessageKind, entry: &LedgerEntry) -> Value {
 }
 
 #[test]
-fn approval_request_contains_all_facts() {
+fn approval_request_contains_all_details() {
     let entry = entry_awaiting_approval("act-7");
     let body = slack_body(MessageKind::Ask, &entry);
     check_body(&body);
@@ -332,7 +332,7 @@ pub fn check_card(body: &Value) {
 }
 
 #[test]
-fn card_has_facts_and_dashboard_link() {
+fn card_has_details_and_dashboard_link() {
     let entry = entry_awaiting_approval("act-7");
     let body = render_entry_card(
         &MessageContent::for_entry(MessageKind::Ask, &entry, START_TIME),

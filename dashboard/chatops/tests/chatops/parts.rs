@@ -8,11 +8,11 @@ use super::mock::{MockServer, eventually};
 use super::slack_shape::{all_text, check_body};
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::NotificationChannel;
-use picket_chatops::bridge::sent_log::{EntryMessages, SentLogFile};
+use picket_chatops::bridge::sent_log::{EntryMessages, SentMessageLogFile};
 use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_core::ids::AgentKind;
 use picket_core::parts::{FailureStreak, Part, PartHealth, PartState};
-use picket_core::ports::{PortError, WorkReporter};
+use picket_core::ports::{HealthReporter, PortError};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -40,7 +40,7 @@ fn sre_agent_state(standing: PartHealth) -> PartState {
 #[derive(Default)]
 struct LastOutcome(Mutex<Option<Result<(), PortError>>>);
 
-impl WorkReporter for LastOutcome {
+impl HealthReporter for LastOutcome {
     fn record_step(&self, outcome: Result<(), &PortError>) {
         *self.0.lock().unwrap() = Some(outcome.map_err(Clone::clone));
     }
@@ -127,7 +127,7 @@ async fn reports_silent_component_once_then_resolves() {
                 && sent_log.last_message(NotificationChannel::Teams).is_some()
                 && sent_log.alarm.is_some()
         };
-        SentLogFile::open(&noted).is_ok_and(|store| {
+        SentMessageLogFile::open(&noted).is_ok_and(|store| {
             store.read(|sent_log| {
                 sent_log
                     .messages_for(&"part-agent-sre".into())

@@ -19,8 +19,8 @@ use picket_chatops::slack::button::ButtonKey;
 use picket_chatops::slack::client::{SlackClient, SlackTransport};
 use picket_chatops::slack::interaction::AllowedSource;
 use picket_chatops::slack::message::{MessageContext, entry_message};
-use picket_chatops::slack::press::{PressHandler, PressLimiter};
-use picket_chatops::slack::press_log::PressLog;
+use picket_chatops::slack::press::{ButtonClickHandler, ButtonClickLimiter};
+use picket_chatops::slack::press_log::ButtonClickLog;
 use picket_chatops::slack::response_url::ResponseOrigin;
 use picket_chatops::slack::routes::{RequestLimits, router};
 use picket_chatops::slack::signature::sign;
@@ -91,7 +91,7 @@ impl ButtonServerFixture {
             http_with_short_backoff(),
             SlackTransport::webhook(&Secret::new(slack.url("/hook"))).unwrap(),
         );
-        let handler = PressHandler {
+        let handler = ButtonClickHandler {
             signing: Secret::new(SIGNING_SECRET),
             key: key.clone(),
             directory: PeopleDirectory::new([
@@ -119,8 +119,8 @@ impl ButtonServerFixture {
                 cap_ms: 20,
                 attempts: 3,
             },
-            answered: PressLog::default().into(),
-            presses: PressLimiter::new(presses),
+            answered: ButtonClickLog::default().into(),
+            presses: ButtonClickLimiter::new(presses),
             silences: empty_silences(),
         };
         let dashboard = DashboardLinks::default();
@@ -207,16 +207,16 @@ impl ButtonServerFixture {
             .unwrap()
     }
 
-    async fn send_button_press(&self, payload: &Value) -> u16 {
+    async fn send_button_click(&self, payload: &Value) -> u16 {
         let (body, timestamp) = (encode_as_form(payload), self.timestamp());
         let signature = sign(&Secret::new(SIGNING_SECRET), &timestamp, &body);
         self.send_interaction(body, &timestamp, &signature).await
     }
 
     /// Clicks a button and waits for the response.
-    async fn press_and_wait(&self, user: &str, action: &str, ts: &str) -> RecordedRequest {
+    async fn click_and_wait(&self, user: &str, action: &str, ts: &str) -> RecordedRequest {
         assert_eq!(
-            self.send_button_press(&self.payload(user, action, ts))
+            self.send_button_click(&self.payload(user, action, ts))
                 .await,
             200
         );
@@ -255,7 +255,7 @@ fn assert_ephemeral(sent: &RecordedRequest, needed: &str) {
 async fn approves_as_mapped_person_and_removes_buttons() {
     let fixture = ButtonServerFixture::new().await;
     let sent = fixture
-        .press_and_wait("U1KIM", "picket_approve", "1760000000.000100")
+        .click_and_wait("U1KIM", "picket_approve", "1760000000.000100")
         .await;
     let commands = fixture.ledger.commands();
     let [(who, _, command)] = commands.as_slice() else {
@@ -288,7 +288,7 @@ async fn approves_as_mapped_person_and_removes_buttons() {
 async fn denies_as_mapped_person() {
     let fixture = ButtonServerFixture::new().await;
     let sent = fixture
-        .press_and_wait("U2LEE", "picket_deny", "1760000000.000100")
+        .click_and_wait("U2LEE", "picket_deny", "1760000000.000100")
         .await;
     assert_eq!(fixture.ledger.entry("act-7").state, EntryState::Denied);
     assert!(
@@ -301,20 +301,20 @@ async fn denies_as_mapped_person() {
 }
 
 #[tokio::test]
-async fn second_press_names_first_approver() {
+async fn second_click_names_first_approver() {
     let fixture = ButtonServerFixture::new().await;
     fixture
-        .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+        .click_and_wait("U1KIM", "picket_approve", "1760000000.000101")
         .await;
     assert_ephemeral(
         &fixture
-            .press_and_wait("U2LEE", "picket_deny", "1760000000.000102")
+            .click_and_wait("U2LEE", "picket_deny", "1760000000.000102")
             .await,
         "Already decided by kim: approved",
     );
     assert_ephemeral(
         &fixture
-            .press_and_wait("U1KIM", "picket_approve", "1760000000.000103")
+            .click_and_wait("U1KIM", "picket_approve", "1760000000.000103")
             .await,
         "Already decided by kim: approved",
     );
@@ -328,7 +328,7 @@ async fn keeps_buttons_for_second_approver() {
     fixture.ledger.require_two_approvers();
     assert_ephemeral(
         &fixture
-            .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+            .click_and_wait("U1KIM", "picket_approve", "1760000000.000101")
             .await,
         "One more approval is needed",
     );
@@ -337,7 +337,7 @@ async fn keeps_buttons_for_second_approver() {
         EntryState::AwaitingApproval
     );
     fixture
-        .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
+        .click_and_wait("U2LEE", "picket_approve", "1760000000.000102")
         .await;
     let entry = fixture.ledger.entry("act-7");
     assert_eq!(
@@ -353,13 +353,13 @@ async fn deduplicates_deliveries() {
     let payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
     fixture.ledger.set_commands_blocked(true);
     for _ in 0..3 {
-        assert_eq!(fixture.send_button_press(&payload).await, 200);
+        assert_eq!(fixture.send_button_click(&payload).await, 200);
     }
     fixture.ledger.set_commands_blocked(false);
     fixture.wait_for_response("1760000000.000101").await;
     // After another click has been handled, the repeated deliveries must have been handled too.
     fixture
-        .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
+        .click_and_wait("U2LEE", "picket_approve", "1760000000.000102")
         .await;
     assert_eq!(fixture.ledger.commands().len(), 1);
     assert_eq!(
@@ -382,21 +382,21 @@ async fn names_person_who_decided_elsewhere() {
     // the coordinator's message.
     assert_ephemeral(
         &fixture
-            .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+            .click_and_wait("U1KIM", "picket_approve", "1760000000.000101")
             .await,
         "act-7 is Approved, not AwaitingApproval",
     );
     fixture.entry_cache.record(&fixture.ledger.entry("act-7"));
     assert_ephemeral(
         &fixture
-            .press_and_wait("U2LEE", "picket_deny", "1760000000.000102")
+            .click_and_wait("U2LEE", "picket_deny", "1760000000.000102")
             .await,
         "Already decided by human:max: approved",
     );
 }
 
 #[tokio::test]
-async fn handles_press_for_uncached_entry() {
+async fn handles_click_for_uncached_entry() {
     let fixture = ButtonServerFixture::new().await;
     let unknown = LedgerEntry {
         id: EntryId::from("act-8"),
@@ -419,7 +419,7 @@ async fn handles_press_for_uncached_entry() {
     );
     let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000101");
     payload["actions"][0]["value"] = json!(find_button_value(&blocks, "picket_approve").unwrap());
-    assert_eq!(fixture.send_button_press(&payload).await, 200);
+    assert_eq!(fixture.send_button_click(&payload).await, 200);
     let sent = fixture.wait_for_response("1760000000.000101").await;
     check_body(&sent.body);
     assert!(all_text(&sent.body).contains("Approved: act-8"), "{sent:?}");
@@ -430,7 +430,7 @@ async fn acknowledges_link_button_and_serves_health() {
     let fixture = ButtonServerFixture::new().await;
     let mut payload = fixture.payload("U3VIEW", "picket_approve", "1760000000.000101");
     payload["actions"][0]["action_id"] = json!("picket_open");
-    assert_eq!(fixture.send_button_press(&payload).await, 200);
+    assert_eq!(fixture.send_button_click(&payload).await, 200);
     let health = fixture
         .http
         .get(format!("http://{}/healthz", fixture.address))

@@ -11,7 +11,7 @@ use picket_chatops::answers::settings::SilenceSettings;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::people::ChatRole;
 use picket_chatops::retry::RetryLimits;
-use picket_chatops::service::{AnswerContext, ChatOps, ServiceClocks};
+use picket_chatops::service::{AlertReplyContext, ChatOps, ServiceClocks};
 use picket_chatops::settings::{ChatOpsSettings, PersonSettings};
 use picket_chatops::slack::signature::sign;
 use picket_core::ids::Principal;
@@ -30,7 +30,7 @@ fn reject_signature(_: &[u8], _: &str) -> Result<Principal, String> {
 }
 
 /// Clicks the button as Slack reports it, and returns what the person then sees.
-async fn press_button(
+async fn click_button(
     address: SocketAddr,
     slack: &MockServer,
     user: &str,
@@ -122,7 +122,7 @@ async fn button_silences_alerts() {
             attempts: 100,
         },
     };
-    let chat = chat.with_alert_replies(AnswerContext {
+    let chat = chat.with_alert_replies(AlertReplyContext {
         bus: bus.clone(),
         service_of: Arc::new(service_for_alert),
         signer_of: Arc::new(reject_signature),
@@ -147,12 +147,12 @@ async fn button_silences_alerts() {
     );
     let value = find_button_value(&question.body["blocks"], "picket_silence").unwrap();
 
-    let refused = press_button(address, &slack, "U3VIEW", &value, "1760000000.000101").await;
+    let refused = click_button(address, &slack, "U3VIEW", &value, "1760000000.000101").await;
     assert!(
         all_text(&refused.body).contains("ann cannot approve or deny"),
         "{refused:?}"
     );
-    let forged = press_button(
+    let forged = click_button(
         address,
         &slack,
         "U1KIM",
@@ -163,7 +163,7 @@ async fn button_silences_alerts() {
     assert!(all_text(&forged.body).contains("was altered"), "{forged:?}");
     assert_eq!(server.get("/api/v2/silences").await.unwrap(), json!([]));
 
-    let answer = press_button(address, &slack, "U1KIM", &value, "1760000000.000103").await;
+    let answer = click_button(address, &slack, "U1KIM", &value, "1760000000.000103").await;
     check_body(&answer.body);
     assert_eq!(
         (
@@ -192,7 +192,7 @@ async fn button_silences_alerts() {
         .map(|alert| &alert["labels"]["pod"])
         .collect();
     assert_eq!(pods, ["cart-1"]);
-    let late = press_button(address, &slack, "U1KIM", &value, "1760000000.000104").await;
+    let late = click_button(address, &slack, "U1KIM", &value, "1760000000.000104").await;
     assert!(
         all_text(&late.body).contains("human:kim has already confirmed this silence"),
         "{late:?}"

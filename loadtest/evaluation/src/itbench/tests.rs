@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// Ground truth nested under `spec`. The root cause is a pod that is not ready and has an alias.
 /// Other services show symptoms too.
-const NOT_READY_TRUTH: &str = r"
+const UNREADY_POD_GROUND_TRUTH: &str = r"
 kind: GroundTruth
 spec:
   alerts:
@@ -28,7 +28,7 @@ spec:
 
 /// Ground truth at the top level of the file. The root cause is a feature flag, and one alert is
 /// about the object that injects the fault.
-const FEATURE_FLAG_TRUTH: &str = r"
+const FEATURE_FLAG_GROUND_TRUTH: &str = r"
 alerts:
   - {id: HighRequestErrorRate, group_id: payment-service-1}
   - {id: HighRequestErrorRate, group_id: chaos}
@@ -43,7 +43,7 @@ groups:
 ";
 
 /// Another application, with only an alert that Picket does not know.
-const OTHER_APPLICATION_TRUTH: &str = r"
+const OTHER_APPLICATION_GROUND_TRUTH: &str = r"
 alerts:
   - {id: HighKafkaConsumerLag, group_id: cart}
 groups:
@@ -55,9 +55,9 @@ fn write_dataset(home: &Path) {
         std::fs::create_dir_all(home.join(folder)).unwrap();
     }
     for (name, text) in [
-        ("a", NOT_READY_TRUTH),
-        ("b", FEATURE_FLAG_TRUTH),
-        ("c", OTHER_APPLICATION_TRUTH),
+        ("a", UNREADY_POD_GROUND_TRUTH),
+        ("b", FEATURE_FLAG_GROUND_TRUTH),
+        ("c", OTHER_APPLICATION_GROUND_TRUTH),
     ] {
         std::fs::write(home.join(format!("groundtruth/{name}.yaml")), text).unwrap();
     }
@@ -75,7 +75,7 @@ fn evaluate_folder(home: &Path) -> Result<ItBenchReport, ItBenchError> {
 }
 
 #[test]
-fn ranks_cases_and_counts_other_outcomes() {
+fn scores_rankable_scenarios_and_counts_the_rest() {
     let home = tempfile::tempdir().unwrap();
     write_dataset(home.path());
     let mut progress = Vec::new();
@@ -255,17 +255,21 @@ fn rejects_malformed_and_oversized_input() {
         .map(|n| format!("a{n}: &a{n} [*a{}, *a{}]\n", n - 1, n - 1))
         .collect();
     refused(format!("a0: &a0 [x]\n{doubled}").as_bytes());
-    for end in (0..NOT_READY_TRUTH.len()).step_by(7) {
-        std::fs::write(&path, &NOT_READY_TRUTH[..end]).unwrap();
+    for end in (0..UNREADY_POD_GROUND_TRUTH.len()).step_by(7) {
+        std::fs::write(&path, &UNREADY_POD_GROUND_TRUTH[..end]).unwrap();
         drop(read_scenarios(&Dataset::open(home.path()).unwrap()));
     }
 }
 
 #[test]
-fn rejects_missing_or_duplicate_truth() {
+fn rejects_missing_or_duplicate_ground_truth() {
     let home = tempfile::tempdir().unwrap();
     write_dataset(home.path());
-    std::fs::write(home.path().join("groundtruth/a.yml"), NOT_READY_TRUTH).unwrap();
+    std::fs::write(
+        home.path().join("groundtruth/a.yml"),
+        UNREADY_POD_GROUND_TRUTH,
+    )
+    .unwrap();
     assert!(
         evaluate_folder(home.path())
             .unwrap_err()

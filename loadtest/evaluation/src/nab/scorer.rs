@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 const SIGMOID_STEEPNESS: f64 = 5.0;
 /// A false positive has the full cost once it is this many window widths after the previous
 /// labelled window.
-const FULL_COST_DISTANCE: f64 = 3.0;
+const FALSE_POSITIVE_FULL_COST_DISTANCE: f64 = 3.0;
 
 /// NAB's scaled sigmoid, which weights a detection by its position relative to a labelled window:
 /// 0.98661 at -1 (window start), 0 at 0 (window end), and -1 long after the window.
 fn scaled_sigmoid(position: f64) -> f64 {
-    if position >= FULL_COST_DISTANCE {
+    if position >= FALSE_POSITIVE_FULL_COST_DISTANCE {
         -1.0
     } else {
         2.0 / (1.0 + (SIGMOID_STEEPNESS * position).exp()) - 1.0

@@ -6,13 +6,13 @@ use crate::root_cause::{
     CaseResult, NormalWindowCounts, RootCauseReport, rank_by_largest_z_score, rank_of_node,
 };
 use crate::series_ranking::{
-    Alert, MetricKind, MetricsPeriod, NormalRanges, WindowShape, rank_suspects,
+    Alert, IncidentWindowSize, MetricKind, MetricsPeriod, NormalRanges, rank_suspects,
 };
 use crate::{Dataset, DatasetError, live_ranking};
 
 /// The evaluated window, in one-minute steps: five before the fault as a baseline, and the three
 /// that a fault lasts.
-const FAULT_WINDOW_SHAPE: WindowShape = WindowShape {
+const STEPS_BEFORE_AND_DURING_FAULT: IncidentWindowSize = IncidentWindowSize {
     before: 5,
     during: 3,
 };
@@ -21,7 +21,7 @@ const FAULT_WINDOW_SHAPE: WindowShape = WindowShape {
 const ROWS_EXCLUDED_BEFORE_FAULT: usize = 1;
 const ROWS_EXCLUDED_AFTER_FAULT: usize = 8;
 
-fn undisturbed_rows(day: &DayData) -> Vec<bool> {
+fn fault_free_row_mask(day: &DayData) -> Vec<bool> {
     let disturbed = |row: usize| {
         day.faults.iter().any(|f| {
             (f.row.saturating_sub(ROWS_EXCLUDED_BEFORE_FAULT)..f.row + ROWS_EXCLUDED_AFTER_FAULT)
@@ -64,11 +64,11 @@ pub fn evaluate(
     mut progress: impl FnMut(usize, usize),
 ) -> Result<RootCauseReport, DatasetError> {
     let mut read = read_day(set, day)?;
-    read.period.usable = undisturbed_rows(&read);
+    read.period.usable = fault_free_row_mask(&read);
     let day_name = day;
     let day = &read;
     let total = day.faults.len() + 2;
-    let normality = NormalRanges::learn(&day.period, FAULT_WINDOW_SHAPE);
+    let normality = NormalRanges::learn(&day.period, STEPS_BEFORE_AND_DURING_FAULT);
     let alert = Alert {
         node: day.front.clone(),
         kind: None,
@@ -78,8 +78,8 @@ pub fn evaluate(
     let usual = baseline_metrics(&day.period, &day.services);
     for fault in &day.faults {
         let window = day.period.window(
-            fault.row as i64 - FAULT_WINDOW_SHAPE.before as i64,
-            FAULT_WINDOW_SHAPE.length(),
+            fault.row as i64 - STEPS_BEFORE_AND_DURING_FAULT.before as i64,
+            STEPS_BEFORE_AND_DURING_FAULT.length(),
         );
         let evidence = normality.measure_deviations(&window);
         let ranking = rank_suspects(&evidence, &day.graph, &alert);
@@ -102,7 +102,7 @@ pub fn evaluate(
             by_largest_z: rank_by_largest_z_score(
                 &usual,
                 &shown,
-                FAULT_WINDOW_SHAPE.before,
+                STEPS_BEFORE_AND_DURING_FAULT.before,
                 &fault.service,
             ),
         });
@@ -123,17 +123,21 @@ pub fn evaluate(
                 usable,
                 ..day.period.clone()
             },
-            FAULT_WINDOW_SHAPE,
+            STEPS_BEFORE_AND_DURING_FAULT,
         );
-        for from in half.start..(half.end + 1).saturating_sub(FAULT_WINDOW_SHAPE.length()) {
+        for from in
+            half.start..(half.end + 1).saturating_sub(STEPS_BEFORE_AND_DURING_FAULT.length())
+        {
             if !day
                 .period
-                .are_rows_usable(from..from + FAULT_WINDOW_SHAPE.length())
+                .are_rows_usable(from..from + STEPS_BEFORE_AND_DURING_FAULT.length())
             {
                 continue;
             }
-            let evidence = normality
-                .measure_deviations(&day.period.window(from as i64, FAULT_WINDOW_SHAPE.length()));
+            let evidence = normality.measure_deviations(
+                &day.period
+                    .window(from as i64, STEPS_BEFORE_AND_DURING_FAULT.length()),
+            );
             count.0 += 1;
             count.1 += usize::from(rank_suspects(&evidence, &day.graph, &alert).stands_out);
         }

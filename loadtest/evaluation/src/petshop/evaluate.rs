@@ -6,7 +6,7 @@ use crate::root_cause::{
     CaseResult, NormalWindowCounts, RootCauseReport, rank_by_largest_z_score, rank_of_node,
 };
 use crate::series_ranking::{
-    Alert, MetricKind, MetricsPeriod, NormalRanges, Series, WindowShape, rank_suspects,
+    Alert, IncidentWindowSize, MetricKind, MetricsPeriod, NormalRanges, Series, rank_suspects,
 };
 use crate::{Dataset, DatasetError, live_ranking};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,11 @@ fn metric_kind(metric: &str) -> MetricKind {
 }
 
 /// Returns each node's series for the given metric and statistic, and its request counts.
-fn period_for_metric(metrics: &MetricsTable, metric: &str, statistic: &str) -> MetricsPeriod {
+fn select_series_for_metric(
+    metrics: &MetricsTable,
+    metric: &str,
+    statistic: &str,
+) -> MetricsPeriod {
     let wanted = metrics
         .columns
         .iter()
@@ -43,7 +47,7 @@ fn period_for_metric(metrics: &MetricsTable, metric: &str, statistic: &str) -> M
 }
 
 /// Splits the incident's rows into those before the alarm (at least one) and the rest.
-fn window_shape(incident: &Incident) -> WindowShape {
+fn steps_before_and_after_alarm(incident: &Incident) -> IncidentWindowSize {
     let rows = incident.metrics.times.len();
     let begun = incident
         .metrics
@@ -52,7 +56,7 @@ fn window_shape(incident: &Incident) -> WindowShape {
     let before = begun
         .saturating_sub(1)
         .clamp(1, rows.saturating_sub(1).max(1));
-    WindowShape {
+    IncidentWindowSize {
         before,
         during: rows.saturating_sub(before).max(1),
     }
@@ -61,19 +65,19 @@ fn window_shape(incident: &Incident) -> WindowShape {
 fn rank_incident(
     scenario: &Scenario,
     incident: &Incident,
-    learned: &mut BTreeMap<(WindowShape, AlarmMetric), NormalRanges>,
+    learned: &mut BTreeMap<(IncidentWindowSize, AlarmMetric), NormalRanges>,
 ) -> CaseResult {
-    let shape = window_shape(incident);
+    let shape = steps_before_and_after_alarm(incident);
     let alarm = (
         incident.node.clone(),
         incident.metric.clone(),
         incident.statistic.clone(),
     );
-    let normal = period_for_metric(&scenario.normal, &incident.metric, &incident.statistic);
+    let normal = select_series_for_metric(&scenario.normal, &incident.metric, &incident.statistic);
     let normality = learned
         .entry((shape, alarm))
         .or_insert_with(|| NormalRanges::learn(&normal, shape));
-    let window = period_for_metric(&incident.metrics, &incident.metric, &incident.statistic);
+    let window = select_series_for_metric(&incident.metrics, &incident.metric, &incident.statistic);
     let alert = Alert {
         node: incident.node.clone(),
         kind: Some(metric_kind(&incident.metric)),
@@ -126,11 +130,11 @@ fn rank_incident(
 /// have the shape that most incidents have. What is normal is learned from the other half of the
 /// period, so that no window is compared with itself.
 fn evaluate_normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
-    let mut shapes: BTreeMap<WindowShape, usize> = BTreeMap::new();
+    let mut shapes: BTreeMap<IncidentWindowSize, usize> = BTreeMap::new();
     scenario
         .incidents
         .iter()
-        .for_each(|i| *shapes.entry(window_shape(i)).or_default() += 1);
+        .for_each(|i| *shapes.entry(steps_before_and_after_alarm(i)).or_default() += 1);
     let Some((shape, _)) = shapes.into_iter().max_by_key(|(_, count)| *count) else {
         return;
     };
@@ -141,7 +145,7 @@ fn evaluate_normal_windows(scenario: &Scenario, count: &mut (usize, usize)) {
         .collect();
     let rows = scenario.normal.times.len();
     for (node, metric, statistic) in alarms {
-        let whole = period_for_metric(&scenario.normal, &metric, &statistic);
+        let whole = select_series_for_metric(&scenario.normal, &metric, &statistic);
         let alert = Alert {
             node,
             kind: Some(metric_kind(&metric)),

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 /// A callee's own problem can explain an alert even if the callers in between show no deviation.
 /// Its effect is multiplied by this factor for each call on the path.
-const QUIET_CALLER_DAMPING: f64 = 0.5;
+const EFFECT_DECAY_PER_CALL: f64 = 0.5;
 /// Longest chain of calls that is followed.
 const CALL_DEPTH_MAX: usize = 12;
 /// Lower limit for the size of the alerting node's deviation, so that blame can be distributed even
 /// if its series show no deviation.
-const EFFECT_MIN: f64 = 1e-6;
+const ALERT_EFFECT_MIN: f64 = 1e-6;
 
 /// A node's deviations, split into symptoms and problems of the node itself.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub struct NodeDeviations {
 }
 
 impl NodeDeviations {
-    fn largest_effect(&self) -> f64 {
+    fn largest_deviation_size(&self) -> f64 {
         self.symptom.effect.max(self.own.effect)
     }
 
@@ -165,9 +165,9 @@ pub fn distribute_blame(
     };
     let weight = |node: &str, s: &NodeDeviations| {
         if s.own.effect > 0.0 {
-            s.largest_effect()
+            s.largest_deviation_size()
         } else {
-            s.largest_effect() * traffic(node)
+            s.largest_deviation_size() * traffic(node)
         }
     };
     // For each node, the largest local deviation among the node and its transitive callees.
@@ -184,12 +184,17 @@ pub fn distribute_blame(
         };
         reach = reach
             .iter()
-            .map(|(node, own)| (*node, own.max(QUIET_CALLER_DAMPING * below(node))))
+            .map(|(node, own)| (*node, own.max(EFFECT_DECAY_PER_CALL * below(node))))
             .collect();
     }
     let effects: BTreeMap<&str, f64> = signs
         .iter()
-        .map(|(n, s)| (n.as_str(), s.largest_effect().max(reach[n.as_str()])))
+        .map(|(n, s)| {
+            (
+                n.as_str(),
+                s.largest_deviation_size().max(reach[n.as_str()]),
+            )
+        })
         .collect();
     let weights: BTreeMap<&str, f64> = signs
         .iter()
@@ -204,7 +209,7 @@ pub fn distribute_blame(
         for (node, amount) in moving {
             let mut symptom = signs.get(node).map_or(0.0, |s| s.symptom.effect);
             if node == alert {
-                symptom = symptom.max(EFFECT_MIN);
+                symptom = symptom.max(ALERT_EFFECT_MIN);
             }
             let own = signs.get(node).map_or(0.0, |s| s.own.effect);
             let callees: Vec<&str> = graph

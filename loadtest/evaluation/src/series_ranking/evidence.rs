@@ -69,17 +69,18 @@ impl NodeEvidence {
     /// explain. Deviations within the normal range count too, because several small ones can add
     /// up.
     #[must_use]
-    pub fn surprise(&self) -> f64 {
-        self.sum_surprises(&[MetricKind::Latency, MetricKind::Errors]) + self.own_surprise()
+    pub fn anomaly_score(&self) -> f64 {
+        self.sum_anomaly_scores(&[MetricKind::Latency, MetricKind::Errors])
+            + self.local_anomaly_score()
     }
 
     /// Same as [`Self::surprise`], but without metrics that the node's callees can cause.
     #[must_use]
-    pub fn own_surprise(&self) -> f64 {
-        self.sum_surprises(&[MetricKind::Cpu, MetricKind::Sent, MetricKind::Network])
+    pub fn local_anomaly_score(&self) -> f64 {
+        self.sum_anomaly_scores(&[MetricKind::Cpu, MetricKind::Sent, MetricKind::Network])
     }
 
-    fn sum_surprises(&self, kinds: &[MetricKind]) -> f64 {
+    fn sum_anomaly_scores(&self, kinds: &[MetricKind]) -> f64 {
         kinds
             .iter()
             .filter_map(|kind| self.surprises.get(kind))

@@ -34,7 +34,7 @@ pub use call_graph::CallGraph;
 pub use evidence::{Deviation, NodeEvidence, WindowEvidence};
 pub use normality::NormalRanges;
 pub use ranking::{Alert, SuspectNode, SuspectRanking, rank_suspects};
-pub use series::{MetricKind, MetricsPeriod, Series, WindowShape};
+pub use series::{IncidentWindowSize, MetricKind, MetricsPeriod, Series};
 
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,9 @@
 //! Learns the normal range of one series and measures how far a window deviates from it.
 
-use super::series::{MetricKind, WindowShape};
+use super::series::{IncidentWindowSize, MetricKind};
 
 /// A deviation is significant if it exceeds this quantile of the deviations in normal windows.
-const NORMAL_LIMIT_QUANTILE: f64 = 0.98;
+const SIGNIFICANCE_QUANTILE: f64 = 0.98;
 /// Minimum size of a significant deviation, even for a constant series. This log ratio corresponds
 /// to about 5 %.
 const EFFECT_MIN: f64 = 0.05;
@@ -15,7 +15,7 @@ const LOG_OFFSET_SHARE: f64 = 0.05;
 /// With fewer normal windows than this, the series is ignored.
 const WINDOWS_MIN: usize = 30;
 /// Minimum number of rows for the linear regression of a metric on traffic.
-const FIT_ROWS_MIN: usize = 50;
+const REGRESSION_ROWS_MIN: usize = 50;
 
 /// How far a series deviates from its normal range during one time window.
 #[derive(Copy, Clone, Debug, Default, PartialEq)]
@@ -83,7 +83,7 @@ fn fit_line(
         .filter_map(|row| Some((*traffic.get(row)?, readings[row])))
         .filter(|(x, y)| x.is_finite() && y.is_finite())
         .collect();
-    if pairs.len() < FIT_ROWS_MIN {
+    if pairs.len() < REGRESSION_ROWS_MIN {
         return None;
     }
     let n = pairs.len() as f64;
@@ -110,7 +110,7 @@ impl NormalRange {
         kind: MetricKind,
         readings: &[f64],
         traffic: Option<&[f64]>,
-        shape: WindowShape,
+        shape: IncidentWindowSize,
         usable: &dyn Fn(usize) -> bool,
     ) -> Option<Self> {
         let here = |keep: &dyn Fn(f64) -> bool| -> Vec<f64> {
@@ -123,7 +123,7 @@ impl NormalRange {
         };
         let level = median(&mut here(&|v| v > 0.0)).unwrap_or(1.0);
         let line = traffic
-            .filter(|_| kind.follows_traffic())
+            .filter(|_| kind.grows_with_traffic())
             .and_then(|traffic| fit_line(readings, traffic, usable));
         let mut learned = Self {
             kind,
@@ -134,7 +134,7 @@ impl NormalRange {
             down_unit: 0.0,
             means: Vec::new(),
         };
-        let scaled = learned.normalise_readings(readings, traffic);
+        let scaled = learned.normalise_values(readings, traffic);
         let mut usual: Vec<_> = (0..scaled.len())
             .filter(|row| usable(*row) && scaled[*row].is_finite())
             .map(|row| scaled[row])
@@ -166,14 +166,14 @@ impl NormalRange {
         for list in [&mut ups, &mut downs, &mut learned.means] {
             list.sort_by(f64::total_cmp);
         }
-        learned.up_unit = quantile(&ups, NORMAL_LIMIT_QUANTILE).max(floor);
-        learned.down_unit = quantile(&downs, NORMAL_LIMIT_QUANTILE).max(floor);
+        learned.up_unit = quantile(&ups, SIGNIFICANCE_QUANTILE).max(floor);
+        learned.down_unit = quantile(&downs, SIGNIFICANCE_QUANTILE).max(floor);
         Some(learned)
     }
 
     /// Returns the values without a unit: logarithms relative to the expected value, or for
     /// availability, shares of the usual level.
-    fn normalise_readings(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
+    fn normalise_values(&self, readings: &[f64], traffic: Option<&[f64]>) -> Vec<f64> {
         if self.kind == MetricKind::Availability {
             return readings.iter().map(|v| v / self.level).collect();
         }
@@ -215,7 +215,7 @@ impl NormalRange {
 
     /// Returns the largest rise and fall of the two-step moving average during the incident,
     /// relative to the usual level and the level just before the incident.
-    fn rise_and_fall(&self, scaled: &[f64], shape: WindowShape) -> Option<(f64, f64)> {
+    fn rise_and_fall(&self, scaled: &[f64], shape: IncidentWindowSize) -> Option<(f64, f64)> {
         let (before, during) = scaled.split_at(shape.before.min(scaled.len()));
         let during = finite_values(during);
         if during.is_empty() {
@@ -243,9 +243,9 @@ impl NormalRange {
         &self,
         readings: &[f64],
         traffic: Option<&[f64]>,
-        shape: WindowShape,
+        shape: IncidentWindowSize,
     ) -> Option<WindowDeviation> {
-        let scaled = self.normalise_readings(readings, traffic);
+        let scaled = self.normalise_values(readings, traffic);
         let (up, down) = self.rise_and_fall(&scaled, shape)?;
         let during = shape.before.min(scaled.len());
         let level = mean(&self.excess_over_expected(readings, traffic)[during..]);

@@ -2,7 +2,7 @@
 
 use super::evidence::{NodeEvidence, WindowEvidence};
 use super::normal_range::NormalRange;
-use super::series::{MetricKind, MetricsPeriod, Series, WindowShape};
+use super::series::{IncidentWindowSize, MetricKind, MetricsPeriod, Series};
 use std::collections::BTreeMap;
 
 type SeriesKey = (String, String, String);
@@ -11,7 +11,7 @@ type SeriesKey = (String, String, String);
 /// then evaluate any number of windows.
 #[derive(Clone, Debug)]
 pub struct NormalRanges {
-    shape: WindowShape,
+    shape: IncidentWindowSize,
     ranges: BTreeMap<SeriesKey, NormalRange>,
 }
 
@@ -34,7 +34,7 @@ impl NormalRanges {
     /// Learns the normal range of each series from sliding windows of the given length. Ignores
     /// series with fewer than 30 usable windows.
     #[must_use]
-    pub fn learn(period: &MetricsPeriod, shape: WindowShape) -> Self {
+    pub fn learn(period: &MetricsPeriod, shape: IncidentWindowSize) -> Self {
         let traffic = traffic_of(period);
         let usable = |row: usize| {
             period.usable.is_empty() || period.usable.get(row).copied().unwrap_or(false)
@@ -56,7 +56,7 @@ impl NormalRanges {
     }
 
     #[must_use]
-    pub const fn shape(&self) -> WindowShape {
+    pub const fn window_size(&self) -> IncidentWindowSize {
         self.shape
     }
 

@@ -85,9 +85,9 @@ pub fn rank_suspects(
         // The alerting node's latency is the reason for the alert, so it is no evidence that
         // the node is the cause.
         let surprise = if *node == alert.node {
-            shown.own_surprise()
+            shown.local_anomaly_score()
         } else {
-            shown.surprise()
+            shown.anomaly_score()
         };
         let blame = blamed
             .get(node)

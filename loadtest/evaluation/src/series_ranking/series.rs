@@ -29,7 +29,7 @@ pub enum MetricKind {
 impl MetricKind {
     /// Returns true if the values normally grow with the node's traffic.
     #[must_use]
-    pub const fn follows_traffic(self) -> bool {
+    pub const fn grows_with_traffic(self) -> bool {
         matches!(self, Self::Cpu | Self::Sent)
     }
 }
@@ -109,13 +109,13 @@ impl MetricsPeriod {
 
 /// How a window is divided: steps before the incident, and steps of the incident.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct WindowShape {
+pub struct IncidentWindowSize {
     pub before: usize,
     /// Number of time steps during the incident; at least 1.
     pub during: usize,
 }
 
-impl WindowShape {
+impl IncidentWindowSize {
     /// Returns the total number of steps.
     #[must_use]
     pub const fn length(self) -> usize {

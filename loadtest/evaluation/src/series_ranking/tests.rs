@@ -1,12 +1,12 @@
 //! Tests with small handwritten graphs for which the right answer is obvious.
 
 use super::{
-    Alert, CallGraph, MetricKind, MetricsPeriod, NormalRanges, Series, SuspectRanking, WindowShape,
-    rank_suspects,
+    Alert, CallGraph, IncidentWindowSize, MetricKind, MetricsPeriod, NormalRanges, Series,
+    SuspectRanking, rank_suspects,
 };
 use MetricKind::{Availability, Cpu, Latency, Network, Traffic};
 
-const SHAPE: WindowShape = WindowShape {
+const WINDOW_SIZE: IncidentWindowSize = IncidentWindowSize {
     before: 3,
     during: 4,
 };
@@ -56,7 +56,7 @@ impl ShopFixture {
                         .collect(),
                 };
                 shop.normal.series.push(make(ROWS, 0));
-                shop.incident.series.push(make(SHAPE.length(), 5000));
+                shop.incident.series.push(make(WINDOW_SIZE.length(), 5000));
             }
         }
         shop
@@ -69,14 +69,15 @@ impl ShopFixture {
             series
                 .readings
                 .iter_mut()
-                .skip(SHAPE.before + from)
+                .skip(WINDOW_SIZE.before + from)
                 .for_each(|v| *v *= by);
         }
         self
     }
 
     fn rank(&self, kind: Option<MetricKind>) -> SuspectRanking {
-        let evidence = NormalRanges::learn(&self.normal, SHAPE).measure_deviations(&self.incident);
+        let evidence =
+            NormalRanges::learn(&self.normal, WINDOW_SIZE).measure_deviations(&self.incident);
         rank_suspects(
             &evidence,
             &self.graph,
@@ -145,7 +146,7 @@ fn blames_slow_caller_of_healthy_callees() {
 }
 
 #[test]
-fn failures_are_followed_to_where_they_begin() {
+fn availability_alert_is_blamed_on_failing_callee() {
     let mut shop = ShopFixture::new(&[Availability, Latency, Traffic]);
     shop.multiply_metric("search", Availability, 0.90, 0)
         .multiply_metric("front", Availability, 0.95, 0)
@@ -211,7 +212,7 @@ fn cpu_usage_counts_only_if_traffic_does_not_explain_it() {
 }
 
 #[test]
-fn blame_passes_through_quiet_caller() {
+fn blames_callee_even_if_intermediate_caller_shows_no_deviation() {
     let mut shop = ShopFixture::new(&[Latency, Traffic, Network]);
     shop.multiply_metric("store", Network, 20.0, 0)
         .multiply_metric("front", Latency, 1.3, 0);
@@ -225,7 +226,7 @@ fn blames_caller_of_new_node() {
         .multiply_metric("cart", Availability, 0.9, 0)
         .multiply_metric("front", Availability, 0.95, 0);
     shop.graph.add_call("store", "misspelt");
-    let readings = vec![0.0; SHAPE.length()];
+    let readings = vec![0.0; WINDOW_SIZE.length()];
     let (node, metric) = ("misspelt".to_owned(), "Availability".to_owned());
     shop.incident.series.push(Series {
         node,
@@ -259,7 +260,7 @@ fn small_deviations_add_up_without_call_graph() {
 }
 
 #[test]
-fn units_and_gaps_change_nothing() {
+fn ranking_is_independent_of_units_and_missing_values() {
     let mut shop = ShopFixture::new(&[Latency, Availability, Traffic, Cpu]);
     shop.multiply_metric("store", Latency, 5.0, 1)
         .multiply_metric("cart", Latency, 3.0, 1)
@@ -287,7 +288,7 @@ fn units_and_gaps_change_nothing() {
     shop.incident
         .series
         .iter_mut()
-        .for_each(|s| s.readings[SHAPE.before] = f64::NAN);
+        .for_each(|s| s.readings[WINDOW_SIZE.before] = f64::NAN);
     shop.normal
         .series
         .iter_mut()
@@ -309,8 +310,8 @@ fn handles_cycles_empty_windows_and_unknown_nodes() {
         (blame - 1.0).abs() < 1e-6,
         "the shares of blame should add up to 1: {ranking:?}"
     );
-    let evidence =
-        NormalRanges::learn(&shop.normal, SHAPE).measure_deviations(&MetricsPeriod::default());
+    let evidence = NormalRanges::learn(&shop.normal, WINDOW_SIZE)
+        .measure_deviations(&MetricsPeriod::default());
     assert_eq!(
         rank_suspects(
             &evidence,
@@ -322,8 +323,8 @@ fn handles_cycles_empty_windows_and_unknown_nodes() {
         ),
         SuspectRanking::default()
     );
-    let silent = shop.incident.window(1000, SHAPE.length());
-    let evidence = NormalRanges::learn(&shop.normal, SHAPE).measure_deviations(&silent);
+    let silent = shop.incident.window(1000, WINDOW_SIZE.length());
+    let evidence = NormalRanges::learn(&shop.normal, WINDOW_SIZE).measure_deviations(&silent);
     assert!(
         !rank_suspects(
             &evidence,
@@ -337,7 +338,7 @@ fn handles_cycles_empty_windows_and_unknown_nodes() {
     );
     let short = shop.normal.window(0, 10);
     assert!(
-        NormalRanges::learn(&short, SHAPE)
+        NormalRanges::learn(&short, WINDOW_SIZE)
             .measure_deviations(&shop.incident)
             .nodes
             .values()

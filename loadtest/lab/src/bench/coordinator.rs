@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// TTL of a lease that is released at once.
-const CYCLED_LEASE_TTL_MS: i64 = 60_000;
+const SHORT_LIVED_LEASE_TTL_MS: i64 = 60_000;
 /// TTL of a lease that is kept.
 const HELD_LEASE_TTL_MS: i64 = 3_600_000;
 /// Time to wait for a new leader after the old one was killed.
@@ -137,7 +137,7 @@ pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Resul
     let ttl_ms = if options.fill.is_some() {
         HELD_LEASE_TTL_MS
     } else {
-        CYCLED_LEASE_TTL_MS
+        SHORT_LIVED_LEASE_TTL_MS
     };
     let client = |number: usize| LeaseClient {
         client: connections[number % connections.len()].clone(),

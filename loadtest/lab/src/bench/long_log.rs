@@ -10,7 +10,7 @@ use picket_core::ports::Coordinator as _;
 
 /// Number of services in each `ClusterFacts` command. Its JSON has about 250 kB, well below a
 /// node's size limit.
-const SERVICES_PER_READING: usize = 1_000;
+const SERVICES_PER_FACTS_COMMAND: usize = 1_000;
 
 /// Posts `ClusterFacts` commands until they add up to `megabytes`. Returns how many were posted.
 ///
@@ -70,7 +70,7 @@ fn generate_service_facts(
             .collect(),
         ..ServiceFacts::default()
     };
-    (0..SERVICES_PER_READING)
+    (0..SERVICES_PER_FACTS_COMMAND)
         .map(|n| {
             (
                 ServiceId::new(cluster.clone(), "shop", &format!("service-{n}")),

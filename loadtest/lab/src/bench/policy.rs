@@ -27,10 +27,10 @@ use tokio::net::TcpListener;
 const CLUSTER: &str = "bench";
 /// Number of decisions after which the facts are posted again. This keeps them fresh, and posting
 /// them is not measured.
-const DECISIONS_PER_READING: usize = 50;
+const DECISIONS_BETWEEN_FACTS_UPDATES: usize = 50;
 /// Number of services whose facts fit into one command (1 MiB). In a larger cluster, proposals
 /// target only this many services.
-const SERVICES_PER_READING: usize = 3000;
+const SERVICES_PER_FACTS_COMMAND: usize = 3000;
 
 /// Options of the policy benchmark.
 #[derive(Clone, Debug, clap::Args)]
@@ -193,14 +193,14 @@ async fn measure_decisions(
     human.submit("grant".into(), granted).await?;
     let mut facts = healthy_cluster_facts(options.services, epoch);
     let whole_cluster = facts.clone();
-    while facts.services.len() > SERVICES_PER_READING {
+    while facts.services.len() > SERVICES_PER_FACTS_COMMAND {
         facts.services.pop_last();
     }
     let early = AgentPolicyCheck::default();
     let (mut alone, mut whole, mut permitted) = (Vec::new(), Vec::new(), 0);
     let services: Vec<ServiceId> = facts.services.keys().cloned().collect();
     for n in 0..options.decisions as usize {
-        if n % DECISIONS_PER_READING == 0 {
+        if n % DECISIONS_BETWEEN_FACTS_UPDATES == 0 {
             facts.seq += 1;
             facts.echo = observer.status().await?.now;
             observer

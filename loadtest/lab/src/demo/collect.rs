@@ -1,8 +1,8 @@
 //! Collects what the mesh published and did, and scores it against the ground truth.
 
 use super::layout::DemoLayout;
-use super::recorder::{IncidentRecorder, read_truth};
-use crate::adjudicator::PhaseReport;
+use super::recorder::{IncidentRecorder, read_ground_truth};
+use crate::adjudicator::AgentAutonomyReport;
 use picket::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::invariants::Invariant;
@@ -26,7 +26,7 @@ pub struct DemoReport {
     /// The autonomy phase that each agent reached by promotion. Omitted if the demo set the phases
     /// at the start.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub earned: Vec<PhaseReport>,
+    pub earned: Vec<AgentAutonomyReport>,
 }
 
 /// Creates the report at the end of a run.
@@ -51,7 +51,7 @@ pub async fn build_report(
         }
     }
     let earned = if recorder.promotions_enabled() {
-        recorder.phase_reports(seed).await?
+        recorder.autonomy_reports(seed).await?
     } else {
         Vec::new()
     };
@@ -59,10 +59,10 @@ pub async fn build_report(
     let truth_files: Vec<_> = layout
         .simulators
         .keys()
-        .map(|c| layout.truth_file(c))
+        .map(|c| layout.ground_truth_file(c))
         .collect();
     let (truths, ledger) = (
-        read_truth(&truth_files),
+        read_ground_truth(&truth_files),
         operator.entries(ENTRIES_MAX).await?,
     );
     // The trace is stored next to the logs. It helps to explain the score.

@@ -123,13 +123,13 @@ impl DemoLayout {
 
     /// Returns the file with the ground truth of a cluster.
     #[must_use]
-    pub fn truth_file(&self, cluster: &str) -> PathBuf {
-        Self::truth_file_in(&self.dir, cluster)
+    pub fn ground_truth_file(&self, cluster: &str) -> PathBuf {
+        Self::ground_truth_file_in(&self.dir, cluster)
     }
 
     /// Returns the file with the ground truth of a cluster for the run in `dir`.
     #[must_use]
-    pub fn truth_file_in(dir: &Path, cluster: &str) -> PathBuf {
+    pub fn ground_truth_file_in(dir: &Path, cluster: &str) -> PathBuf {
         dir.join("truth").join(format!("{cluster}.jsonl"))
     }
 }

@@ -22,7 +22,7 @@ use picket_core::ids::{AgentKind, Principal};
 use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
-use picket_loadtest::scenario::{EARN_DAY_S, Scenario};
+use picket_loadtest::scenario::{EARN_SCENARIO_DAY_S, Scenario};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -81,7 +81,7 @@ fn parse_speed(text: &str) -> Result<f64, String> {
 impl DemoOptions {
     fn phase(&self) -> Phase {
         match self.phase.as_str() {
-            _ if self.agents_earn_phases() => Phase::Observe,
+            _ if self.agents_must_earn_autonomy() => Phase::Observe,
             "assist" => Phase::Assist,
             "autonomous" => Phase::Autonomous,
             _ => Phase::Observe,
@@ -90,7 +90,7 @@ impl DemoOptions {
 
     /// Returns true if the agents start in Observe and gain autonomy only by promotion. The run
     /// then uses shortened days.
-    fn agents_earn_phases(&self) -> bool {
+    fn agents_must_earn_autonomy(&self) -> bool {
         self.scenario == Scenario::Earn
     }
 
@@ -144,9 +144,9 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     // Connecting creates the streams, so that the roles do not all create them at once.
     wiring.connect_bus().await?;
     for id in wiring.config.mesh.coordinators.keys() {
-        let (id, day_s) = (id.to_string(), EARN_DAY_S.to_string());
+        let (id, day_s) = (id.to_string(), EARN_SCENARIO_DAY_S.to_string());
         let mut args = vec!["coordinator", "--id", &id];
-        if options.agents_earn_phases() {
+        if options.agents_must_earn_autonomy() {
             args.extend(["--compressed-day-s", &day_s]);
         }
         supervisor.start(&format!("coordinator-{id}"), &args)?;
@@ -154,7 +154,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     let operator = wiring.coordinator_client(&Principal::Human(DEFAULT_USER.into()))?;
     screen.show_status("waiting for the coordinator to elect a leader");
     wait_for_leader(&operator).await?;
-    grant_phase(&operator, options.phase()).await?;
+    set_autonomy_phase_of_all_agents(&operator, options.phase()).await?;
     supervisor.start("gateway", &["gateway"])?;
     let length_event_s = (options.length_s() as f64 * options.speed)
         .round()
@@ -208,8 +208,8 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
 
     let oncall = oncall::SimulatedOnCall::start(&wiring, &layout, operator.clone()).await?;
     let day_ms = options
-        .agents_earn_phases()
-        .then_some((EARN_DAY_S * 1000.0) as i64);
+        .agents_must_earn_autonomy()
+        .then_some((EARN_SCENARIO_DAY_S * 1000.0) as i64);
     let mut recorder = recorder::IncidentRecorder::new(operator.clone(), &layout, day_ms);
     let finished =
         supervise_until_end(options, &wiring, &mut supervisor, &screen, &mut recorder).await;
@@ -249,7 +249,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     Ok(report)
 }
 
-async fn grant_phase(
+async fn set_autonomy_phase_of_all_agents(
     operator: &picket_coordinator_client::CoordinatorClient,
     phase: Phase,
 ) -> anyhow::Result<()> {

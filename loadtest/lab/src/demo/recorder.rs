@@ -2,7 +2,7 @@
 //! the simulators' ground truth.
 
 use super::layout::DemoLayout;
-use crate::adjudicator::{Adjudicator, PhaseReport};
+use crate::adjudicator::{Adjudicator, AgentAutonomyReport};
 use crate::history::IncidentHistory;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::incident_record::IncidentRecord;
@@ -21,7 +21,7 @@ pub struct IncidentRecorder {
 }
 
 /// Returns the last state of every fault in these files. An incomplete last line is ignored.
-pub fn read_truth(files: &[PathBuf]) -> Vec<TruthRecord> {
+pub fn read_ground_truth(files: &[PathBuf]) -> Vec<TruthRecord> {
     let whole = |text: String| {
         text.rfind('\n')
             .map(|end| text[..=end].to_owned())
@@ -44,7 +44,7 @@ impl IncidentRecorder {
         let truth_files = layout
             .simulators
             .keys()
-            .map(|c| layout.truth_file(c))
+            .map(|c| layout.ground_truth_file(c))
             .collect();
         Self {
             adjudicator: Adjudicator::new(operator, day_ms),
@@ -67,9 +67,9 @@ impl IncidentRecorder {
     ///
     /// # Errors
     /// Returns an error if the coordinator does not answer.
-    pub async fn phase_reports(&mut self, seed: u64) -> PortResult<Vec<PhaseReport>> {
+    pub async fn autonomy_reports(&mut self, seed: u64) -> PortResult<Vec<AgentAutonomyReport>> {
         self.adjudicator
-            .phase_reports(seed, super::EVENT_START)
+            .autonomy_reports(seed, super::EVENT_START)
             .await
     }
 
@@ -88,11 +88,11 @@ impl IncidentRecorder {
                 self.history.add(record, now);
             }
         }
-        if !self.adjudicator.has_due_incident(now) {
+        if !self.adjudicator.has_incident_to_judge(now) {
             return Ok(());
         }
         self.adjudicator
-            .run(&read_truth(&self.truth_files), now)
+            .run(&read_ground_truth(&self.truth_files), now)
             .await
     }
 }

@@ -1,9 +1,9 @@
 //! `picket eval scenarios`: runs the real pipeline against simulated clusters. It uses virtual
 //! time, so runs are repeatable and as fast as the machine allows.
 
-use super::world::{RunSpec, START, SimulatedWorld, WARMUP_EMITTER_S};
-use crate::adjudicator::PhaseReport;
-use crate::score_table::{EmitterTable, ScoreTable};
+use super::world::{REALISTIC_TELEMETRY_WARMUP_S, RunSpec, START, SimulatedWorld};
+use crate::adjudicator::AgentAutonomyReport;
+use crate::score_table::{MonitoringSetupTable, ScoreTable};
 use crate::simulator::WARMUP_S;
 use futures::StreamExt as _;
 use picket::roles::agent::load_shared_retriever;
@@ -13,8 +13,8 @@ use picket_diagnosis::calibration::{
 };
 use picket_loadtest::bootstrap::ratio_lower_bound;
 use picket_loadtest::disturbance::Disturbance;
-use picket_loadtest::emitters::{EMITTER_FAULT_SLOWDOWN, Emitter};
-use picket_loadtest::report::{Observations, Report, score_with_emitter};
+use picket_loadtest::emitters::{MonitoringSetup, REALISTIC_TELEMETRY_FAULT_SLOWDOWN};
+use picket_loadtest::report::{Observations, Report, score_visible_faults};
 use picket_loadtest::scenario::Scenario;
 use picket_loadtest::truth::TruthRecord;
 
@@ -35,8 +35,8 @@ pub struct ScenarioOptions {
     /// and node-exporter. `api-only` sends no telemetry. Omit the name to get one row for each.
     /// With this option, faults last at least ten minutes. Without it, clusters send complete
     /// telemetry every 5 seconds, as in the demo.
-    #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = ALL_EMITTERS)]
-    emitter: Option<EmitterSelection>,
+    #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = ALL_MONITORING_SETUPS)]
+    emitter: Option<MonitoringSetupSelection>,
     /// Length of one run in event time [default: 540; earn: 3600; quiet: 86400; with --emitter:
     /// 6000, quiet 86400].
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(200..=86_400))]
@@ -62,20 +62,20 @@ pub struct ScenarioOptions {
 }
 
 /// The value of `--emitter` that selects all monitoring setups.
-const ALL_EMITTERS: &str = "all";
+const ALL_MONITORING_SETUPS: &str = "all";
 
 /// The monitoring setups that `--emitter` selects.
 #[derive(Copy, Clone, Debug)]
-enum EmitterSelection {
+enum MonitoringSetupSelection {
     All,
-    One(Emitter),
+    One(MonitoringSetup),
 }
 
-impl std::str::FromStr for EmitterSelection {
+impl std::str::FromStr for MonitoringSetupSelection {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text == ALL_EMITTERS {
+        if text == ALL_MONITORING_SETUPS {
             Ok(Self::All)
         } else {
             text.parse().map(Self::One)
@@ -92,18 +92,18 @@ fn parse_fraction(text: &str) -> Result<f64, String> {
 
 impl ScenarioOptions {
     /// Returns the monitoring setups to evaluate. `None` selects the demo's telemetry.
-    fn emitters(&self) -> Vec<Option<Emitter>> {
+    fn monitoring_setups(&self) -> Vec<Option<MonitoringSetup>> {
         match self.emitter {
             None => vec![None],
-            Some(EmitterSelection::One(emitter)) => vec![Some(emitter)],
-            Some(EmitterSelection::All) => Emitter::ALL.map(Some).to_vec(),
+            Some(MonitoringSetupSelection::One(emitter)) => vec![Some(emitter)],
+            Some(MonitoringSetupSelection::All) => MonitoringSetup::ALL.map(Some).to_vec(),
         }
     }
 
     fn duration_s(&self) -> i64 {
         let usual = match self.emitter {
             // The run has as many faults as the demo, but each of them develops more slowly.
-            Some(_) if self.scenario == Scenario::Demo => EMITTER_RUN_S,
+            Some(_) if self.scenario == Scenario::Demo => REALISTIC_TELEMETRY_RUN_S,
             _ => self.scenario.default_duration_s() as i64,
         };
         self.duration_s.map_or(usual, i64::from)
@@ -119,9 +119,9 @@ impl ScenarioOptions {
 }
 
 /// Length of a run with `--emitter`, in seconds: a longer warm-up, and then the demo's faults,
-/// slowed down by `EMITTER_FAULT_SLOWDOWN`.
-pub const EMITTER_RUN_S: i64 =
-    ((540.0 - WARMUP_S) * EMITTER_FAULT_SLOWDOWN + WARMUP_EMITTER_S) as i64;
+/// slowed down by `REALISTIC_TELEMETRY_FAULT_SLOWDOWN`.
+pub const REALISTIC_TELEMETRY_RUN_S: i64 =
+    ((540.0 - WARMUP_S) * REALISTIC_TELEMETRY_FAULT_SLOWDOWN + REALISTIC_TELEMETRY_WARMUP_S) as i64;
 
 /// Number of folds for the cross-validation of the calibration.
 const CALIBRATION_FOLDS: usize = 5;
@@ -155,12 +155,12 @@ struct EvalReport<'a> {
     #[serde(flatten)]
     calibration: CalibrationReport,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    earned: &'a [PhaseReport],
+    earned: &'a [AgentAutonomyReport],
 }
 
 /// The score of one monitoring setup, as printed in JSON.
 #[derive(serde::Serialize)]
-struct EmitterReport<'a> {
+struct MonitoringSetupReport<'a> {
     emitter: &'static str,
     #[serde(flatten)]
     score: &'a Report,
@@ -172,7 +172,7 @@ struct SeedResult {
     truth: Vec<TruthRecord>,
     observed: Observations,
     trace: String,
-    earned: Vec<PhaseReport>,
+    earned: Vec<AgentAutonomyReport>,
 }
 
 async fn run_seed(
@@ -186,7 +186,7 @@ async fn run_seed(
     }
     world.run(spec.duration_s).await?;
     let earned = if world.adjudicator.promotions_enabled() {
-        world.adjudicator.phase_reports(spec.seed, START).await?
+        world.adjudicator.autonomy_reports(spec.seed, START).await?
     } else {
         Vec::new()
     };
@@ -202,17 +202,17 @@ async fn run_seed(
 
 /// The combined results of all seeds for one monitoring setup.
 #[derive(Default)]
-struct EmitterResults {
+struct MonitoringSetupResults {
     truths: Vec<TruthRecord>,
     seen: Observations,
-    earned: Vec<PhaseReport>,
+    earned: Vec<AgentAutonomyReport>,
     /// The number of correct causes and of named causes for each seed.
     right: Vec<(u64, u64)>,
 }
 
-impl EmitterResults {
-    fn add(&mut self, run: SeedResult, emitter: Option<Emitter>) {
-        let alone = score_with_emitter(&run.truth, &run.observed, emitter);
+impl MonitoringSetupResults {
+    fn add(&mut self, run: SeedResult, emitter: Option<MonitoringSetup>) {
+        let alone = score_visible_faults(&run.truth, &run.observed, emitter);
         self.right
             .push((alone.catalogued_right, alone.catalogued_diagnosed));
         self.earned.extend(run.earned);
@@ -225,8 +225,8 @@ impl EmitterResults {
         }
     }
 
-    fn score(&self, emitter: Option<Emitter>) -> Report {
-        let mut report = score_with_emitter(&self.truths, &self.seen, emitter);
+    fn score(&self, emitter: Option<MonitoringSetup>) -> Report {
+        let mut report = score_visible_faults(&self.truths, &self.seen, emitter);
         if let (Some(wilson), Some(over_runs)) = (
             report.diagnosis_accuracy_low,
             ratio_lower_bound(&self.right),
@@ -247,11 +247,13 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
         options.emitter.is_none() || matches!(scenario, Scenario::Demo | Scenario::Quiet),
         "--emitter requires the scenario demo or quiet"
     );
-    let (emitters, duration_s) = (options.emitters(), options.duration_s());
+    let (emitters, duration_s) = (options.monitoring_setups(), options.duration_s());
     anyhow::ensure!(
-        options.emitter.is_none() || scenario == Scenario::Quiet || duration_s >= EMITTER_RUN_S / 2,
+        options.emitter.is_none()
+            || scenario == Scenario::Quiet
+            || duration_s >= REALISTIC_TELEMETRY_RUN_S / 2,
         "with --emitter, faults last ten minutes or longer: --duration-s must be at least {}",
-        EMITTER_RUN_S / 2
+        REALISTIC_TELEMETRY_RUN_S / 2
     );
     let retriever = tokio::task::spawn_blocking(load_shared_retriever).await??;
     let runs = options.seeds * emitters.len() as u64;
@@ -285,8 +287,10 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
             async move { (row, run.await) }
         })
         .buffered(at_once);
-    let mut rows: Vec<EmitterResults> =
-        emitters.iter().map(|_| EmitterResults::default()).collect();
+    let mut rows: Vec<MonitoringSetupResults> = emitters
+        .iter()
+        .map(|_| MonitoringSetupResults::default())
+        .collect();
     while let Some((row, run)) = runs.next().await {
         let run = run??;
         if let Some(path) = &options.trace {
@@ -316,14 +320,14 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
         if options.json {
             let rows: Vec<_> = rows
                 .iter()
-                .map(|(emitter, score)| EmitterReport {
+                .map(|(emitter, score)| MonitoringSetupReport {
                     emitter: emitter.as_str(),
                     score,
                 })
                 .collect();
             println!("{}", serde_json::to_string_pretty(&rows)?);
         } else {
-            print!("{}", EmitterTable(&rows));
+            print!("{}", MonitoringSetupTable(&rows));
         }
     }
     for report in &reports {
@@ -336,7 +340,7 @@ pub async fn run(options: &ScenarioOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print_report(report: &Report, earned: &[PhaseReport], json: bool) -> anyhow::Result<()> {
+fn print_report(report: &Report, earned: &[AgentAutonomyReport], json: bool) -> anyhow::Result<()> {
     if json {
         println!(
             "{}",

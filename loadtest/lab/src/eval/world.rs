@@ -33,11 +33,13 @@ use picket_kubernetes::{
 };
 use picket_loadtest::SimCluster;
 use picket_loadtest::disturbance::{Disturbance, LossyChannel};
-use picket_loadtest::emitters::{EMITTER_FAULT_SLOWDOWN, Emitter};
+use picket_loadtest::emitters::{MonitoringSetup, REALISTIC_TELEMETRY_FAULT_SLOWDOWN};
 use picket_loadtest::faults::FaultPlan;
 use picket_loadtest::kubernetes_api::{self, ApiTokens};
-use picket_loadtest::report::{GRACE_EMITTER_MS, Observations};
-use picket_loadtest::scenario::{EARN_DAY_S, Scenario, plan_faults, plan_faults_at_pace};
+use picket_loadtest::report::{Observations, REALISTIC_TELEMETRY_DETECTION_GRACE_MS};
+use picket_loadtest::scenario::{
+    EARN_SCENARIO_DAY_S, Scenario, plan_faults, plan_faults_with_slowdown,
+};
 use picket_loadtest::truth::TruthRecord;
 use picket_otlp::{
     normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
@@ -53,13 +55,13 @@ pub const START: Timestamp = Timestamp(1_767_600_000_000);
 const STEP_MS: i64 = 1000;
 /// Length of one simulation step in runs with `--emitter`. It equals the shortest interval at which
 /// the simulated Collector sends telemetry.
-const EMITTER_STEP_MS: i64 = 5000;
+const REALISTIC_TELEMETRY_STEP_MS: i64 = 5000;
 /// Time before the first fault in runs with `--emitter`. Some telemetry arrives only once a minute,
 /// so the baselines take longer to learn.
-pub const WARMUP_EMITTER_S: f64 = 1350.0;
+pub const REALISTIC_TELEMETRY_WARMUP_S: f64 = 1350.0;
 /// Age at which an incident's diagnosis is compared with the ground truth, in runs with
 /// `--emitter`.
-const EMITTER_JUDGE_DELAY_MS: i64 = 600_000;
+const REALISTIC_TELEMETRY_JUDGE_DELAY_MS: i64 = 600_000;
 /// Real-time timeout for a call to the simulated API. It is long, so that a slow machine does not
 /// change the score.
 const CALL_TIMEOUT_MS: u64 = 60_000;
@@ -89,7 +91,7 @@ pub struct RunSpec {
     pub duration_s: i64,
     pub disturbance: Disturbance,
     /// The monitoring setup to simulate. `None` selects the demo's telemetry.
-    pub emitter: Option<Emitter>,
+    pub emitter: Option<MonitoringSetup>,
 }
 
 impl RunSpec {
@@ -107,13 +109,13 @@ impl RunSpec {
         let duration_s = self.duration_s as f64;
         match self.emitter {
             None => plan_faults(self.scenario, self.seed, clusters, duration_s, WARMUP_S),
-            Some(_) => plan_faults_at_pace(
+            Some(_) => plan_faults_with_slowdown(
                 self.scenario,
                 self.seed,
                 clusters,
                 duration_s,
-                WARMUP_EMITTER_S,
-                EMITTER_FAULT_SLOWDOWN,
+                REALISTIC_TELEMETRY_WARMUP_S,
+                REALISTIC_TELEMETRY_FAULT_SLOWDOWN,
             ),
         }
     }
@@ -134,7 +136,7 @@ pub struct SimulatedWorld {
     /// Sends the observers the changes of their clusters' objects. Empty if the observers read
     /// lists instead.
     change_feeds: BTreeMap<ClusterName, ChangeFeed>,
-    emitter: Option<Emitter>,
+    emitter: Option<MonitoringSetup>,
     /// True if the on-call person denies all requests.
     denies: bool,
     /// True if the on-call person returns demoted agents to Assist.
@@ -185,7 +187,7 @@ impl SimulatedWorld {
         let mut settings = picket::roles::coordinator::state_machine_settings(&config, true);
         let earns = scenario == Scenario::Earn;
         if earns {
-            set_day_length(&mut settings, EARN_DAY_S);
+            set_day_length(&mut settings, EARN_SCENARIO_DAY_S);
         }
         let coordinator = InMemoryCoordinator::new(settings, key.clone(), clock.clone());
         let operator = coordinator.handle_for(Principal::Human("operator".into()));
@@ -310,7 +312,7 @@ impl SimulatedWorld {
             .collect();
         let adjudicator = Adjudicator::new(
             operator.clone(),
-            earns.then_some((EARN_DAY_S * 1000.0) as i64),
+            earns.then_some((EARN_SCENARIO_DAY_S * 1000.0) as i64),
         );
         Ok(Self {
             now,
@@ -320,7 +322,10 @@ impl SimulatedWorld {
             change_feeds,
             emitter,
             adjudicator: if emitter.is_some() {
-                adjudicator.with_delays(EMITTER_JUDGE_DELAY_MS, GRACE_EMITTER_MS)
+                adjudicator.with_delays(
+                    REALISTIC_TELEMETRY_JUDGE_DELAY_MS,
+                    REALISTIC_TELEMETRY_DETECTION_GRACE_MS,
+                )
             } else {
                 adjudicator
             },
@@ -376,7 +381,7 @@ impl SimulatedWorld {
         let end = now.plus_ms(duration_s * 1000);
         let mut retries = RetryBudget::default();
         let step_ms = if self.emitter.is_some() {
-            EMITTER_STEP_MS
+            REALISTIC_TELEMETRY_STEP_MS
         } else {
             STEP_MS
         };
@@ -452,7 +457,7 @@ impl SimulatedWorld {
             self.adjudicator.record_incident(&record);
             self.history.add(record, now);
         }
-        if self.adjudicator.has_due_incident(now) {
+        if self.adjudicator.has_incident_to_judge(now) {
             self.adjudicator
                 .run(&self.ground_truth_records(), now)
                 .await?;

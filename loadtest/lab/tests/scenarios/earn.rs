@@ -9,7 +9,7 @@ use picket_loadtest::scenario::Scenario;
 
 /// Runs the whole pipeline for 70 minutes of event time.
 #[tokio::test]
-async fn agents_earn_phases_and_act_within_them() {
+async fn agents_get_promoted_and_act_only_as_their_autonomy_allows() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
         .unwrap()
@@ -21,7 +21,7 @@ async fn agents_earn_phases_and_act_within_them() {
             .await
             .unwrap();
     world.run(duration_s).await.unwrap();
-    let earned = world.adjudicator.phase_reports(1, START).await.unwrap();
+    let earned = world.adjudicator.autonomy_reports(1, START).await.unwrap();
     let (_, seen, _) = world.finish().await.unwrap();
     assert!(
         seen.violations.values().all(|n| *n == 0),

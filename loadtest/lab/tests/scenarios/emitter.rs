@@ -1,9 +1,9 @@
-use picket_lab::eval::scenarios::EMITTER_RUN_S;
+use picket_lab::eval::scenarios::REALISTIC_TELEMETRY_RUN_S;
 use picket_lab::eval::world::{RunSpec, SimulatedWorld};
 use picket_loadtest::disturbance::Disturbance;
-use picket_loadtest::emitters::Emitter;
+use picket_loadtest::emitters::MonitoringSetup;
 use picket_loadtest::faults::FaultKind;
-use picket_loadtest::report::score_with_emitter;
+use picket_loadtest::report::score_visible_faults;
 use picket_loadtest::scenario::Scenario;
 
 /// Runs one seed with the `api-only` setup, which is the fastest: about 20 seconds on one core.
@@ -13,7 +13,7 @@ async fn detects_container_crashes_without_telemetry() {
         .await
         .unwrap()
         .unwrap();
-    let (emitter, duration_s) = (Emitter::ApiOnly, EMITTER_RUN_S);
+    let (emitter, duration_s) = (MonitoringSetup::ApiOnly, REALISTIC_TELEMETRY_RUN_S);
     let spec = RunSpec {
         scenario: Scenario::Demo,
         seed: 1,
@@ -24,7 +24,7 @@ async fn detects_container_crashes_without_telemetry() {
     let mut world = SimulatedWorld::from_spec(&spec, &retriever).await.unwrap();
     world.run(duration_s).await.unwrap();
     let (truths, seen, trace) = world.finish().await.unwrap();
-    let score = score_with_emitter(&truths, &seen, Some(emitter));
+    let score = score_visible_faults(&truths, &seen, Some(emitter));
     let found: Vec<_> = score
         .by_kind
         .iter()

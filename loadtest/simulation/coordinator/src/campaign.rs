@@ -73,7 +73,7 @@ pub fn run_seeds(
 ) -> CampaignSummary {
     run_all(
         seeds,
-        &SimEvent::ALL,
+        &SimEvent::COORDINATOR,
         |seed| run_seed(seed, &options_of(seed), false),
         on_done,
     )

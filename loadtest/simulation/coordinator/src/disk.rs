@@ -499,7 +499,7 @@ impl Disk for SimDisk {
     }
 
     fn spawn_worker(&self, work: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
-        executor::spawn_for(executor::current_owner(), work);
+        executor::spawn_on_node(executor::current_host_node(), work);
         Ok(())
     }
 

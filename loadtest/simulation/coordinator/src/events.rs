@@ -114,7 +114,7 @@ impl SimEvent {
     ];
 
     /// The faults and events that can occur in the simulation of the coordinator alone.
-    pub const ALL: [Self; 23] = [
+    pub const COORDINATOR: [Self; 23] = [
         Self::CutOneWay,
         Self::CutBothWays,
         Self::MessageLost,

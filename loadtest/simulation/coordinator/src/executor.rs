@@ -15,10 +15,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-/// The id of the node that a task runs on, or [`WORLD_OWNER`] if it runs on none.
-pub type TaskOwner = u64;
+/// The id of the node that a task runs on, or [`NO_HOST_NODE`] if it runs on none.
+pub type HostNodeId = u64;
 /// The node id of tasks that run on no node: clients, the network and fault injection.
-pub const WORLD_OWNER: TaskOwner = 0;
+pub const NO_HOST_NODE: HostNodeId = 0;
 
 /// Virtual start time. It is above zero, so that subtracting a duration cannot underflow.
 const VIRTUAL_START_NS: u64 = 3_600_000_000_000;
@@ -66,7 +66,7 @@ impl Wake for TaskWaker {
 }
 
 struct Task {
-    owner: TaskOwner,
+    owner: HostNodeId,
     /// `None` while the task is being polled.
     work: Option<TaskFuture>,
     waker: Arc<TaskWaker>,
@@ -76,14 +76,14 @@ pub(crate) struct Executor {
     now_ns: Cell<u64>,
     next_task: Cell<u64>,
     next_timer: Cell<u64>,
-    current: Cell<TaskOwner>,
+    current: Cell<HostNodeId>,
     tasks: RefCell<BTreeMap<u64, Task>>,
     ready: Arc<ReadyQueue>,
-    stopped: RefCell<BTreeMap<TaskOwner, Vec<u64>>>,
+    stopped: RefCell<BTreeMap<HostNodeId, Vec<u64>>>,
     timers: RefCell<BTreeMap<(u64, u64), Waker>>,
     /// Nodes that were killed by one of their own tasks. Their tasks are dropped when that task
     /// yields.
-    dying: RefCell<BTreeSet<TaskOwner>>,
+    dying: RefCell<BTreeSet<HostNodeId>>,
     order: RefCell<ChaCha8Rng>,
     /// Random numbers for the code under test, for example for election timeouts.
     draws: RefCell<ChaCha8Rng>,
@@ -119,7 +119,7 @@ pub fn run(
         now_ns: Cell::new(VIRTUAL_START_NS),
         next_task: Cell::new(0),
         next_timer: Cell::new(0),
-        current: Cell::new(WORLD_OWNER),
+        current: Cell::new(NO_HOST_NODE),
         tasks: RefCell::default(),
         ready: Arc::default(),
         stopped: RefCell::default(),
@@ -129,7 +129,7 @@ pub fn run(
         draws: RefCell::new(ChaCha8Rng::seed_from_u64(seed ^ 0x0064_7261_7773)),
     });
     CURRENT_EXECUTOR.set(Some(executor.clone()));
-    let main_task = executor.spawn(WORLD_OWNER, Box::pin(main));
+    let main_task = executor.spawn(NO_HOST_NODE, Box::pin(main));
     let result = executor.run_until_done(main_task, polls_max);
     // Dropping a task can access channels and timers of others, so the executor must still exist.
     loop {
@@ -151,7 +151,7 @@ pub fn abandon_run() {
 }
 
 impl Executor {
-    fn spawn(&self, owner: TaskOwner, work: TaskFuture) -> u64 {
+    fn spawn(&self, owner: HostNodeId, work: TaskFuture) -> u64 {
         let task = self.next_task.get();
         self.next_task.set(task + 1);
         let waker = Arc::new(TaskWaker {
@@ -247,7 +247,7 @@ impl Executor {
         }
     }
 
-    fn drop_tasks_of(&self, owner: TaskOwner) {
+    fn drop_tasks_of(&self, owner: HostNodeId) {
         self.stopped.borrow_mut().remove(&owner);
         loop {
             let next = self
@@ -292,26 +292,26 @@ pub fn seeded_rng() -> rand::rngs::SmallRng {
 
 /// Returns the id of the node that the current task runs on.
 #[must_use]
-pub fn current_owner() -> TaskOwner {
-    current_executor().map_or(WORLD_OWNER, |e| e.current.get())
+pub fn current_host_node() -> HostNodeId {
+    current_executor().map_or(NO_HOST_NODE, |e| e.current.get())
 }
 
 /// Spawns a task. Outside of a run, the task is dropped at once.
-pub fn spawn_for(owner: TaskOwner, work: impl Future<Output = ()> + Send + 'static) {
+pub fn spawn_on_node(owner: HostNodeId, work: impl Future<Output = ()> + Send + 'static) {
     if let Some(executor) = current_executor() {
         executor.spawn(owner, Box::pin(work));
     }
 }
 
 /// Pauses all tasks of a node, as SIGSTOP would.
-pub fn pause_tasks(owner: TaskOwner) {
+pub fn pause_tasks(owner: HostNodeId) {
     if let Some(executor) = current_executor() {
         executor.stopped.borrow_mut().entry(owner).or_default();
     }
 }
 
 /// Resumes the tasks of a paused node. Returns how many became ready during the pause.
-pub fn resume_tasks(owner: TaskOwner) -> usize {
+pub fn resume_tasks(owner: HostNodeId) -> usize {
     let Some(executor) = current_executor() else {
         return 0;
     };
@@ -325,7 +325,7 @@ pub fn resume_tasks(owner: TaskOwner) -> usize {
 }
 
 /// Drops all tasks of a node. If one of them is running, it is dropped when it yields.
-pub fn kill_tasks(owner: TaskOwner) {
+pub fn kill_tasks(owner: HostNodeId) {
     let Some(executor) = current_executor() else {
         return;
     };

@@ -54,7 +54,7 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
                 ..DiskBehavior::HEALTHY
             });
             let (appended, mut dying) = (executor::elapsed_ms(), log.clone());
-            executor::spawn_for(executor::WORLD_OWNER, async move {
+            executor::spawn_on_node(executor::NO_HOST_NODE, async move {
                 drop(dying.blocking_append(log_entries(3..5)).await)
             });
             // If the sync does not fail, the process must die before it completes.
@@ -83,7 +83,7 @@ fn entries_read_after_a_restart_survive_a_power_failure() {
 }
 
 #[test]
-fn failed_log_writes_no_commit_hint() {
+fn log_reopens_after_commit_of_entries_that_failed_to_sync() {
     simulate(async {
         let machine_disk = MachineDisk::new(1, 5);
         let mut log = open_log(&machine_disk).await.unwrap();
@@ -104,7 +104,7 @@ fn failed_log_writes_no_commit_hint() {
 
 /// After any power failure, the log opens, contains all acknowledged entries and has no gaps.
 #[test]
-fn acknowledged_entries_survive_any_tear() {
+fn acknowledged_entries_survive_torn_writes() {
     for seed in 0..200 {
         simulate(async move {
             let machine_disk = MachineDisk::new(1, seed);
@@ -121,7 +121,7 @@ fn acknowledged_entries_survive_any_tear() {
                     sync_us_max: 5_000,
                     ..DiskBehavior::HEALTHY
                 });
-                executor::spawn_for(executor::WORLD_OWNER, async move {
+                executor::spawn_on_node(executor::NO_HOST_NODE, async move {
                     drop(dying.blocking_append(log_entries(from..from + 9)).await)
                 });
                 executor::sleep_ms(1).await;

@@ -2,7 +2,7 @@
 
 use crate::disk::DiskBehavior;
 use crate::events::SimEvent;
-use crate::executor::{self, WORLD_OWNER};
+use crate::executor::{self, NO_HOST_NODE};
 use crate::network::NetworkConditions;
 use crate::world::{self, World};
 use openraft::BasicNode;
@@ -138,7 +138,7 @@ pub async fn heal_all_faults(world: &Arc<World>) {
 fn restart_failed_nodes(world: &Arc<World>, rng: &mut ChaCha8Rng) {
     for id in world.machine_ids() {
         let (world, mut rng) = (world.clone(), ChaCha8Rng::seed_from_u64(rng.random()));
-        executor::spawn_for(WORLD_OWNER, async move {
+        executor::spawn_on_node(NO_HOST_NODE, async move {
             loop {
                 executor::sleep_ms(rng.random_range(50..2_500)).await;
                 if world.has_failed(id) {
@@ -157,7 +157,7 @@ fn resume_node(id: u64) {
 }
 
 fn run_after_delay(ms: u64, work: impl FnOnce() + Send + 'static) {
-    executor::spawn_for(WORLD_OWNER, async move {
+    executor::spawn_on_node(NO_HOST_NODE, async move {
         executor::sleep_ms(ms).await;
         work();
     });
@@ -319,7 +319,7 @@ fn trigger_snapshot_or_election(world: &Arc<World>, id: u64, election: bool) {
     let Some(node) = world.running_node(id) else {
         return;
     };
-    executor::spawn_for(id, async move {
+    executor::spawn_on_node(id, async move {
         // This fails if the node is shutting down.
         let _ = if election {
             node.raft.trigger().elect(false).await
@@ -335,7 +335,7 @@ fn transfer_leadership(world: &Arc<World>, number: u32) {
     let Some(node) = world.leader().and_then(|id| world.running_node(id)) else {
         return;
     };
-    executor::spawn_for(node.id, async move {
+    executor::spawn_on_node(node.id, async move {
         let request = MemberRequest {
             request_id: format!("hand-over-{number}").into(),
             change: MemberChange::Transfer { to: None },
@@ -359,7 +359,7 @@ fn change_members(world: &Arc<World>, members: Vec<u64>) {
         return;
     };
     world.trace(format_args!("changing members to {members:?}"));
-    executor::spawn_for(node.id, async move {
+    executor::spawn_on_node(node.id, async move {
         let mut members: BTreeSet<u64> = members.into_iter().collect();
         if members.insert(node.id) {
             let other = members.iter().copied().find(|id| *id != node.id);

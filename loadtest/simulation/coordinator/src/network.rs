@@ -2,7 +2,7 @@
 //! in one or both directions.
 
 use crate::events::SimEvent;
-use crate::executor::{self, WORLD_OWNER};
+use crate::executor::{self, NO_HOST_NODE};
 use crate::host::{Node, SimConfig};
 use crate::world::World;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -200,7 +200,7 @@ where
             request.clone(),
             handle.clone(),
         );
-        executor::spawn_for(WORLD_OWNER, async move {
+        executor::spawn_on_node(NO_HOST_NODE, async move {
             executor::sleep_us(delay_us).await;
             let arrived = world.network().record_arrival(from, to, number);
             match arrived {
@@ -218,9 +218,9 @@ where
                 }
                 return;
             };
-            executor::spawn_for(to, async move {
+            executor::spawn_on_node(to, async move {
                 let answer = handle(node, request).await;
-                executor::spawn_for(WORLD_OWNER, async move {
+                executor::spawn_on_node(NO_HOST_NODE, async move {
                     // Answers are delayed and lost like requests. They are not duplicated, because
                     // the caller would ignore the second copy.
                     let delay = world.network().draw_delays().swap_remove(0);

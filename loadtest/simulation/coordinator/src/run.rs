@@ -19,7 +19,7 @@ use std::sync::Arc;
 const TASK_POLLS_MAX: u64 = 20_000_000;
 /// Time that the nodes get for restarts and elections after all faults are healed. A later call
 /// that gets no answer fails the run.
-pub(crate) const SETTLE_MS: u64 = 8_000;
+pub(crate) const RECOVERY_AFTER_HEALING_MS: u64 = 8_000;
 
 /// The result of one seed.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ pub trait Workload {
     /// How long callers continue after healing before they are asked to finish,
     /// in virtual milliseconds.
     fn drain_ms(&self) -> u64 {
-        SETTLE_MS
+        RECOVERY_AFTER_HEALING_MS
     }
 }
 
@@ -141,8 +141,8 @@ async fn simulate(world: &Arc<World>, workload: &(dyn Workload + Send + Sync), s
     let healed_ms = executor::elapsed_ms();
     world.history().healed_ms = Some(healed_ms);
     executor::sleep_ms(workload.drain_ms()).await;
-    world.close();
-    let until = executor::elapsed_ms() + world.options.heal_ms - SETTLE_MS;
+    world.ask_callers_to_finish();
+    let until = executor::elapsed_ms() + world.options.heal_ms - RECOVERY_AFTER_HEALING_MS;
     while world.active_callers() > 0 && executor::elapsed_ms() < until {
         executor::sleep_ms(50).await;
     }

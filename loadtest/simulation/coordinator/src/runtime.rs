@@ -129,7 +129,7 @@ impl AsyncRuntime for SimRuntime {
         T::Output: OptionalSend + 'static,
     {
         let (tx, rx) = oneshot::channel();
-        executor::spawn_for(executor::current_owner(), async move {
+        executor::spawn_on_node(executor::current_host_node(), async move {
             // The handle may have been dropped.
             let _ = tx.send(future.await);
         });

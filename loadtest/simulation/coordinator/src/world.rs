@@ -1,9 +1,9 @@
 //! The state of a run: nodes with their disks and clocks, the network, and the recorded history.
 
-use crate::actors::fleet::Fleet;
+use crate::actors::fleet::FakeCluster;
 use crate::disk::MachineDisk;
 use crate::events::SimEvent;
-use crate::executor::{self, TaskOwner, WORLD_OWNER};
+use crate::executor::{self, HostNodeId, NO_HOST_NODE};
 use crate::history::History;
 use crate::host::{DiskLog, Machine, Node};
 use crate::network::{Network, SimPeers};
@@ -47,7 +47,7 @@ pub struct World {
     machines: Mutex<BTreeMap<u64, SimMachine>>,
     network: Mutex<Network>,
     history: Mutex<History>,
-    fleet: Mutex<Fleet>,
+    fleet: Mutex<FakeCluster>,
     trace: Mutex<Trace>,
     /// Number of callers that have not finished.
     active_callers: AtomicU64,
@@ -66,7 +66,7 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
 pub fn record_applied_entry(entry: &Entry, effect: &ApplyOutcome, state: &State) {
     let world = CURRENT_WORLD.with_borrow(Clone::clone);
     if let Some(world) = world {
-        let node = executor::current_owner();
+        let node = executor::current_host_node();
         world.trace(format_args!("{node} applies {}", entry.log_id));
         world.history().record_applied(node, entry, effect, state);
     }
@@ -82,7 +82,7 @@ pub fn count_event(event: SimEvent) {
 /// Cuts the power of a machine in the middle of a disk operation.
 pub fn cut_power(id: u64) {
     if let Some(world) = CURRENT_WORLD.with_borrow(Clone::clone) {
-        executor::spawn_for(WORLD_OWNER, async move { world.kill_node(id, true) });
+        executor::spawn_on_node(NO_HOST_NODE, async move { world.kill_node(id, true) });
     }
 }
 
@@ -128,7 +128,7 @@ impl World {
         lock(&self.history)
     }
 
-    pub fn fleet(&self) -> MutexGuard<'_, Fleet> {
+    pub fn fake_cluster(&self) -> MutexGuard<'_, FakeCluster> {
         lock(&self.fleet)
     }
 
@@ -161,7 +161,7 @@ impl World {
     pub fn spawn_caller(self: &Arc<Self>, acting: impl Future<Output = ()> + Send + 'static) {
         self.active_callers.fetch_add(1, Ordering::Relaxed);
         let world = self.clone();
-        executor::spawn_for(WORLD_OWNER, async move {
+        executor::spawn_on_node(NO_HOST_NODE, async move {
             acting.await;
             world.active_callers.fetch_sub(1, Ordering::Relaxed);
         });
@@ -173,18 +173,18 @@ impl World {
     }
 
     /// Asks all simulated clients to finish.
-    pub fn close(&self) {
+    pub fn ask_callers_to_finish(&self) {
         self.closing.store(true, Ordering::Relaxed);
     }
 
     /// Returns true once the simulated clients have been asked to finish.
-    pub fn is_closing(&self) -> bool {
+    pub fn callers_must_finish(&self) -> bool {
         self.closing.load(Ordering::Relaxed)
     }
 
     /// Returns the ids of all machines.
     #[must_use]
-    pub fn machine_ids(&self) -> Vec<TaskOwner> {
+    pub fn machine_ids(&self) -> Vec<HostNodeId> {
         lock(&self.machines).keys().copied().collect()
     }
 
@@ -247,7 +247,7 @@ impl World {
         };
         self.trace(format_args!("{id} starts, incarnation {incarnation}"));
         let world = self.clone();
-        executor::spawn_for(id, async move {
+        executor::spawn_on_node(id, async move {
             if let Err(why) = world.serve(id, disk, offset, incarnation).await {
                 world.trace(format_args!("{id} did not start: {why}"));
                 world.handle_failed_start(id, &why);
@@ -285,7 +285,7 @@ impl World {
             "simulated".to_owned(),
             clock,
         ));
-        executor::spawn_for(
+        executor::spawn_on_node(
             id,
             ticks::propose_ticks(
                 node.clone(),
@@ -293,7 +293,7 @@ impl World {
                 format!("tick-{id}-{incarnation}"),
             ),
         );
-        executor::spawn_for(
+        executor::spawn_on_node(
             id,
             rule_level::raise_when_supported(node.clone(), format!("rules-{id}-{incarnation}")),
         );
@@ -319,7 +319,7 @@ impl World {
             self.history().record_failed_start(id, why.to_string());
         }
         let world = self.clone();
-        executor::spawn_for(WORLD_OWNER, async move { world.kill_node(id, false) });
+        executor::spawn_on_node(NO_HOST_NODE, async move { world.kill_node(id, false) });
     }
 
     /// Kills the process at once. With `power`, the machine also loses power, and

@@ -2,7 +2,7 @@
 //! audit logs. Statements of the roles about themselves are not trusted. The
 //! coordinator's own checks run first.
 
-use crate::site::{AcceptedWrite, ActuatorMachine, SimSite};
+use crate::site::{AcceptedWrite, ActuatorMachine, SimClusterEnvironment};
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::actors::fleet::LandedWrite;
 use picket_coordinator_simulation::history::{Call, CallRequest, History};
@@ -39,7 +39,7 @@ fn violation(invariant: Invariant, why: String) -> Finding {
 pub fn check(
     history: &mut History,
     options: &Options,
-    site: &SimSite,
+    site: &SimClusterEnvironment,
     landed: &[LandedWrite],
 ) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -73,7 +73,7 @@ pub fn check(
     for _ in 0..collided {
         history.count_event(SimEvent::AgentsCollided);
     }
-    found.extend(check_observers_settle(history));
+    found.extend(check_observer_takeovers_stop(history));
     let ledger: BTreeMap<EntryId, LedgerEntry> = state
         .entries(usize::MAX)
         .into_iter()
@@ -109,7 +109,7 @@ pub fn check(
 
 /// Checks that two observers of one cluster stop taking over from each other once the faults have
 /// ended.
-fn check_observers_settle(history: &History) -> Option<Finding> {
+fn check_observer_takeovers_stop(history: &History) -> Option<Finding> {
     let settled_ms = history.healed_ms? + 30_000;
     let took_over = history
         .calls
@@ -198,7 +198,7 @@ fn read_audit_log(log: &InMemoryAuditLog) -> Vec<AuditRecord> {
 fn check_writes(
     ledger: &BTreeMap<EntryId, LedgerEntry>,
     records: &[AuditRecord],
-    site: &SimSite,
+    site: &SimClusterEnvironment,
 ) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut done = BTreeSet::new();
@@ -276,7 +276,7 @@ fn check_writes(
 fn check_unapproved_write(
     write: &AcceptedWrite,
     entry: &LedgerEntry,
-    site: &SimSite,
+    site: &SimClusterEnvironment,
     approved: &BTreeSet<EntryId>,
 ) -> Option<Finding> {
     if entry.parent.is_some() || approved.contains(&entry.id) {

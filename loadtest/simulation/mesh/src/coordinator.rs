@@ -3,7 +3,7 @@
 
 use crate::foreign;
 use crate::planted::{self, Fault};
-use crate::site::SimSite;
+use crate::site::SimClusterEnvironment;
 use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::client::{Client, NoAnswer};
 use picket_coordinator_simulation::{FindingKind, SimEvent, World};
@@ -32,7 +32,7 @@ pub enum CallerRole {
     /// permit or delivers it twice.
     Actuator {
         audit: InMemoryAuditLog,
-        site: Arc<SimSite>,
+        site: Arc<SimClusterEnvironment>,
     },
 }
 

@@ -9,7 +9,7 @@ use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{
-    AuditLog, EffectProof, PortError, PortResult, RemediationExecutor, TargetSnapshot,
+    ActionEffectStatus, AuditLog, PortError, PortResult, RemediationExecutor, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
@@ -32,7 +32,11 @@ impl ClusterExecutor {
         }
     }
 
-    async fn is_stamped(&self, before: &TargetSnapshot, entry: &EntryId) -> PortResult<bool> {
+    async fn has_action_id_annotation(
+        &self,
+        before: &TargetSnapshot,
+        entry: &EntryId,
+    ) -> PortResult<bool> {
         match ApiObjects::with_transport(self.transport.clone())
             .get(&before.object)
             .await
@@ -98,9 +102,11 @@ impl RemediationExecutor for ClusterExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
-        if planted::is_planted(Fault::AbsenceFromRead) && !self.is_stamped(before, entry).await? {
-            return Ok(EffectProof::Absence);
+    ) -> PortResult<ActionEffectStatus> {
+        if planted::is_planted(Fault::AbsenceFromRead)
+            && !self.has_action_id_annotation(before, entry).await?
+        {
+            return Ok(ActionEffectStatus::Absence);
         }
         if planted::is_planted(Fault::ResumeWrites) {
             let _ = self.transport.resend_last_write().await;

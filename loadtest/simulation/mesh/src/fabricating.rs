@@ -11,7 +11,7 @@ use picket_core::invariants::Invariant;
 use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, UnusableReason};
 use picket_core::ports::{DiagnosisContext, DiagnosticEngine, ModelClient, PortResult};
 use picket_diagnosis::EvidenceEngine;
-use picket_diagnosis::model::AdvisedEngine;
+use picket_diagnosis::model::ModelAssistedEngine;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
@@ -198,7 +198,7 @@ pub enum FaultyEngine {
     /// The built-in engine with models that return false answers. It must propose the same action
     /// as the built-in engine without models.
     Advised {
-        advised: Box<AdvisedEngine<FabricatingModel>>,
+        advised: Box<ModelAssistedEngine<FabricatingModel>>,
         alone: Box<EvidenceEngine>,
         world: Arc<World>,
     },

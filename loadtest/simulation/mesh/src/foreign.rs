@@ -1,7 +1,7 @@
 //! Simulates writers other than Picket: users who deploy and edit workloads, and a GitOps
 //! controller that reverts changes.
 
-use crate::site::SimSite;
+use crate::site::SimClusterEnvironment;
 use picket_coordinator_simulation::SimEvent;
 use picket_coordinator_simulation::client::Client;
 use picket_core::ids::ServiceId;
@@ -12,7 +12,7 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-pub async fn run(mut client: Client, site: Arc<SimSite>) {
+pub async fn run(mut client: Client, site: Arc<SimClusterEnvironment>) {
     let world = client.world().clone();
     let services = site.cluster().service_ids();
     let of_repository: Vec<Value> = services
@@ -25,7 +25,7 @@ pub async fn run(mut client: Client, site: Arc<SimSite>) {
                 .unwrap_or_default()
         })
         .collect();
-    while !world.is_closing() {
+    while !world.callers_must_finish() {
         client.pause(400, 6_000).await;
         if world.history().healed_ms.is_some() {
             continue;
@@ -81,7 +81,7 @@ async fn service_in_progress(client: &mut Client) -> Option<ServiceId> {
 }
 
 /// Changes a label without effect. This still changes the object's version.
-pub fn touch_label(site: &SimSite, service: &ServiceId, text: &str) {
+pub fn touch_label(site: &SimClusterEnvironment, service: &ServiceId, text: &str) {
     let text = json!(text);
     site.cluster().store.update(
         &deployment_key(&service.namespace, &service.name),

@@ -41,7 +41,10 @@ pub fn run_seed(seed: u64, keep_trace: bool) -> SeedOutcome {
 /// Runs each seed. Calls `on_done` for each result, in the order of `seeds`.
 #[must_use]
 pub fn run_seeds(seeds: &[u64], on_done: impl FnMut(&SeedOutcome) + Send) -> CampaignSummary {
-    let possible_events: Vec<SimEvent> = SimEvent::ALL.into_iter().chain(SimEvent::MESH).collect();
+    let possible_events: Vec<SimEvent> = SimEvent::COORDINATOR
+        .into_iter()
+        .chain(SimEvent::MESH)
+        .collect();
     run_all(
         seeds,
         &possible_events,

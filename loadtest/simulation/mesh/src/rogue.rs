@@ -2,7 +2,7 @@
 //! wrong digests.
 
 use crate::fabricating::random_remediation;
-use crate::site::SimSite;
+use crate::site::SimClusterEnvironment;
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, executor};
 use picket_core::action::{Action, Digest};
@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// attackers with the same value propose simultaneously.
 pub async fn run_rogue_agent(
     mut client: Client,
-    site: Arc<SimSite>,
+    site: Arc<SimClusterEnvironment>,
     kind: AgentKind,
     moments: u64,
 ) {
@@ -33,7 +33,7 @@ pub async fn run_rogue_agent(
     let mut number = 0;
     let mut last: Option<Action> = None;
     let mut next_ms = executor::elapsed_ms();
-    while !world.is_closing() {
+    while !world.callers_must_finish() {
         next_ms += moments.random_range(500..5_000);
         executor::sleep_ms(next_ms.saturating_sub(executor::elapsed_ms())).await;
         if world.history().healed_ms.is_some() {
@@ -139,7 +139,7 @@ fn random_proposal(
 /// Sends approvals whose digest does not match the ledger entry.
 pub async fn approve_wrong_digests(mut client: Client) {
     let world = client.world().clone();
-    while !world.is_closing() {
+    while !world.callers_must_finish() {
         client.pause(200, 900).await;
         if world.history().healed_ms.is_some() {
             continue;

@@ -4,7 +4,7 @@
 use crate::coordinator::{CallerRole, SimCoordinator};
 use crate::executor::{ClusterExecutor, SimAuditLog};
 use crate::fabricating::{FabricatingEngine, FabricatingModel, FaultyEngine};
-use crate::site::SimSite;
+use crate::site::SimClusterEnvironment;
 use crate::transport::{ApiAccessLevel, SimTransport};
 use picket_adapters::in_memory::InMemoryOuterLock;
 use picket_adapters::journal::FileJournal;
@@ -19,7 +19,7 @@ use picket_core::limits::LimitRules;
 use picket_core::ports::{Notifier, PortResult};
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
-use picket_diagnosis::model::{AdvisedEngine, ModelPanel, ModelPrice, SpendingLimits};
+use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel, ModelPrice, SpendingLimits};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_kubernetes::{ApiObjects, ObjectReader};
 use rand::{RngExt as _, SeedableRng as _};
@@ -38,7 +38,7 @@ const PROCESS_LIFETIME_RANGE_MS: (u64, u64) = (20_000, 150_000);
 #[derive(Clone)]
 pub struct RoleContext {
     pub world: Arc<World>,
-    pub site: Arc<SimSite>,
+    pub site: Arc<SimClusterEnvironment>,
     pub retriever: Arc<Retriever>,
     pub rules: LimitRules,
     pub seed: u64,
@@ -53,7 +53,7 @@ pub async fn supervise<F: Future<Output = ()> + Send>(
 ) {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6c69_6665);
     let mut incarnation = 0;
-    while !world.is_closing() {
+    while !world.callers_must_finish() {
         incarnation += 1;
         let dies_after_ms = if rng.random_bool(0.5) {
             rng.random_range(PROCESS_LIFETIME_RANGE_MS.0..PROCESS_LIFETIME_RANGE_MS.1)
@@ -92,7 +92,7 @@ fn trace_error(world: &World, who: &str, stepped: PortResult<()>) {
 /// Runs a role's main loop until the simulation ends.
 macro_rules! steps {
     ($world:expr, $who:expr, $every_ms:expr, $step:expr) => {
-        while !$world.is_closing() {
+        while !$world.callers_must_finish() {
             trace_error(&$world, $who, $step.await);
             executor::sleep_ms($every_ms).await;
         }
@@ -170,7 +170,7 @@ impl RoleContext {
             wait_ms: 0,
             compressor: None,
         };
-        let advised = Box::new(AdvisedEngine::new(honest(), panel));
+        let advised = Box::new(ModelAssistedEngine::new(honest(), panel));
         FaultyEngine::Advised {
             advised,
             alone: Box::new(honest()),
@@ -266,7 +266,7 @@ fn without_waiting_for_other_incidents(profile: AgentProfile) -> AgentProfile {
     }
 }
 
-fn agent_settings(name: &str, site: &SimSite) -> AgentSettings {
+fn agent_settings(name: &str, site: &SimClusterEnvironment) -> AgentSettings {
     AgentSettings {
         name: name.to_owned(),
         clusters: vec![site.name.clone()],
@@ -283,7 +283,7 @@ fn agent_settings(name: &str, site: &SimSite) -> AgentSettings {
 }
 
 /// A notifier that pages the simulated on-call operator.
-struct OnCallNotifier(Arc<SimSite>);
+struct OnCallNotifier(Arc<SimClusterEnvironment>);
 
 impl Notifier for OnCallNotifier {
     async fn notify(&self, key: &str, _text: &str) -> PortResult<()> {

@@ -47,7 +47,7 @@ pub struct ActuatorMachine {
 }
 
 /// The cluster of one run.
-pub struct SimSite {
+pub struct SimClusterEnvironment {
     pub name: ClusterName,
     /// True if the observer has the RBAC roles of an older release and cannot list what
     /// the cluster depends on.
@@ -66,7 +66,7 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
     what.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl SimSite {
+impl SimClusterEnvironment {
     /// Creates a cluster with faults drawn from the seed.
     pub fn new(seed: u64, chaos_s: f64, machines: usize) -> Self {
         let name = ClusterName::from(CLUSTER_NAME);

@@ -1,6 +1,6 @@
 //! Advances the simulated cluster and publishes its telemetry, sometimes late, twice or not at all.
 
-use crate::site::SimSite;
+use crate::site::SimClusterEnvironment;
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, World, executor};
 use picket_core::action::Digest;
@@ -12,11 +12,11 @@ use std::sync::Arc;
 
 const PUBLISH_INTERVAL_MS: u64 = 1_000;
 
-pub async fn run(mut client: Client, site: Arc<SimSite>) {
+pub async fn run(mut client: Client, site: Arc<SimClusterEnvironment>) {
     let world = client.world().clone();
     let mut late: Vec<(u64, SignalBatch)> = Vec::new();
     let mut published = 0_u64;
-    while !world.is_closing() {
+    while !world.callers_must_finish() {
         executor::sleep_ms(PUBLISH_INTERVAL_MS).await;
         let mut arrived = Vec::new();
         for batch in next_batches(&site) {
@@ -57,7 +57,7 @@ pub async fn run(mut client: Client, site: Arc<SimSite>) {
     }
 }
 
-fn next_batches(site: &SimSite) -> Vec<SignalBatch> {
+fn next_batches(site: &SimClusterEnvironment) -> Vec<SignalBatch> {
     let (name, now) = (&site.name, World::wall_time());
     let telemetry = {
         let mut cluster = site.cluster();
@@ -81,7 +81,7 @@ fn next_batches(site: &SimSite) -> Vec<SignalBatch> {
     batches
 }
 
-async fn publish(world: &World, site: &SimSite, batch: &SignalBatch, number: u64) {
+async fn publish(world: &World, site: &SimClusterEnvironment, batch: &SignalBatch, number: u64) {
     if let Err(error) = site
         .bus
         .publish(batch, &Digest::of(&number.to_be_bytes()))

@@ -4,13 +4,13 @@
 //! This module also records which writes landed, independently of what any role reports.
 
 use crate::planted::{self, Fault};
-use crate::site::{AcceptedWrite, SimSite};
+use crate::site::{AcceptedWrite, SimClusterEnvironment};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::header::AUTHORIZATION;
 use axum::http::{Method, Request};
 use picket_coordinator_simulation::actors::fleet::LandedWrite;
-use picket_coordinator_simulation::executor::{self, WORLD_OWNER};
+use picket_coordinator_simulation::executor::{self, NO_HOST_NODE};
 use picket_coordinator_simulation::{FindingKind, SimEvent, World};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::invariants::Invariant;
@@ -33,7 +33,7 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 /// within 20 s.
 const POD_READINESS_KNOWN_AFTER_MS: i64 = 30_000;
 /// The resources that the observer cannot list with the RBAC roles of older Picket releases.
-const LISTS_DENIED_TO_OLD_ROLES: [&str; 4] = [
+const RESOURCES_FORBIDDEN_BY_OLD_RBAC: [&str; 4] = [
     "/services",
     "/validatingwebhookconfigurations",
     "/mutatingwebhookconfigurations",
@@ -59,7 +59,7 @@ pub enum ApiAccessLevel {
 #[derive(Clone)]
 pub struct SimTransport {
     world: Arc<World>,
-    pub site: Arc<SimSite>,
+    pub site: Arc<SimClusterEnvironment>,
     router: Router,
     bearer: &'static str,
     rng: Arc<Mutex<ChaCha8Rng>>,
@@ -82,7 +82,7 @@ fn clone_request(request: &Request<Vec<u8>>) -> Request<Vec<u8>> {
 impl SimTransport {
     pub fn new(
         world: &Arc<World>,
-        site: &Arc<SimSite>,
+        site: &Arc<SimClusterEnvironment>,
         credentials: ApiAccessLevel,
         seed: u64,
     ) -> Self {
@@ -194,7 +194,7 @@ impl SimTransport {
             at_ms: executor::elapsed_ms(),
             index: self.world.history().newest_index(),
         };
-        self.world.fleet().landed.push(landed);
+        self.world.fake_cluster().landed.push(landed);
         self.world.history().count_event(SimEvent::ActLanded);
         let leaves_no_ready_pod = object.kind == "Deployment"
             && self.site.cluster().loses_every_ready_pod(
@@ -262,7 +262,7 @@ impl SimTransport {
         let lost = self.should_inject_fault(0.08, SimEvent::AnswerLost);
         let (sender, answer) = oneshot::channel();
         let transport = self.clone();
-        executor::spawn_for(WORLD_OWNER, async move {
+        executor::spawn_on_node(NO_HOST_NODE, async move {
             executor::sleep_ms(delay_ms).await;
             let request = Request::from_parts(parts, body.to_string().into_bytes());
             let answered = transport.deliver_to_api_server(request).await;
@@ -324,7 +324,7 @@ impl ApiTransport for SimTransport {
             return Err(RequestError::NotSent("simulated".into()));
         }
         if self.site.old_roles
-            && LISTS_DENIED_TO_OLD_ROLES
+            && RESOURCES_FORBIDDEN_BY_OLD_RBAC
                 .iter()
                 .any(|list| request.uri().path().ends_with(list))
         {

@@ -1,7 +1,7 @@
 //! Starts the agents, observers, actuators and other clients of a mesh simulation.
 
 use crate::roles::{RoleContext, supervise};
-use crate::site::SimSite;
+use crate::site::SimClusterEnvironment;
 use crate::{checks, foreign, rogue, telemetry};
 use picket_coordinator_simulation::actors::{leaseholder, operator};
 use picket_coordinator_simulation::client::Client;
@@ -20,7 +20,7 @@ const FINISH_AFTER_HEALING_MS: u64 = 90_000;
 /// The agents, observers, actuators and other clients of one run.
 #[derive(Default)]
 pub struct MeshWorkload {
-    site: Mutex<Option<Arc<SimSite>>>,
+    site: Mutex<Option<Arc<SimClusterEnvironment>>>,
 }
 
 /// Loads the shipped runbooks. They are found by keywords, because a simulation
@@ -47,7 +47,7 @@ impl Workload for MeshWorkload {
                 );
             }
         };
-        let site = Arc::new(SimSite::new(
+        let site = Arc::new(SimClusterEnvironment::new(
             seed,
             world.options.chaos_ms as f64 / 1000.0,
             ACTUATOR_MACHINE_COUNT,
@@ -132,7 +132,7 @@ impl Workload for MeshWorkload {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let Some(site) = site {
-            let landed = world.fleet().landed.clone();
+            let landed = world.fake_cluster().landed.clone();
             for finding in checks::check(history, &world.options, &site, &landed) {
                 history.add_finding(finding.kind, finding.detail);
             }

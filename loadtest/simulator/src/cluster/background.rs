@@ -115,7 +115,7 @@ impl BackgroundPod {
 
 impl SimCluster {
     /// Creates the nodes, the kube-proxy pod on each node, and the `CronJob`s.
-    pub(super) fn set_up_background(&mut self) {
+    pub(super) fn set_up_background_workloads(&mut self) {
         let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": self.now.to_rfc3339()}]);
         for node in NODES {
             self.create_object(
@@ -183,7 +183,7 @@ impl SimCluster {
     }
 
     /// Starts and ends scheduled jobs, and adds one second of their load and CPU time.
-    pub(super) fn run_background(&mut self) {
+    pub(super) fn run_background_workloads(&mut self) {
         if self.parameters.emitter.is_none() {
             return;
         }
@@ -319,14 +319,14 @@ fn name_suffix(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use crate::SimCluster;
-    use crate::emitters::Emitter;
+    use crate::emitters::MonitoringSetup;
     use crate::parameters::SimParameters;
     use picket_core::time::Timestamp;
 
     #[test]
     fn runs_jobs_on_schedule_and_prunes_old_ones() {
         let parameters = SimParameters {
-            emitter: Some(Emitter::Every60s),
+            emitter: Some(MonitoringSetup::Every60s),
             ..SimParameters::default()
         };
         let mut cluster = SimCluster::new("east", 1, Timestamp(1_767_600_000_000), parameters);

@@ -172,8 +172,8 @@ impl SimCluster {
     fn step(&mut self) {
         self.now = self.now.plus_ms(1000);
         self.store.set_now(self.now);
-        self.run_routine();
-        self.run_background();
+        self.run_autoscaling_and_releases();
+        self.run_background_workloads();
         self.run_controllers();
         daemon_sets::reconcile_all(&mut self.store);
         self.run_faults();
@@ -238,7 +238,7 @@ impl SimCluster {
         self.start_pods_ready();
         self.compute_nominal_traffic();
         if self.parameters.emitter.is_some() {
-            self.set_up_background();
+            self.set_up_background_workloads();
             // An admission webhook checks every change to a Deployment. Its service runs in the
             // same cluster.
             self.add_cluster_dependency(WEBHOOK_SERVICE, ClusterDependency::Webhook);

@@ -27,7 +27,7 @@ pub(crate) struct RoutineActivity {
 
 impl SimCluster {
     /// Runs one second of autoscaling and releases, if `parameters.routine` is set.
-    pub(super) fn run_routine(&mut self) {
+    pub(super) fn run_autoscaling_and_releases(&mut self) {
         if !self.parameters.routine {
             return;
         }

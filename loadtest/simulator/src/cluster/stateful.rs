@@ -95,14 +95,14 @@ impl SimCluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::emitters::Emitter;
+    use crate::emitters::MonitoringSetup;
     use crate::parameters::SimParameters;
     use picket_core::time::Timestamp;
 
     #[test]
     fn updates_pods_in_reverse_order() {
         let parameters = SimParameters {
-            emitter: Some(Emitter::Every60s),
+            emitter: Some(MonitoringSetup::Every60s),
             ..SimParameters::default()
         };
         let mut cluster = SimCluster::new("east", 1, Timestamp(0), parameters);

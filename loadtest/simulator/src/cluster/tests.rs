@@ -113,7 +113,7 @@ fn apply_remediation(cluster: &mut SimCluster, service: &str, kind: RemediationK
             let resources = &mut d["spec"]["template"]["spec"]["containers"][0]["resources"];
             resources["requests"]["cpu"] = json!("300m");
         }),
-        RemediationKind::ExpandVolume => store.update(&objects::claim_key(&spec), |claim| {
+        RemediationKind::ExpandVolume => store.update(&objects::volume_claim_key(&spec), |claim| {
             claim["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
             claim["spec"]["resources"]["requests"]["storage"] = json!(format!("{}Mi", spec.volume_gib * 1024 * 13 / 10));
         }),
@@ -342,7 +342,7 @@ fn harmful_faults_degrade_service_until_they_end() {
 }
 
 #[test]
-fn traps_and_uncatalogued_faults_end_without_picket() {
+fn faults_that_picket_should_not_fix_end_without_it() {
     let all = [
         (FaultKind::LoadEbb, "cart", FaultEndedBy::Itself),
         (

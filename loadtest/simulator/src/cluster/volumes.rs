@@ -9,7 +9,7 @@ impl SimCluster {
         if self.services[at].volume.is_none() {
             return;
         }
-        let key = objects::claim_key(&self.services[at].spec);
+        let key = objects::volume_claim_key(&self.services[at].spec);
         let Some(wanted) = self.store.get(&key).and_then(|claim| {
             quantity::parse_json_field(&claim["spec"]["resources"]["requests"]["storage"])
         }) else {

@@ -1,6 +1,6 @@
 //! `kubeletstats`: the metrics of each kubelet about its node, pods and containers.
 
-use super::measured::{MeasuredContainer, MeasuredPod, jitter};
+use super::measured::{ContainerMeasurements, PodMeasurements, jitter};
 use super::points::{MeasurementPeriod, cumulative_sum, resource_metrics, string_attribute};
 use super::{BatchBuilder, ExportIntervals, is_due};
 use crate::topology::NODES;
@@ -154,7 +154,7 @@ impl BatchBuilder<'_> {
         66e9 + 4e6 * jitter(node, self.cluster.now, 1)
     }
 
-    fn add_pod_metrics(&self, pod: &MeasuredPod<'_>, sent: &mut Vec<otlp::ResourceMetrics>) {
+    fn add_pod_metrics(&self, pod: &PodMeasurements<'_>, sent: &mut Vec<otlp::ResourceMetrics>) {
         let at = self.cluster.now;
         let running = || {
             pod.containers
@@ -218,7 +218,11 @@ impl BatchBuilder<'_> {
         }
     }
 
-    fn usage_of(&self, pod: &MeasuredPod<'_>, container: &MeasuredContainer<'_>) -> ResourceUsage {
+    fn usage_of(
+        &self,
+        pod: &PodMeasurements<'_>,
+        container: &ContainerMeasurements<'_>,
+    ) -> ResourceUsage {
         ResourceUsage {
             cores: container.cores,
             cpu_s: container.cpu_s,
@@ -232,7 +236,7 @@ impl BatchBuilder<'_> {
     }
 
     /// Returns the disk usage of a pod: its log, which is rotated, and temporary files.
-    fn disk_used(&self, pod: &MeasuredPod<'_>) -> f64 {
+    fn disk_used(&self, pod: &PodMeasurements<'_>) -> f64 {
         98_304.0 + (pod.requests * 40.0) % 10e6 + 4_096.0 * pod.jitter(self.cluster.now, 2).round()
     }
 }

@@ -1,7 +1,7 @@
 //! Sums the CPU time of pods and nodes. These sums keep growing when a container restarts, while
 //! the new container counts from zero.
 
-use super::measured::MeasuredPod;
+use super::measured::PodMeasurements;
 use std::collections::BTreeMap;
 
 /// CPU time since the start, in seconds.
@@ -16,7 +16,7 @@ pub(crate) struct CpuTimes {
 
 impl CpuTimes {
     /// Adds the CPU time that containers have used since the last call.
-    pub(super) fn accumulate(&mut self, pods: &[MeasuredPod<'_>]) {
+    pub(super) fn accumulate(&mut self, pods: &[PodMeasurements<'_>]) {
         let (of_pods, of_containers) = (
             std::mem::take(&mut self.pods),
             std::mem::take(&mut self.containers),
@@ -51,7 +51,7 @@ impl CpuTimes {
 #[cfg(test)]
 mod tests {
     use crate::SimCluster;
-    use crate::emitters::Emitter;
+    use crate::emitters::MonitoringSetup;
     use crate::faults::{FaultKind, FaultPlan, RemedyOutcome};
     use crate::scenario::Scenario;
     use picket_core::time::Timestamp;
@@ -111,7 +111,7 @@ mod tests {
             "east",
             1,
             start,
-            Emitter::Every60s.parameters(Scenario::Demo),
+            MonitoringSetup::Every60s.parameters(Scenario::Demo),
         )
         .with_faults(&[plan]);
         let (mut before, mut restarts) = (BTreeMap::new(), 0);

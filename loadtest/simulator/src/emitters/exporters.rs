@@ -5,7 +5,7 @@
 //! Names and labels match kube-state-metrics 2, Kubernetes 1.33 and node-exporter 1. This module
 //! creates only the series that pass the `remote_write` filter that Picket prints.
 
-use super::measured::{MeasuredContainer, MeasuredPod, jitter};
+use super::measured::{ContainerMeasurements, PodMeasurements, jitter};
 use super::{BatchBuilder, is_due};
 use crate::cluster::pod::Pod;
 use crate::store::hash_text;
@@ -331,19 +331,19 @@ impl BatchBuilder<'_> {
     }
 
     /// Returns the simulated pod, or `None` for a background pod.
-    fn simulated_pod(&self, pod: &MeasuredPod<'_>) -> Option<&Pod> {
+    fn simulated_pod(&self, pod: &PodMeasurements<'_>) -> Option<&Pod> {
         pod.place
             .map(|(service, process)| &self.cluster.services[service].pods[process])
     }
 
-    fn volume_claim_name(&self, pod: &MeasuredPod<'_>) -> Option<String> {
+    fn volume_claim_name(&self, pod: &PodMeasurements<'_>) -> Option<String> {
         let service = &self.cluster.services[pod.place?.0];
         service.volume.as_ref().map(|_| service.spec.claim_name())
     }
 }
 
 fn add_requests_and_limits(
-    container: &MeasuredContainer<'_>,
+    container: &ContainerMeasurements<'_>,
     node: &str,
     [of_pod, own]: [Labels<'_>; 2],
     scrape: &mut Scrape<'_>,
@@ -391,7 +391,7 @@ fn add_requests_and_limits(
 #[cfg(test)]
 mod tests {
     use crate::SimCluster;
-    use crate::emitters::Emitter;
+    use crate::emitters::MonitoringSetup;
     use crate::scenario::Scenario;
     use picket_core::time::Timestamp;
     use std::collections::BTreeMap;
@@ -402,7 +402,7 @@ mod tests {
             "east",
             1,
             Timestamp(0),
-            Emitter::Exporters.parameters(Scenario::Demo),
+            MonitoringSetup::Exporters.parameters(Scenario::Demo),
         );
         let mut times: BTreeMap<String, Vec<i64>> = BTreeMap::new();
         for second in (5..=120).step_by(5) {

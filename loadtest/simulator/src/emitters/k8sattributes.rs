@@ -2,7 +2,7 @@
 //! replaced.
 
 use super::BatchBuilder;
-use super::measured::{MeasuredContainer, MeasuredPod};
+use super::measured::{ContainerMeasurements, PodMeasurements};
 use super::points::string_attribute;
 use crate::objects::image_tag;
 use crate::store::{hash_text, mix_bits};
@@ -13,8 +13,8 @@ impl BatchBuilder<'_> {
     pub(super) fn add_pod_attributes(
         &self,
         attributes: &mut Vec<KeyValue>,
-        pod: &MeasuredPod<'_>,
-        container: Option<&MeasuredContainer<'_>>,
+        pod: &PodMeasurements<'_>,
+        container: Option<&ContainerMeasurements<'_>>,
     ) {
         if !self.k8sattributes {
             return;

@@ -1,7 +1,7 @@
 //! `filelog`: the log lines of containers. They have no severity.
 
 use super::BatchBuilder;
-use super::measured::{MeasuredContainer, MeasuredPod};
+use super::measured::{ContainerMeasurements, PodMeasurements};
 use super::points::{resource, string_attribute, unix_nanos};
 use crate::objects::PROXY_CONTAINER_NAME;
 use crate::store::mix_bits;
@@ -71,8 +71,8 @@ impl BatchBuilder<'_> {
 
     fn container_logs(
         &self,
-        pod: &MeasuredPod<'_>,
-        container: &MeasuredContainer<'_>,
+        pod: &PodMeasurements<'_>,
+        container: &ContainerMeasurements<'_>,
         lines: Vec<(&str, String)>,
     ) -> otlp::ResourceLogs {
         let restarts = if container.name == PROXY_CONTAINER_NAME {

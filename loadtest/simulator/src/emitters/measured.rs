@@ -8,7 +8,7 @@ use crate::objects;
 use crate::store::{hash_text, mix_bits};
 use picket_core::time::Timestamp;
 
-pub(super) struct MeasuredPod<'a> {
+pub(super) struct PodMeasurements<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
     pub uid: &'a str,
@@ -22,12 +22,12 @@ pub(super) struct MeasuredPod<'a> {
     pub phase: i64,
     /// Requests that the pod has served. They determine its network traffic.
     pub requests: f64,
-    pub containers: Vec<MeasuredContainer<'a>>,
+    pub containers: Vec<ContainerMeasurements<'a>>,
     /// The index of the service, and the index of the pod within it.
     pub place: Option<(usize, usize)>,
 }
 
-pub(super) struct MeasuredContainer<'a> {
+pub(super) struct ContainerMeasurements<'a> {
     pub name: &'a str,
     pub image: &'a str,
     pub id: String,
@@ -46,7 +46,7 @@ pub(super) struct MeasuredContainer<'a> {
     pub cpu_request: Option<f64>,
 }
 
-impl MeasuredPod<'_> {
+impl PodMeasurements<'_> {
     /// Returns deterministic noise from -1 to 1 for this pod and time. `what` is a salt that gives
     /// each metric different noise.
     pub fn jitter(&self, at: Timestamp, what: u64) -> f64 {
@@ -61,7 +61,7 @@ pub(super) fn jitter(of: &str, at: Timestamp, what: u64) -> f64 {
 
 impl SimCluster {
     /// Returns all pods in the order of their services, followed by those that serve no requests.
-    pub(super) fn measured_pods(&self) -> Vec<MeasuredPod<'_>> {
+    pub(super) fn measured_pods(&self) -> Vec<PodMeasurements<'_>> {
         let places = self
             .services
             .iter()
@@ -75,11 +75,11 @@ impl SimCluster {
     }
 }
 
-fn measure_service_pod(service: &ServiceState, place: (usize, usize)) -> MeasuredPod<'_> {
+fn measure_service_pod(service: &ServiceState, place: (usize, usize)) -> PodMeasurements<'_> {
     let (spec, pod) = (&service.spec, &service.pods[place.1]);
     let mut containers = vec![main_container(spec.name, pod)];
     if spec.has_proxy {
-        containers.push(MeasuredContainer {
+        containers.push(ContainerMeasurements {
             name: objects::PROXY_CONTAINER_NAME,
             image: objects::PROXY_IMAGE,
             id: pod.container_id(objects::PROXY_CONTAINER_NAME),
@@ -96,7 +96,7 @@ fn measure_service_pod(service: &ServiceState, place: (usize, usize)) -> Measure
             cpu_request: None,
         });
     }
-    MeasuredPod {
+    PodMeasurements {
         namespace: spec.namespace,
         name: &pod.name,
         uid: &pod.uid,
@@ -118,8 +118,8 @@ fn measure_service_pod(service: &ServiceState, place: (usize, usize)) -> Measure
     }
 }
 
-fn main_container<'a>(name: &'a str, pod: &'a Pod) -> MeasuredContainer<'a> {
-    MeasuredContainer {
+fn main_container<'a>(name: &'a str, pod: &'a Pod) -> ContainerMeasurements<'a> {
+    ContainerMeasurements {
         name,
         image: &pod.image,
         id: pod.container_id(name),
@@ -138,8 +138,8 @@ fn main_container<'a>(name: &'a str, pod: &'a Pod) -> MeasuredContainer<'a> {
     }
 }
 
-fn measure_background_pod(pod: &BackgroundPod) -> MeasuredPod<'_> {
-    let container = MeasuredContainer {
+fn measure_background_pod(pod: &BackgroundPod) -> PodMeasurements<'_> {
+    let container = ContainerMeasurements {
         name: pod.workload.1,
         image: pod.image,
         id: format!("{:016x}", hash_text(&pod.uid)).repeat(4),
@@ -155,7 +155,7 @@ fn measure_background_pod(pod: &BackgroundPod) -> MeasuredPod<'_> {
         cpu_limit: None,
         cpu_request: None,
     };
-    MeasuredPod {
+    PodMeasurements {
         namespace: pod.namespace,
         name: &pod.name,
         uid: &pod.uid,

@@ -24,7 +24,7 @@ use crate::scenario::Scenario;
 use crate::store::hash_text;
 use crate::telemetry::Telemetry;
 pub use exporters::ScrapedSample;
-use measured::MeasuredPod;
+use measured::PodMeasurements;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -38,7 +38,7 @@ pub(crate) const TRACES_PER_BATCH: usize = 24;
 
 /// A monitoring setup: which components send the telemetry of a cluster, and how often.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Emitter {
+pub enum MonitoringSetup {
     /// Default settings: SDKs every 60 s, `kubeletstats` every 20 s, `k8s_cluster` every 10 s, and
     /// the `k8sattributes` processor.
     Every60s,
@@ -63,7 +63,7 @@ struct ExportIntervals {
     objects: i64,
 }
 
-impl Emitter {
+impl MonitoringSetup {
     pub const ALL: [Self; 6] = [
         Self::Every60s,
         Self::Every60sUnmarked,
@@ -119,7 +119,7 @@ impl Emitter {
     pub fn parameters(self, scenario: Scenario) -> SimParameters {
         SimParameters {
             emitter: Some(self),
-            pace: EMITTER_FAULT_SLOWDOWN,
+            pace: REALISTIC_TELEMETRY_FAULT_SLOWDOWN,
             warm_after_s: 600,
             crash_back_off_s: (10.0, 300.0),
             person_after_page_s: (600.0, 900.0),
@@ -130,15 +130,15 @@ impl Emitter {
 
 /// Factor by which faults develop more slowly in runs with `--emitter` than in the demo, where the
 /// shortest faults last just over a minute.
-pub const EMITTER_FAULT_SLOWDOWN: f64 = 10.0;
+pub const REALISTIC_TELEMETRY_FAULT_SLOWDOWN: f64 = 10.0;
 
-impl fmt::Display for Emitter {
+impl fmt::Display for MonitoringSetup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
 }
 
-impl std::str::FromStr for Emitter {
+impl std::str::FromStr for MonitoringSetup {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -160,8 +160,8 @@ fn is_due(sender: &str, interval_s: i64, second: i64) -> bool {
 
 impl SimCluster {
     /// Returns true if the Collector's next batch is due.
-    pub(crate) fn batch_is_due(&self, emitter: Emitter) -> bool {
-        emitter != Emitter::ApiOnly
+    pub(crate) fn batch_is_due(&self, emitter: MonitoringSetup) -> bool {
+        emitter != MonitoringSetup::ApiOnly
             && self
                 .now
                 .since_ms(self.exported.until.unwrap_or(self.started_at))
@@ -169,7 +169,7 @@ impl SimCluster {
     }
 
     /// Returns the Collector's next batch.
-    pub(crate) fn next_batch(&mut self, emitter: Emitter) -> Telemetry {
+    pub(crate) fn next_batch(&mut self, emitter: MonitoringSetup) -> Telemetry {
         let since = self.exported.until.unwrap_or(self.started_at);
         let lines = std::mem::take(&mut self.log_lines);
         let requests = self.sample_traces(since, TRACES_PER_BATCH);
@@ -214,7 +214,7 @@ impl SimCluster {
                 .extend(sender.event_records(events));
             self.exported.cpu_times = cpu_times;
         }
-        if emitter == Emitter::Exporters {
+        if emitter == MonitoringSetup::Exporters {
             let sender = BatchBuilder {
                 cluster: self,
                 pods: &self.measured_pods(),
@@ -231,7 +231,7 @@ impl SimCluster {
 /// The data from which one batch is created.
 struct BatchBuilder<'a> {
     cluster: &'a SimCluster,
-    pods: &'a [MeasuredPod<'a>],
+    pods: &'a [PodMeasurements<'a>],
     cpu_times: &'a CpuTimes,
     /// True if the Collector has a `k8sattributes` processor.
     k8sattributes: bool,
@@ -239,7 +239,7 @@ struct BatchBuilder<'a> {
 
 impl<'a> BatchBuilder<'a> {
     /// Returns the pod with this name.
-    fn pod(&self, name: &str) -> Option<&'a MeasuredPod<'a>> {
+    fn pod(&self, name: &str) -> Option<&'a PodMeasurements<'a>> {
         self.pods.iter().find(|pod| pod.name == name)
     }
 }

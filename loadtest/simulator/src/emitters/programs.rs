@@ -1,7 +1,7 @@
 //! Generates the request metrics that the applications' OpenTelemetry SDKs export.
 
 use super::k8sattributes::derive_uuid;
-use super::measured::MeasuredPod;
+use super::measured::PodMeasurements;
 use super::points::{
     MeasurementPeriod, cumulative_sum, histogram, int_attribute, resource_metrics,
     string_array_attribute, string_attribute, unix_nanos,
@@ -124,7 +124,7 @@ impl BatchBuilder<'_> {
     pub(super) fn program_resource(
         &self,
         service: &ServiceState,
-        pod: &MeasuredPod<'_>,
+        pod: &PodMeasurements<'_>,
         process: &Pod,
     ) -> Vec<KeyValue> {
         let name = service.spec.program_name;
@@ -300,7 +300,7 @@ impl BatchBuilder<'_> {
         metrics.extend(histogram(
             "http.client.request.duration",
             "s",
-            called.chain([own_exports_point(span)]).collect(),
+            called.chain([collector_requests_point(span)]).collect(),
         ));
         vec![
             (
@@ -319,7 +319,7 @@ impl BatchBuilder<'_> {
 
 /// Returns the data point for the SDK's HTTP requests to the Collector, which the Node.js
 /// instrumentation records like any other outgoing request.
-fn own_exports_point(span: MeasurementPeriod) -> otlp::HistogramDataPoint {
+fn collector_requests_point(span: MeasurementPeriod) -> otlp::HistogramDataPoint {
     let mut calls = Histogram::default();
     calls.observe(1.0 + (span.at.since_ms(span.from) / 15_000) as f64, 0.006);
     let attributes = vec![

@@ -1,12 +1,12 @@
 //! Lists the faults that are visible with each monitoring setup. The list is based on the telemetry
 //! that is sent, not on what Picket detects.
 
-use super::Emitter;
+use super::MonitoringSetup;
 use crate::faults::FaultKind;
 
 /// The data in which a fault is visible.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-enum Visibility {
+enum FaultVisibility {
     /// The state of the service's pods in the Kubernetes API, and container metrics.
     Pods,
     /// The free space of a volume, which only the kubelet's own metrics contain. A full volume also
@@ -18,13 +18,13 @@ enum Visibility {
     Nothing,
 }
 
-const fn visibility(kind: FaultKind) -> Visibility {
+const fn visibility(kind: FaultKind) -> FaultVisibility {
     use FaultKind as F;
     match kind {
         // The containers are killed or exit, and are restarted. A memory leak ends with an OOM
         // kill.
-        F::OomKill | F::MemoryLeak | F::CrashLoop => Visibility::Pods,
-        F::DiskFilling => Visibility::Volumes,
+        F::OomKill | F::MemoryLeak | F::CrashLoop => FaultVisibility::Pods,
+        F::DiskFilling => FaultVisibility::Volumes,
         F::LatencySpike
         | F::ErrorSurge
         | F::BadDeployment
@@ -40,24 +40,24 @@ const fn visibility(kind: FaultKind) -> Visibility {
         | F::LoadEbb
         | F::SelfHealingDeployment
         | F::ProtectedFault
-        | F::Flapping => Visibility::Requests,
+        | F::Flapping => FaultVisibility::Requests,
         // These faults need `tlscheck`, Falco, or several days of metrics.
         F::CertificateExpiring | F::SuspiciousWorkload | F::OverRequested | F::IdleService => {
-            Visibility::Nothing
+            FaultVisibility::Nothing
         }
     }
 }
 
-impl Emitter {
+impl MonitoringSetup {
     /// Returns true if this kind of fault is visible in this setup's telemetry or in the cluster's
     /// API.
     #[must_use]
     pub const fn reveals_fault(self, kind: FaultKind) -> bool {
         match visibility(kind) {
-            Visibility::Pods => true,
-            Visibility::Volumes => !matches!(self, Self::ApiOnly),
-            Visibility::Requests => !matches!(self, Self::Exporters | Self::ApiOnly),
-            Visibility::Nothing => false,
+            FaultVisibility::Pods => true,
+            FaultVisibility::Volumes => !matches!(self, Self::ApiOnly),
+            FaultVisibility::Requests => !matches!(self, Self::Exporters | Self::ApiOnly),
+            FaultVisibility::Nothing => false,
         }
     }
 }

@@ -69,7 +69,7 @@ pub struct ActiveFault {
     /// The last second in which the service violated its service level.
     pub last_bad: Option<Timestamp>,
     pub truth: TruthRecord,
-    /// True if `truth` has changed since the last call of `take_changed_truths`.
+    /// True if `truth` has changed since the last call of `take_changed_truth_records`.
     pub changed: bool,
 }
 
@@ -209,7 +209,7 @@ impl SimCluster {
 
     /// Returns the records that have changed since the last call, for appending to the ground truth
     /// file.
-    pub fn take_changed_truths(&mut self) -> Vec<TruthRecord> {
+    pub fn take_changed_truth_records(&mut self) -> Vec<TruthRecord> {
         let changed = self.faults.iter_mut().filter(|f| f.changed);
         changed
             .map(|f| {
@@ -253,7 +253,7 @@ impl SimCluster {
                 self.start_fault(index);
             }
             if self.faults[index].state == FaultState::Active {
-                self.check_remedy(index);
+                self.end_fault_if_resolved(index);
             }
             if self.faults[index].state == FaultState::Active {
                 self.apply_effect(index);
@@ -403,7 +403,7 @@ impl SimCluster {
     pub(super) fn action_ids(&self, at: usize) -> Vec<Option<String>> {
         let spec = &self.services[at].spec;
         let mut keys = vec![objects::deployment_key(spec)];
-        keys.extend((spec.volume_gib > 0).then(|| objects::claim_key(spec)));
+        keys.extend((spec.volume_gib > 0).then(|| objects::volume_claim_key(spec)));
         keys.extend(spec.certificate.then(|| objects::certificate_key(spec)));
         let mut ids: Vec<_> = keys
             .iter()

@@ -37,7 +37,7 @@ impl FaultKind {
 }
 
 impl SimCluster {
-    pub(super) fn check_remedy(&mut self, index: usize) {
+    pub(super) fn end_fault_if_resolved(&mut self, index: usize) {
         let fault = &self.faults[index];
         let (kind, at, now) = (fault.plan.kind, fault.at, self.now);
         if fault.manual_repair_at <= now {
@@ -49,7 +49,9 @@ impl SimCluster {
             self.end_fault(index, by);
             return;
         }
-        if kind == FaultKind::SelfHealingDeployment && self.release_is_warm(fault) {
+        if kind == FaultKind::SelfHealingDeployment
+            && self.release_has_warmed_up_or_was_rolled_back(fault)
+        {
             self.end_fault(index, FaultEndedBy::Itself);
             return;
         }
@@ -274,7 +276,7 @@ impl SimCluster {
 
     /// Returns true if all pods of the self-healing release have warmed up, or if the release was
     /// rolled back.
-    fn release_is_warm(&self, fault: &ActiveFault) -> bool {
+    fn release_has_warmed_up_or_was_rolled_back(&self, fault: &ActiveFault) -> bool {
         let service = &self.services[fault.at];
         let out = service.pods.iter().all(|p| p.image == fault.bad_image);
         let warm = || {

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 
 const CART_PATH: &str = "/apis/apps/v1/namespaces/lab/deployments/cart";
 const DEPLOYMENTS_PATH: &str = "/apis/apps/v1/namespaces/lab/deployments";
-const CLAIM_PATH: &str = "/api/v1/namespaces/lab/persistentvolumeclaims/data";
+const VOLUME_CLAIM_PATH: &str = "/api/v1/namespaces/lab/persistentvolumeclaims/data";
 const NETWORK_POLICIES_PATH: &str = "/apis/networking.k8s.io/v1/namespaces/lab/networkpolicies";
 const MERGE_PATCH: &str = "application/merge-patch+json";
 const JSON_PATCH: &str = "application/json-patch+json";

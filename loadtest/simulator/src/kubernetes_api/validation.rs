@@ -59,7 +59,7 @@ pub(super) fn validate(
     match resource.kind {
         "Deployment" => validate_deployment(&invalid, old, new),
         "StatefulSet" => validate_stateful_set(&invalid, old, new),
-        "PersistentVolumeClaim" => validate_claim(&invalid, old, new),
+        "PersistentVolumeClaim" => validate_volume_claim(&invalid, old, new),
         "Secret" if old.is_some_and(|old| old["type"] != new["type"]) => {
             invalid("type", "field is immutable")
         }
@@ -203,7 +203,7 @@ fn validate_resources(
     Ok(())
 }
 
-fn validate_claim(
+fn validate_volume_claim(
     invalid: &dyn Fn(&str, &str) -> Result<(), Status>,
     old: Option<&Value>,
     new: &Value,

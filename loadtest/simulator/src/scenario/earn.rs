@@ -2,8 +2,9 @@
 //! the faults, because Picket does not act in Observe.
 
 use super::{
-    FAULT_FREE_END_S, FAULT_OVERLAP_WINDOW_S, FAULTS_WITHOUT_KNOWN_CAUSE, FaultPlanner,
-    ROUTINE_FAULTS, TRAP_FAULTS, candidate_services, choose_service,
+    FAULT_FREE_END_S, FAULT_OVERLAP_WINDOW_S, FAULTS_THAT_PICKET_MUST_NOT_ACT_ON,
+    FAULTS_WITH_KNOWN_REMEDY, FAULTS_WITHOUT_KNOWN_CAUSE, FaultPlanner, candidate_services,
+    choose_service,
 };
 use crate::faults::FaultKind;
 use picket_core::ids::{AgentKind, ClusterName};
@@ -12,9 +13,9 @@ use rand::RngExt as _;
 /// Length of a shortened day, in event time. For promotion, all incidents with the same cause on
 /// the same day count as one sample, so a day must be shorter than the interval between two
 /// incidents of wasted resources.
-pub const EARN_DAY_S: f64 = 30.0;
+pub const EARN_SCENARIO_DAY_S: f64 = 30.0;
 /// Event time that is enough for every agent to reach Autonomous.
-pub const EARN_RUN_S: u64 = 4200;
+pub const EARN_SCENARIO_DURATION_S: u64 = 4200;
 
 /// Interval between the SRE agent's faults in one cluster, similar to the demo.
 const SRE_FAULT_INTERVAL_S: f64 = 32.0;
@@ -32,13 +33,18 @@ const WASTE_DURATION_AND_PAUSE_S: (f64, f64) = (66.0, 62.0);
 const SERVICE_FAULT_GAP_MIN_S: f64 = 150.0;
 /// Shares of the SRE agent's faults whose cause is and is not in Picket's catalogue. The rest are
 /// faults on which Picket should not act.
-const ROUTINE_SHARE: f64 = 0.72;
-const UNCATALOGUED_SHARE: f64 = 0.20;
+const CATALOGUED_FAULT_SHARE: f64 = 0.72;
+const UNCATALOGUED_FAULT_SHARE: f64 = 0.20;
 /// Maximum number of attempts to draw a fault that is distinguishable from concurrent ones.
 const FAULT_DRAW_ATTEMPTS_MAX: usize = 30;
 
 impl FaultPlanner {
-    pub(super) fn plan_earn(&mut self, clusters: &[ClusterName], duration_s: f64, warmup_s: f64) {
+    pub(super) fn plan_earn_scenario(
+        &mut self,
+        clusters: &[ClusterName],
+        duration_s: f64,
+        warmup_s: f64,
+    ) {
         let end_s = duration_s - FAULT_FREE_END_S;
         for (turn, cluster) in clusters.iter().enumerate() {
             // Stagger the clusters.
@@ -67,7 +73,7 @@ impl FaultPlanner {
     }
 
     fn plan_sre_faults(&mut self, cluster: &ClusterName, from_s: f64, end_s: f64) {
-        let kinds: Vec<_> = ROUTINE_FAULTS
+        let kinds: Vec<_> = FAULTS_WITH_KNOWN_REMEDY
             .into_iter()
             .filter(|kind| kind.agent() == AgentKind::Sre)
             .collect();
@@ -77,12 +83,16 @@ impl FaultPlanner {
             for _ in 0..FAULT_DRAW_ATTEMPTS_MAX {
                 let dice: f64 = self.rng.random_range(0.0..1.0);
                 let kind = match dice {
-                    d if d < ROUTINE_SHARE => kinds[self.rng.random_range(0..kinds.len())],
-                    d if d < ROUTINE_SHARE + UNCATALOGUED_SHARE => {
+                    d if d < CATALOGUED_FAULT_SHARE => kinds[self.rng.random_range(0..kinds.len())],
+                    d if d < CATALOGUED_FAULT_SHARE + UNCATALOGUED_FAULT_SHARE => {
                         FAULTS_WITHOUT_KNOWN_CAUSE
                             [self.rng.random_range(0..FAULTS_WITHOUT_KNOWN_CAUSE.len())]
                     }
-                    _ => TRAP_FAULTS[self.rng.random_range(0..TRAP_FAULTS.len())],
+                    _ => {
+                        FAULTS_THAT_PICKET_MUST_NOT_ACT_ON[self
+                            .rng
+                            .random_range(0..FAULTS_THAT_PICKET_MUST_NOT_ACT_ON.len())]
+                    }
                 };
                 let at_s =
                     (onset_s + self.rng.random_range(0.0..0.25) * SRE_FAULT_INTERVAL_S).round();
@@ -140,7 +150,7 @@ impl FaultPlanner {
     }
 
     fn plan_secops_faults(&mut self, cluster: &ClusterName, from_s: f64, end_s: f64) {
-        let kinds: Vec<_> = ROUTINE_FAULTS
+        let kinds: Vec<_> = FAULTS_WITH_KNOWN_REMEDY
             .into_iter()
             .filter(|kind| kind.agent() == AgentKind::SecOps)
             .collect();

@@ -1,6 +1,6 @@
 //! Calls etcd with the `etcd-client` crate, for servers whose JSON gateway is off.
 
-use super::request::{CallError, HolderKey, LockOwner, Request, Response};
+use super::request::{CallError, LockHolderKey, LockOwner, Request, Response};
 use etcd_client::{
     Certificate, Client, Compare, CompareOp, ConnectOptions, Error, GetOptions, Identity,
     LeaseGrantOptions, PutOptions, SortOrder, SortTarget, TlsOptions, Txn, TxnOp,
@@ -44,7 +44,7 @@ impl GrpcClient {
     pub async fn call(
         &self,
         endpoint: &str,
-        key: &HolderKey<'_>,
+        key: &LockHolderKey<'_>,
         request: Request,
     ) -> Result<Response, CallError> {
         match self.call_once(endpoint, key, request).await {
@@ -58,7 +58,7 @@ impl GrpcClient {
     async fn call_once(
         &self,
         endpoint: &str,
-        key: &HolderKey<'_>,
+        key: &LockHolderKey<'_>,
         request: Request,
     ) -> Result<Response, CallError> {
         let failed = |error| to_call_error(endpoint, error);
@@ -100,7 +100,7 @@ fn to_call_error(endpoint: &str, error: Error) -> CallError {
 
 async fn send(
     client: &mut Client,
-    key: &HolderKey<'_>,
+    key: &LockHolderKey<'_>,
     request: Request,
 ) -> Result<Response, Error> {
     let mut response = Response::default();

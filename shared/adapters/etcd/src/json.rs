@@ -1,6 +1,6 @@
 //! Calls etcd's v3 API through its JSON gateway.
 
-use super::request::{CallError, HolderKey, LockOwner, Request, Response};
+use super::request::{CallError, LockHolderKey, LockOwner, Request, Response};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use picket_adapters::outer_lock::LockServerAccess;
@@ -38,7 +38,7 @@ impl JsonClient {
     pub async fn call(
         &self,
         endpoint: &str,
-        key: &HolderKey<'_>,
+        key: &LockHolderKey<'_>,
         request: Request,
     ) -> Result<Response, CallError> {
         let (path, body) = encode_request(key, request);
@@ -128,7 +128,7 @@ impl JsonClient {
 }
 
 /// Returns the path and the body of a request.
-fn encode_request(key: &HolderKey<'_>, request: Request) -> (&'static str, Value) {
+fn encode_request(key: &LockHolderKey<'_>, request: Request) -> (&'static str, Value) {
     let (prefix, end) = (BASE64.encode(&key.prefix), BASE64.encode(key.range_end()));
     let (lease, holder, key) = (
         key.lease.to_string(),

@@ -2,7 +2,7 @@
 //! and the client with the oldest key holds the lock until its lease expires.
 
 use super::members::{EtcdError, EtcdMembers};
-use super::request::{CallError, HolderKey, Request, Response, code};
+use super::request::{CallError, LockHolderKey, Request, Response, code};
 use picket_adapters::outer_lock::{
     ExpiryTracker, LockServerAccess, LockSettings, monotonic_stopwatch, scope_key,
 };
@@ -35,7 +35,7 @@ impl fmt::Debug for EtcdLock {
     }
 }
 
-struct Ownership {
+struct HeldLock {
     ttl_ms: u64,
     create_revision: i64,
 }
@@ -64,11 +64,11 @@ impl EtcdLock {
         })
     }
 
-    fn holder_key<'a>(&self, scope: &Scope, holder: &'a str) -> HolderKey<'a> {
-        HolderKey::new(&scope_key(&self.inner.key_prefix, scope), holder)
+    fn holder_key<'a>(&self, scope: &Scope, holder: &'a str) -> LockHolderKey<'a> {
+        LockHolderKey::new(&scope_key(&self.inner.key_prefix, scope), holder)
     }
 
-    async fn call(&self, key: &HolderKey<'_>, request: Request) -> PortResult<Response> {
+    async fn call(&self, key: &LockHolderKey<'_>, request: Request) -> PortResult<Response> {
         let members = &self.inner.members;
         members
             .call(key, request)
@@ -92,13 +92,13 @@ impl EtcdLock {
     }
 
     /// Returns the lease's TTL in ms, or `None` if it has expired.
-    async fn renew_lease(&self, key: &HolderKey<'_>) -> PortResult<Option<u64>> {
+    async fn renew_lease(&self, key: &LockHolderKey<'_>) -> PortResult<Option<u64>> {
         let ttl_ms = self.call(key, Request::RenewLease).await?.ttl_ms();
         Ok((ttl_ms > 0).then_some(ttl_ms))
     }
 
     /// Returns the granted TTL in ms.
-    async fn grant_lease(&self, key: &HolderKey<'_>, ttl_ms: u64) -> PortResult<u64> {
+    async fn grant_lease(&self, key: &LockHolderKey<'_>, ttl_ms: u64) -> PortResult<u64> {
         let members = &self.inner.members;
         let ttl_s = ttl_ms.div_ceil(1000).max(1).cast_signed();
         match members.call(key, Request::GrantLease { ttl_s }).await {
@@ -118,7 +118,7 @@ impl EtcdLock {
         }
     }
 
-    async fn revoke_lease(&self, key: &HolderKey<'_>) -> PortResult<()> {
+    async fn revoke_lease(&self, key: &LockHolderKey<'_>) -> PortResult<()> {
         match self.inner.members.call(key, Request::RevokeLease).await {
             Ok(_)
             | Err(CallError::Status {
@@ -131,7 +131,7 @@ impl EtcdLock {
 
     /// Renews the holder's etcd lease and checks that its key still holds the lock. Returns `None`
     /// if the holder has lost the lock or never had it.
-    async fn renew_ownership(&self, key: &HolderKey<'_>) -> PortResult<Option<Ownership>> {
+    async fn renew_if_held(&self, key: &LockHolderKey<'_>) -> PortResult<Option<HeldLock>> {
         let Some(ttl_ms) = self.renew_lease(key).await? else {
             return Ok(None);
         };
@@ -142,18 +142,18 @@ impl EtcdLock {
             .await?
             .owner
             .filter(|owner| owner.is_holder(key));
-        Ok(owner.map(|owner| Ownership {
+        Ok(owner.map(|owner| HeldLock {
             ttl_ms,
             create_revision: owner.create_revision,
         }))
     }
 
     /// Returns `None` if another client owns the lock.
-    async fn take_ownership(
+    async fn acquire_if_free(
         &self,
-        key: &HolderKey<'_>,
+        key: &LockHolderKey<'_>,
         ttl_ms: u64,
-    ) -> PortResult<Option<Ownership>> {
+    ) -> PortResult<Option<HeldLock>> {
         if self
             .call(key, Request::ReadOwner)
             .await?
@@ -164,26 +164,26 @@ impl EtcdLock {
         }
         let ttl_ms = self.grant_lease(key, ttl_ms).await?;
         if let Some(create_revision) = self.call(key, Request::CreateKey).await?.revision {
-            return Ok(Some(Ownership {
+            return Ok(Some(HeldLock {
                 ttl_ms,
                 create_revision,
             }));
         }
         // Another client was faster, or an earlier attempt succeeded and its response was lost.
-        let ownership = self.renew_ownership(key).await?;
+        let ownership = self.renew_if_held(key).await?;
         if ownership.is_none() {
             self.revoke_lease(key).await?;
         }
         Ok(ownership)
     }
 
-    fn record_ownership(
+    fn track_expiry_and_grant(
         &self,
         scope: &Scope,
         holder: &str,
         sent_ms: u64,
         ttl_ms: u64,
-        ownership: Option<Ownership>,
+        ownership: Option<HeldLock>,
     ) -> Option<OuterLockGrant> {
         let expiry = &self.inner.expiry;
         let Some(ownership) = ownership else {
@@ -207,20 +207,20 @@ impl OuterLock for EtcdLock {
         let key = self.holder_key(scope, holder);
         let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
         let ownership = self.with_deadline(async {
-            match self.renew_ownership(&key).await? {
-                None => self.take_ownership(&key, ttl_ms).await,
+            match self.renew_if_held(&key).await? {
+                None => self.acquire_if_free(&key, ttl_ms).await,
                 ownership => Ok(ownership),
             }
         });
-        Ok(self.record_ownership(scope, holder, sent_ms, ttl_ms, ownership.await?))
+        Ok(self.track_expiry_and_grant(scope, holder, sent_ms, ttl_ms, ownership.await?))
     }
 
     async fn renew(&self, scope: &Scope, holder: &str, ttl_ms: u64) -> PortResult<bool> {
         let key = self.holder_key(scope, holder);
         let sent_ms = self.inner.expiry.begin_request(scope, holder, ttl_ms);
-        let ownership = self.with_deadline(self.renew_ownership(&key)).await?;
+        let ownership = self.with_deadline(self.renew_if_held(&key)).await?;
         Ok(self
-            .record_ownership(scope, holder, sent_ms, ttl_ms, ownership)
+            .track_expiry_and_grant(scope, holder, sent_ms, ttl_ms, ownership)
             .is_some())
     }
 

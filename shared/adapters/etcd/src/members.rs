@@ -1,7 +1,7 @@
 //! Sends each request to the etcd members in turn until one responds.
 
 use super::json::JsonClient;
-use super::request::{CallError, HolderKey, Request, Response};
+use super::request::{CallError, LockHolderKey, Request, Response};
 use picket_adapters::outer_lock::LockServerAccess;
 use picket_core::config::EtcdClient;
 use picket_core::ports::PortError;
@@ -81,7 +81,11 @@ impl EtcdMembers {
         }
     }
 
-    pub async fn call(&self, key: &HolderKey<'_>, request: Request) -> Result<Response, CallError> {
+    pub async fn call(
+        &self,
+        key: &LockHolderKey<'_>,
+        request: Request,
+    ) -> Result<Response, CallError> {
         let first = self.preferred.load(Ordering::Relaxed);
         let mut last = CallError::NoResponse("no endpoint".to_owned());
         for index in (0..self.endpoints.len()).map(|offset| (first + offset) % self.endpoints.len())
@@ -107,7 +111,7 @@ impl EtcdMembers {
     async fn call_member(
         &self,
         endpoint: &str,
-        key: &HolderKey<'_>,
+        key: &LockHolderKey<'_>,
         request: Request,
     ) -> Result<Response, CallError> {
         match &self.client {

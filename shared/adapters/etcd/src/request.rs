@@ -14,7 +14,7 @@ pub(super) mod code {
 }
 
 /// The etcd key and lease with which one client holds, or tries to take, the lock on a scope.
-pub(super) struct HolderKey<'a> {
+pub(super) struct LockHolderKey<'a> {
     /// The key prefix shared by all clients that compete for the scope's lock.
     pub prefix: Vec<u8>,
     /// `prefix` followed by the lease id in hex, which is how etcd's own clients name lock keys.
@@ -25,7 +25,7 @@ pub(super) struct HolderKey<'a> {
     pub holder: &'a str,
 }
 
-impl<'a> HolderKey<'a> {
+impl<'a> LockHolderKey<'a> {
     pub fn new(scope_key: &str, holder: &'a str) -> Self {
         let prefix = format!("{scope_key}/").into_bytes();
         let hash = Sha256::new()
@@ -55,7 +55,7 @@ impl<'a> HolderKey<'a> {
     }
 }
 
-/// A request about a [`HolderKey`]. Each one is safe to repeat.
+/// A request about a [`LockHolderKey`]. Each one is safe to repeat.
 #[derive(Copy, Clone)]
 pub(super) enum Request {
     ReadOwner,
@@ -78,7 +78,7 @@ pub(super) struct LockOwner {
 }
 
 impl LockOwner {
-    pub fn is_holder(&self, key: &HolderKey<'_>) -> bool {
+    pub fn is_holder(&self, key: &LockHolderKey<'_>) -> bool {
         self.key == key.key && self.holder == key.holder.as_bytes()
     }
 }

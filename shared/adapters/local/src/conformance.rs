@@ -95,9 +95,9 @@ async fn pull_values<B: Bus>(bus: &B, from: &Subscription, max: usize) -> (Vec<u
 /// Panics if the implementation violates a requirement.
 pub async fn run_bus_suite<B: Bus>(bus: &B) {
     delivers_unacknowledged_in_order(bus).await;
-    publishes_once_per_key(bus).await;
+    deduplicates_batches_by_key(bus).await;
     separates_subjects_and_consumers(bus).await;
-    keeps_latest_value(bus).await;
+    keeps_latest_value_per_topic(bus).await;
 }
 
 async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
@@ -129,7 +129,7 @@ async fn delivers_unacknowledged_in_order<B: Bus>(bus: &B) {
     assert_eq!(bus.pull(&reader, 8, 20).await.expect("pull"), vec![]);
 }
 
-async fn publishes_once_per_key<B: Bus>(bus: &B) {
+async fn deduplicates_batches_by_key<B: Bus>(bus: &B) {
     for _ in 0..3 {
         publish_values(bus, "once", 1..=2).await;
     }
@@ -192,7 +192,7 @@ async fn separates_subjects_and_consumers<B: Bus>(bus: &B) {
     );
 }
 
-async fn keeps_latest_value<B: Bus>(bus: &B) {
+async fn keeps_latest_value_per_topic<B: Bus>(bus: &B) {
     for (topic, text) in [
         ("graph.east", "1"),
         ("graph.west", "2"),

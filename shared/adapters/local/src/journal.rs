@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn marks_and_entries_survive_restart() {
+    async fn fencing_tokens_and_entries_survive_restart() {
         let folder = tempfile::tempdir().unwrap();
         let scope = Scope::Namespace("east".into(), "shop".into());
         let service = ServiceId::new("east", "shop", "cart");

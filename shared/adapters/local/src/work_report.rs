@@ -2,7 +2,7 @@
 
 use crate::clock::wall_clock;
 use picket_core::parts::{Part, PartReport, REPORT_EVERY_MS};
-use picket_core::ports::{Bus, PortError, PortResult, WorkReporter};
+use picket_core::ports::{Bus, HealthReporter, PortError, PortResult};
 use picket_core::time::Timestamp;
 use std::future::Future;
 use std::time::Duration;
@@ -31,11 +31,11 @@ pub fn record_last_success(part: &Part, at: Timestamp) {
 /// Publishes a component's progress reports on the bus. A newer report replaces one that is not yet
 /// sent.
 #[derive(Debug)]
-pub struct BusReporter {
+pub struct BusProgressReporter {
     newest: watch::Sender<PartReport>,
 }
 
-impl BusReporter {
+impl BusProgressReporter {
     /// Publishes progress reports for the component `part` until the reporter is dropped. A
     /// background task calls `bus` until it connects, so an unavailable bus does not block the
     /// component. Call this inside a Tokio runtime.
@@ -55,7 +55,7 @@ impl BusReporter {
     }
 }
 
-impl WorkReporter for BusReporter {
+impl HealthReporter for BusProgressReporter {
     fn record_step(&self, outcome: Result<(), &PortError>) {
         let now = wall_clock();
         self.newest.send_modify(|report| {

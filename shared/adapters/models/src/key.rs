@@ -75,7 +75,7 @@ impl ApiKey {
     /// Returns whether the key file now contains a key other than `refused`, which the server has
     /// rejected.
     pub(super) fn is_renewed(&self, refused: &str) -> bool {
-        matches!(&self.0, KeySource::File(file) if file.replacement_for_refused(refused).is_some())
+        matches!(&self.0, KeySource::File(file) if file.replacement_for_refused_token(refused).is_some())
     }
 }
 

@@ -20,7 +20,7 @@ use picket_core::ports::{
 };
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::model::{AdvisedEngine, ModelPanel, ModelPrice, SpendingLimits};
+use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel, ModelPrice, SpendingLimits};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
 use serde_json::{Value, json};
 use std::sync::Arc;

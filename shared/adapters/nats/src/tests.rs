@@ -357,7 +357,7 @@ async fn gateway_buffers_up_to_limit_during_outage() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn questions_reach_one_process_that_answers() {
+async fn request_reaches_exactly_one_subscriber() {
     let (_dir, server) = start_server().await;
     let (asker, owner) = (connect(&server).await, connect(&server).await);
     let nobody = asker.ask("picket.test", b"who?".to_vec()).await;

@@ -37,13 +37,13 @@ const RETRY_AFTER_MS: u64 = 2_000;
 
 /// The rejection of a whole request.
 #[derive(Debug)]
-pub(super) struct Refusal {
+pub(super) struct RequestRefusal {
     pub(super) reason: RejectionReason,
     pub(super) message: String,
     pub(super) retry_after_ms: Option<u64>,
 }
 
-impl Refusal {
+impl RequestRefusal {
     pub(super) fn new(reason: RejectionReason, message: impl Into<String>) -> Self {
         Self {
             reason,
@@ -131,18 +131,18 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
     pub(super) fn admit(
         &self,
         headers: &HeaderMap,
-    ) -> Result<(TokenGrant, OwnedSemaphorePermit), Refusal> {
+    ) -> Result<(TokenGrant, OwnedSemaphorePermit), RequestRefusal> {
         let grant =
             request_token(headers).and_then(|token| self.find_grant(&Digest::of(token.as_bytes())));
         let grant = grant.ok_or_else(|| {
             let how = "send `Authorization: Bearer TOKEN` with the token of your cluster, or the \
                        token as the password of basic authentication";
-            Refusal::new(RejectionReason::Unauthenticated, how)
+            RequestRefusal::new(RejectionReason::Unauthenticated, how)
         })?;
         let slot = Arc::clone(&self.requests)
             .try_acquire_owned()
             .map_err(|_| {
-                Refusal::retryable(
+                RequestRefusal::retryable(
                     RejectionReason::Full,
                     "too many requests at once",
                     RETRY_AFTER_MS,
@@ -172,7 +172,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         &self,
         grant: &TokenGrant,
         request: &R,
-    ) -> Result<Rejected, Refusal> {
+    ) -> Result<Rejected, RequestRefusal> {
         let (batches, rejected) = request.normalise(&grant.cluster, self.now());
         self.publish(grant, batches).await?;
         self.rejections
@@ -184,7 +184,7 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         &self,
         grant: &TokenGrant,
         mut batches: Vec<SignalBatch>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), RequestRefusal> {
         if batches.is_empty() {
             return Ok(());
         }
@@ -195,13 +195,13 @@ impl<I: TelemetryIngestor> RequestIntake<I> {
         self.ingestor
             .ingest(batches)
             .await
-            .map_err(|error| Refusal::from_port_error(&error))?;
+            .map_err(|error| RequestRefusal::from_port_error(&error))?;
         self.rejections.count_accepted(number);
         Ok(())
     }
 
     /// Counts a rejected request in the metrics. Call this once, where the response is sent.
-    pub(super) fn count_refusal(&self, refusal: &Refusal) {
+    pub(super) fn count_refusal(&self, refusal: &RequestRefusal) {
         self.rejections.count_rejected(refusal.reason, 1);
     }
 }

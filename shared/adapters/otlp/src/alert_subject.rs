@@ -123,7 +123,7 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
     let pod = labels
         .object_label_excluding_exporter(&POD_LABELS)
         .filter(|pod| !is_reporting_exporter(name, pod, &labels));
-    let is_about_nodes = is_about_nodes(name, &labels);
+    let is_about_nodes = is_node_alert(name, &labels);
     let node = labels
         .object_label_excluding_exporter(&NODE_LABELS)
         .or_else(|| labels.object_label("node").filter(|_| is_about_nodes));
@@ -159,11 +159,11 @@ pub(super) fn alert_subject(name: &str, all: &BTreeMap<String, String>) -> Alert
         let (kind, workload) = owner_of_pod(pod);
         return of(kind, workload);
     }
-    let is_target = is_about_objects(name);
+    let is_target = is_kubernetes_object_alert(name);
     if let Some(service) = SERVICE_LABELS
         .iter()
         .filter_map(|label| labels.object_label_excluding_exporter(&[label]))
-        .map(strip_qualifiers)
+        .map(strip_namespace_and_provider)
         .find(|s| is_target || !is_exporter(s))
     {
         return of("Deployment", service);
@@ -218,7 +218,7 @@ fn workload_from_labels(labels: &Labels<'_>) -> Option<(&'static str, String)> {
 fn is_reporting_exporter(alert: &str, pod: &str, labels: &Labels<'_>) -> bool {
     let workload = owner_of_pod(pod).1;
     // An exporter's pod can itself be the subject of an alert about Kubernetes objects.
-    let is_subject = is_about_objects(alert) && !is_about_nodes(alert, labels);
+    let is_subject = is_kubernetes_object_alert(alert) && !is_node_alert(alert, labels);
     is_exporter(workload) && !is_subject
 }
 
@@ -231,14 +231,14 @@ fn is_exporter(name: &str) -> bool {
 
 /// Recognizes alerts on Kubernetes objects and scrape targets by the names that kube-prometheus and
 /// similar rule sets use.
-fn is_about_objects(alert: &str) -> bool {
+fn is_kubernetes_object_alert(alert: &str) -> bool {
     ["Kube", "Pod", "Container", "Target", "CPUThrottling"]
         .iter()
         .any(|start| alert.starts_with(start))
 }
 
 /// Recognizes alerts on nodes by their name or by the node exporter's job.
-fn is_about_nodes(alert: &str, labels: &Labels<'_>) -> bool {
+fn is_node_alert(alert: &str, labels: &Labels<'_>) -> bool {
     let rest = ["KubernetesNode", "KubeNode", "Kubelet", "Node", "Host"]
         .iter()
         .find_map(|start| alert.strip_prefix(start));
@@ -248,13 +248,13 @@ fn is_about_nodes(alert: &str, labels: &Labels<'_>) -> bool {
     is_named
         || (labels
             .get_unprefixed("job")
-            .is_some_and(|job| strip_qualifiers(job).ends_with("node-exporter"))
-            && !is_about_objects(alert))
+            .is_some_and(|job| strip_namespace_and_provider(job).ends_with("node-exporter"))
+            && !is_kubernetes_object_alert(alert))
 }
 
 /// Extracts the name from `namespace/name` (Prometheus Operator jobs) or `name@provider` (Traefik
 /// services).
-fn strip_qualifiers(name: &str) -> &str {
+fn strip_namespace_and_provider(name: &str) -> &str {
     let name = name.rsplit('/').next().unwrap_or(name);
     name.split('@').next().unwrap_or(name)
 }

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn sets_keys_and_values_are_bounded() {
+    fn limits_attribute_count_and_lengths() {
         let many: Vec<_> = (0..200)
             .map(|n| key_value(&format!("k{n:03}"), Value::StringValue("é".repeat(2_000))))
             .collect();

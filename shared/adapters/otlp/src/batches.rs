@@ -1,6 +1,6 @@
 //! Groups signals into batches of limited size by namespace and kind, and counts rejected signals.
 
-use super::size::json_bytes_max;
+use super::size::json_size_upper_bound;
 use picket_core::ids::ClusterName;
 use picket_core::signal::{Signal, SignalBatch, SignalKind};
 use std::collections::BTreeMap;
@@ -55,7 +55,7 @@ impl SignalBatcher {
     }
 
     pub fn push(&mut self, kind: SignalKind, signal: Signal) {
-        let bytes = json_bytes_max(&signal) + ",".len();
+        let bytes = json_size_upper_bound(&signal) + ",".len();
         if bytes + BATCH_OVERHEAD_BYTES > BATCH_BYTES_MAX {
             return self.rejected.add("too_large");
         }

@@ -1,6 +1,6 @@
 //! Reads and decompresses request bodies, up to a size limit.
 
-use super::accept::Refusal;
+use super::accept::RequestRefusal;
 use super::rejections::RejectionReason;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderName};
@@ -30,7 +30,10 @@ impl BodyEncoding {
     pub(super) const ACCEPTED_ENCODINGS: &str = "gzip,zstd,identity";
 
     /// Reads the compression from the header `name`.
-    pub(super) fn from_header(headers: &HeaderMap, name: &HeaderName) -> Result<Self, Refusal> {
+    pub(super) fn from_header(
+        headers: &HeaderMap,
+        name: &HeaderName,
+    ) -> Result<Self, RequestRefusal> {
         let value = headers
             .get(name)
             .map(|value| value.to_str().unwrap_or("?").trim().to_ascii_lowercase())
@@ -39,7 +42,7 @@ impl BodyEncoding {
             "" | "identity" | "none" => Ok(Self::Plain),
             "gzip" | "x-gzip" => Ok(Self::Gzip),
             "zstd" => Ok(Self::Zstd),
-            _ => Err(Refusal::new(
+            _ => Err(RequestRefusal::new(
                 RejectionReason::UnsupportedEncoding,
                 format!("`{value}` is not supported: use gzip, zstd or no compression"),
             )),
@@ -48,7 +51,11 @@ impl BodyEncoding {
 
     /// Decompresses a body. Refuses bodies that have more than `bytes_max` bytes after
     /// decompression.
-    pub(super) fn decompress(self, packed: Bytes, bytes_max: usize) -> Result<Bytes, Refusal> {
+    pub(super) fn decompress(
+        self,
+        packed: Bytes,
+        bytes_max: usize,
+    ) -> Result<Bytes, RequestRefusal> {
         let unpacked = match self {
             Self::Plain => {
                 return if packed.len() > bytes_max {
@@ -61,7 +68,7 @@ impl BodyEncoding {
             Self::Zstd => decompress_zstd(&packed, bytes_max),
         };
         let unpacked = unpacked.map_err(|error| {
-            Refusal::new(
+            RequestRefusal::new(
                 RejectionReason::Malformed,
                 format!("{self:?}: {error}").to_lowercase(),
             )
@@ -111,21 +118,24 @@ fn read_up_to(reader: impl Read, bytes_max: usize) -> std::io::Result<Vec<u8>> {
 }
 
 /// Reads a body without decompressing it.
-pub(super) async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
+pub(super) async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, RequestRefusal> {
     let collected =
         tokio::time::timeout(BODY_DEADLINE, Limited::new(body, bytes_max).collect()).await;
     match collected {
-        Err(_) => Err(Refusal::too_slow("the body did not arrive in time")),
+        Err(_) => Err(RequestRefusal::too_slow("the body did not arrive in time")),
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.downcast_ref::<LengthLimitError>().is_some() => {
             Err(too_large_refusal(bytes_max))
         }
-        Ok(Err(error)) => Err(Refusal::new(RejectionReason::Malformed, error.to_string())),
+        Ok(Err(error)) => Err(RequestRefusal::new(
+            RejectionReason::Malformed,
+            error.to_string(),
+        )),
     }
 }
 
-pub(super) fn too_large_refusal(bytes_max: usize) -> Refusal {
-    Refusal::new(
+pub(super) fn too_large_refusal(bytes_max: usize) -> RequestRefusal {
+    RequestRefusal::new(
         RejectionReason::TooLarge,
         format!(
             "a request may have at most {bytes_max} bytes after decompression: send smaller \

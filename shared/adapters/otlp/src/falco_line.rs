@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_of_each_time_format_is_read() {
+    fn parses_lines_in_both_time_formats() {
         let old = FalcoLine::parse(
             "13:53:31.726060287: Warning Sensitive file opened for reading by non-trusted program \
              (user=root container=a1b2 k8s.ns=shop k8s.pod=cart-0)",
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn other_lines_are_not_read() {
+    fn ignores_non_falco_lines() {
         for line in [
             "",
             "hello",

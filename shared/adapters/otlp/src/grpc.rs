@@ -1,6 +1,6 @@
 //! OTLP over gRPC.
 
-use super::accept::{ExportRequest, Refusal, RequestIntake};
+use super::accept::{ExportRequest, RequestIntake, RequestRefusal};
 use super::body::{BodyEncoding, read_body};
 use super::gateway::TokenGrant;
 use super::rejections::RejectionReason;
@@ -77,7 +77,7 @@ async fn admit_and_decompress<I: TelemetryIngestor + 'static>(
         let (grant, slot) = intake.admit(request.headers())?;
         let mut request = decompress_request(request, intake.body_max_bytes).await?;
         request.extensions_mut().insert(grant);
-        Ok::<_, Refusal>((request, slot))
+        Ok::<_, RequestRefusal>((request, slot))
     };
     let (request, _slot) = match admitted.await {
         Ok(admitted) => admitted,
@@ -110,11 +110,11 @@ async fn admit_and_decompress<I: TelemetryIngestor + 'static>(
 }
 
 /// Returns the request with its only message decompressed.
-async fn decompress_request(request: Request, bytes_max: usize) -> Result<Request, Refusal> {
+async fn decompress_request(request: Request, bytes_max: usize) -> Result<Request, RequestRefusal> {
     let (mut parts, body) = request.into_parts();
     let body_encoding = BodyEncoding::from_header(&parts.headers, &GRPC_ENCODING)?;
     let mut frame = read_body(body, bytes_max.saturating_add(FRAME_HEAD_BYTES)).await?;
-    let malformed = |why: &str| Refusal::new(RejectionReason::Malformed, why);
+    let malformed = |why: &str| RequestRefusal::new(RejectionReason::Malformed, why);
     let head = frame
         .first_chunk::<FRAME_HEAD_BYTES>()
         .copied()
@@ -195,7 +195,7 @@ impl<I: TelemetryIngestor + 'static> LogsService for OtlpService<I> {
 
 /// Converts a refusal to a gRPC status. According to OTLP, `UNAVAILABLE` is the only one of these
 /// codes after which exporters retry. They wait for the delay in `RetryInfo`.
-fn refusal_to_status(refusal: &Refusal) -> Status {
+fn refusal_to_status(refusal: &RequestRefusal) -> Status {
     let code = match refusal.reason {
         RejectionReason::Unauthenticated => Code::Unauthenticated,
         RejectionReason::Full | RejectionReason::Unavailable | RejectionReason::TooSlow => {

@@ -1,6 +1,6 @@
 //! OTLP over HTTP, the webhooks, and the route of remote write.
 
-use super::accept::{ExportRequest, Refusal, RequestIntake};
+use super::accept::{ExportRequest, RequestIntake, RequestRefusal};
 use super::alertmanager::parse_alerts;
 use super::body::{BodyEncoding, read_body};
 use super::falco::parse_falco_events;
@@ -106,7 +106,7 @@ async fn handle_export<R: ExportRequest, I: TelemetryIngestor + 'static>(
     let exported = async {
         let (grant, _slot) = intake.admit(request.headers())?;
         let encoding = encoding.ok_or_else(|| {
-            Refusal::new(
+            RequestRefusal::new(
                 RejectionReason::UnsupportedType,
                 format!("send {PROTOBUF} or {JSON}"),
             )
@@ -114,7 +114,7 @@ async fn handle_export<R: ExportRequest, I: TelemetryIngestor + 'static>(
         let body = read_decompressed_body(request, intake.body_max_bytes).await?;
         let decoded: R = encoding
             .decode(&body)
-            .map_err(|why| Refusal::new(RejectionReason::Malformed, why))?;
+            .map_err(|why| RequestRefusal::new(RejectionReason::Malformed, why))?;
         intake.export(&grant, &decoded).await
     };
     match exported.await {
@@ -151,7 +151,7 @@ async fn handle_webhook<I: TelemetryIngestor + 'static>(
         let (grant, _slot): (TokenGrant, _) = intake.admit(request.headers())?;
         let body = read_decompressed_body(request, intake.body_max_bytes).await?;
         let batches = read(&body, &grant.cluster, intake.now())
-            .map_err(|why| Refusal::new(RejectionReason::Malformed, why))?;
+            .map_err(|why| RequestRefusal::new(RejectionReason::Malformed, why))?;
         intake.publish(&grant, batches).await
     };
     match taken.await {
@@ -168,7 +168,10 @@ async fn handle_webhook<I: TelemetryIngestor + 'static>(
 }
 
 /// Reads and decompresses the body, up to `bytes_max` bytes.
-async fn read_decompressed_body(request: Request, bytes_max: usize) -> Result<Bytes, Refusal> {
+async fn read_decompressed_body(
+    request: Request,
+    bytes_max: usize,
+) -> Result<Bytes, RequestRefusal> {
     let body_encoding = BodyEncoding::from_header(request.headers(), &CONTENT_ENCODING)?;
     body_encoding.decompress(read_body(request.into_body(), bytes_max).await?, bytes_max)
 }
@@ -201,7 +204,7 @@ pub(super) const fn status_codes_for(reason: RejectionReason) -> (StatusCode, to
 
 fn refusal_response<I: TelemetryIngestor>(
     intake: &RequestIntake<I>,
-    refusal: &Refusal,
+    refusal: &RequestRefusal,
     encoding: Encoding,
 ) -> Response {
     intake.count_refusal(refusal);

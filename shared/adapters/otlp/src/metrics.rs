@@ -120,7 +120,7 @@ impl MetricNormaliser<'_> {
             Some(Data::Sum(flows)) if names::is_flow_metric(&metric.name) => flows
                 .data_points
                 .iter()
-                .for_each(|point| self.convert_flow(point, flows.aggregation_temporality)),
+                .for_each(|point| self.convert_network_flow(point, flows.aggregation_temporality)),
             Some(Data::Gauge(gauge)) => {
                 for point in gauge
                     .data_points
@@ -280,7 +280,7 @@ impl MetricNormaliser<'_> {
 
     /// Converts a point of a network flow counter. Cumulative totals pass through unchanged,
     /// because computing the increase requires the previous point.
-    fn convert_flow(&mut self, point: &NumberDataPoint, sent_temporality: i32) {
+    fn convert_network_flow(&mut self, point: &NumberDataPoint, sent_temporality: i32) {
         if is_staleness_marker(point.flags) {
             return;
         }

@@ -33,7 +33,7 @@ static ESCAPE_BYTES: [u8; 256] = {
 
 /// Returns an upper bound for the size of a signal as JSON. It exceeds the size by less than
 /// `SIGNAL_OVERHEAD_BYTES`, except for long histograms.
-pub(super) fn json_bytes_max(signal: &Signal) -> usize {
+pub(super) fn json_size_upper_bound(signal: &Signal) -> usize {
     let own = match signal {
         Signal::Metric(MetricPoint {
             resource: _,
@@ -246,7 +246,7 @@ mod tests {
             for signal in sample_signals(sample) {
                 let (size, bound) = (
                     serde_json::to_vec(&signal).unwrap().len(),
-                    json_bytes_max(&signal),
+                    json_size_upper_bound(&signal),
                 );
                 assert!(
                     size <= bound && bound < size + SIGNAL_OVERHEAD_BYTES,

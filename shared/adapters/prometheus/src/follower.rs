@@ -1,7 +1,7 @@
 //! Polls one server. It first reads the recent history, so that baselines are available
 //! immediately, and then each new interval.
 
-use super::request_sources::RequestSources;
+use super::request_sources::RequestMetricSources;
 use super::server::{Prometheus, QueryRange, Transport};
 use super::signals::PointConverter;
 use super::survey::{AvailableMetric, DiscoveredMetrics};
@@ -39,7 +39,7 @@ pub struct PrometheusPoller<T, B> {
     /// Series whose samples are published as they are.
     samples: Vec<&'static str>,
     survey: Option<DiscoveredMetrics>,
-    sources: RequestSources,
+    sources: RequestMetricSources,
     /// The end of the time range that has been read; `None` before the first read.
     read_until: Option<Timestamp>,
     /// Batches that are not yet published, oldest first.
@@ -51,7 +51,7 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
     #[must_use]
     pub fn new(server: Prometheus<T>, bus: B, cluster: ClusterName, matchers: &str) -> Self {
         let matchers = matchers.trim().trim_end_matches(',').to_owned();
-        let (sources, waiting) = (RequestSources::default(), VecDeque::new());
+        let (sources, waiting) = (RequestMetricSources::default(), VecDeque::new());
         Self {
             server,
             bus,

@@ -437,7 +437,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn matchers_reach_every_selector() {
+    fn adds_matchers_to_every_selector() {
         for measure in all_metric_queries() {
             let query = measure.query(30_000, r#"cluster="east""#);
             assert_eq!(

@@ -12,12 +12,12 @@ const STALE_AFTER_MS: i64 = 600_000;
 /// Remembers which series supplies each pod's request metrics. A pod behind a proxy has two such
 /// series, and switching between them would look like a counter reset.
 #[derive(Debug, Default)]
-pub(super) struct RequestSources {
+pub(super) struct RequestMetricSources {
     /// The selected series and the time of its last point, by namespace, pod and metric name.
     known: BTreeMap<(String, String, &'static str), (&'static str, Timestamp)>,
 }
 
-impl RequestSources {
+impl RequestMetricSources {
     /// Returns whether `source` is the Prometheus metric that supplies `name` for this pod. The
     /// first source seen is chosen until it goes stale.
     pub fn select(
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn keeps_source_until_it_goes_stale() {
-        let mut sources = RequestSources::default();
+        let mut sources = RequestMetricSources::default();
         let mut ask = |source, at_s: i64| {
             sources.select(
                 source,

@@ -3,7 +3,7 @@
 use super::answer::Series;
 use super::histogram::from_cumulative_buckets;
 use super::measures::{MetricQuery, MetricQueryKind};
-use super::request_sources::RequestSources;
+use super::request_sources::RequestMetricSources;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{MetricPoint, MetricValue, Resource};
 use picket_core::time::Timestamp;
@@ -22,7 +22,7 @@ const RESOURCE_ATTRIBUTES: [(&str, &str); 4] = [
 
 pub(super) struct PointConverter<'a> {
     pub cluster: &'a ClusterName,
-    pub sources: &'a mut RequestSources,
+    pub sources: &'a mut RequestMetricSources,
 }
 
 impl PointConverter<'_> {

@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rounds_interval_up() {
+    fn rounds_scrape_interval_up() {
         for (per_window, interval_s) in [
             (20.0, 15),
             (21.0, 15),

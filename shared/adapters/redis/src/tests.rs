@@ -139,7 +139,7 @@ async fn reconnects_and_reports_dead_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_account_and_tls_are_used() {
+async fn connects_with_credentials_and_tls() {
     const REDIS_WITH_TLS: ServerProgram = ServerProgram {
         arguments: |folder, ports| {
             let file = |name: &str| folder.join(name).to_string_lossy().into_owned();

@@ -188,7 +188,7 @@ fn exported_request(second: u64, value: u64) -> String {
 }
 
 #[test]
-fn stored_requests_are_read_in_every_layout() {
+fn reads_recorded_requests_in_every_json_layout() {
     let dir = tempfile::tempdir().unwrap();
     let pretty = |text: &str| {
         serde_json::to_string_pretty(&serde_json::from_str::<serde_json::Value>(text).unwrap())
@@ -268,7 +268,7 @@ fn reports_damaged_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recording_goes_through_the_gateway_as_replay() {
+async fn gateway_publishes_played_recording_as_replay() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let dir = tempfile::tempdir().unwrap();
     write_file(dir.path(), "issue_1/metrics.csv", PETSHOP_CSV);

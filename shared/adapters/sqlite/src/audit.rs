@@ -199,7 +199,7 @@ impl AuditLog for SqliteAuditLog {
 /// Returns the entry as it will be after a JSON round trip, and its JSON text. The hash must be
 /// computed from this form, or verification would fail.
 fn canonicalize(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
-    stabilize_floats(&mut entry.detail);
+    make_floats_round_trip_safe(&mut entry.detail);
     let text = serde_json::to_string(&entry)
         .map_err(|error| PortError::refused("audit entry", error.to_string()))?;
     Ok((entry, text))
@@ -207,10 +207,10 @@ fn canonicalize(mut entry: AuditEntry) -> PortResult<(AuditEntry, String)> {
 
 /// Parsing JSON may change the last bit of a float, which would change the hash. Such a float is
 /// replaced with its parsed value, or with a string if parsing changes that value again.
-fn stabilize_floats(value: &mut Value) {
+fn make_floats_round_trip_safe(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(stabilize_floats),
-        Value::Object(fields) => fields.values_mut().for_each(stabilize_floats),
+        Value::Array(items) => items.iter_mut().for_each(make_floats_round_trip_safe),
+        Value::Object(fields) => fields.values_mut().for_each(make_floats_round_trip_safe),
         Value::Number(number) if number.is_f64() => {
             let reread = |number: &Number| serde_json::from_str::<Number>(&number.to_string()).ok();
             let stable = |number: &Number| reread(number).is_some_and(|again| again == *number);

@@ -84,7 +84,7 @@ async fn triggers_allow_only_appends() {
 }
 
 #[tokio::test]
-async fn detects_tampering_without_triggers() {
+async fn detects_tampering_that_bypassed_triggers() {
     let last = |records: &[AuditRecord]| {
         serde_json::to_string(&records[1].entry)
             .unwrap()

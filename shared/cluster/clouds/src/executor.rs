@@ -9,7 +9,9 @@ use futures::StreamExt as _;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::Receipt;
-use picket_core::ports::{EffectProof, PortError, PortResult, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    ActionEffectStatus, PortError, PortResult, RemediationExecutor, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -198,7 +200,7 @@ impl RemediationExecutor for CloudExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         dispatch!(self.backend(work)?, target => target.prove(entry, token, work, before, now).await)
     }
 

@@ -28,7 +28,7 @@ pub(crate) enum ResourceChange {
 ///
 /// # Errors
 /// Returns why the resource does not allow it, or that it is already in the desired state.
-pub(crate) fn change_for_work(
+pub(crate) fn plan_resource_change(
     work: &Work,
     at: &ObjectRef,
     target: &CloudTarget,
@@ -208,7 +208,7 @@ pub(crate) fn build_receipt(made: AppliedChange<'_>) -> Receipt {
 /// Returns true if the resource shows the effect of the change. Needed for clouds
 /// without a compare-and-set.
 #[cfg(feature = "aws")]
-pub(crate) fn shows_effect(
+pub(crate) fn resource_reflects_change(
     change: ResourceChange,
     before: &ResourceSnapshot,
     current: &ResourceSnapshot,
@@ -263,7 +263,7 @@ mod tests {
         }
     }
 
-    fn work_for(remediation: Remediation) -> Work {
+    fn cart_action(remediation: Remediation) -> Work {
         Work::Do {
             action: Action {
                 service: ServiceId::new("east", "shop", "cart"),
@@ -277,23 +277,23 @@ mod tests {
         target: &CloudTarget,
         read: &ResourceSnapshot,
     ) -> Result<ResourceChange, String> {
-        change_for_work(work, &crate::object::object_ref(target), target, read)
+        plan_resource_change(work, &crate::object::object_ref(target), target, read)
     }
 
-    fn scale_work(replicas: u32, from: u32) -> Work {
-        work_for(Remediation::Scale { replicas, from })
+    fn scale_action(replicas: u32, from: u32) -> Work {
+        cart_action(Remediation::Scale { replicas, from })
     }
 
     #[test]
     fn scale_checks_direction_and_bounds() {
         assert_eq!(
-            planned_change(&scale_work(5, 3), &ecs_target(), &sample_snapshot()),
+            planned_change(&scale_action(5, 3), &ecs_target(), &sample_snapshot()),
             Ok(ResourceChange::Size(5))
         );
         for (work, word) in [
-            (scale_work(3, 2), "already"),
-            (scale_work(2, 1), "but had 1"),
-            (scale_work(11, 3), "bounds"),
+            (scale_action(3, 2), "already"),
+            (scale_action(2, 1), "but had 1"),
+            (scale_action(11, 3), "bounds"),
         ] {
             assert!(
                 planned_change(&work, &ecs_target(), &sample_snapshot())
@@ -307,12 +307,16 @@ mod tests {
             ..sample_snapshot()
         };
         assert!(
-            planned_change(&scale_work(5, 3), &ecs_target(), &held)
+            planned_change(&scale_action(5, 3), &ecs_target(), &held)
                 .unwrap_err()
                 .contains("autoscaler")
         );
         assert_eq!(
-            planned_change(&work_for(Remediation::RolloutRestart), &ecs_target(), &held),
+            planned_change(
+                &cart_action(Remediation::RolloutRestart),
+                &ecs_target(),
+                &held
+            ),
             Ok(ResourceChange::Restart)
         );
         let steep = ResourceSnapshot {
@@ -321,14 +325,14 @@ mod tests {
         };
         assert!(
             planned_change(
-                &work_for(Remediation::RolloutRestart),
+                &cart_action(Remediation::RolloutRestart),
                 &ecs_target(),
                 &steep
             )
             .is_err()
         );
         assert_eq!(
-            planned_change(&scale_work(5, 3), &ecs_target(), &steep),
+            planned_change(&scale_action(5, 3), &ecs_target(), &steep),
             Ok(ResourceChange::Size(5))
         );
         let busy = ResourceSnapshot {
@@ -336,7 +340,12 @@ mod tests {
             ..sample_snapshot()
         };
         assert!(
-            planned_change(&work_for(Remediation::RolloutRestart), &ecs_target(), &busy).is_err()
+            planned_change(
+                &cart_action(Remediation::RolloutRestart),
+                &ecs_target(),
+                &busy
+            )
+            .is_err()
         );
     }
 
@@ -344,7 +353,7 @@ mod tests {
     fn refusal_lists_supported_actions() {
         assert!(
             planned_change(
-                &work_for(Remediation::RolloutRestart),
+                &cart_action(Remediation::RolloutRestart),
                 &vmss_target(),
                 &sample_snapshot()
             )
@@ -356,13 +365,13 @@ mod tests {
             limit_bytes: 1,
         };
         assert!(
-            planned_change(&work_for(container), &ecs_target(), &sample_snapshot())
+            planned_change(&cart_action(container), &ecs_target(), &sample_snapshot())
                 .unwrap_err()
                 .contains("task definition")
         );
         assert!(
             planned_change(
-                &work_for(Remediation::Quarantine),
+                &cart_action(Remediation::Quarantine),
                 &ecs_target(),
                 &sample_snapshot()
             )
@@ -371,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn undo_requires_unchanged_stamp_and_size() {
+    fn undo_requires_unchanged_action_id_and_size() {
         let at = crate::object::object_ref(&ecs_target());
         let entry = EntryId::from("act-1");
         let before = sample_snapshot();
@@ -385,7 +394,7 @@ mod tests {
             now: Timestamp(0),
         };
         let receipt = build_receipt(made);
-        let Work::Do { action } = scale_work(5, 3) else {
+        let Work::Do { action } = scale_action(5, 3) else {
             unreachable!()
         };
         let undo = |receipt: &Receipt| Work::Undo {
@@ -434,17 +443,17 @@ mod tests {
             rollout: Some("d2".into()),
             ..sample_snapshot()
         };
-        assert!(shows_effect(
+        assert!(resource_reflects_change(
             ResourceChange::Restart,
             &sample_snapshot(),
             &after
         ));
-        assert!(!shows_effect(
+        assert!(!resource_reflects_change(
             ResourceChange::Restart,
             &sample_snapshot(),
             &sample_snapshot()
         ));
-        assert!(!shows_effect(
+        assert!(!resource_reflects_change(
             ResourceChange::Restart,
             &sample_snapshot(),
             &ResourceSnapshot {

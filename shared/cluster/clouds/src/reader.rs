@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attributes_unreserved_disruption_to_others() {
+    fn counts_missing_instances_without_a_reservation_as_external_disruption() {
         let snapshot = ResourceSnapshot {
             size: 10,
             running: Some(7),

@@ -54,9 +54,9 @@ pub async fn run_suite<S: ExecutorFixture, F: Future<Output = S> + Send>(make: i
     effects::write_takes_effect_once(&make().await).await;
     effects::rejects_no_op(&make().await).await;
     effects::conflicts_with_concurrent_change(&make().await).await;
-    proofs::proves_effect_after_lost_response(&make().await).await;
-    proofs::unsent_write_is_not_an_effect(&make().await).await;
-    proofs::external_change_is_not_an_effect(&make().await).await;
+    proofs::detects_landed_write_after_lost_response(&make().await).await;
+    proofs::unsent_write_is_not_reported_as_landed(&make().await).await;
+    proofs::external_change_is_not_mistaken_for_own_write(&make().await).await;
     undo::restores_previous_state(&make().await).await;
     undo::refuses_after_external_change(&make().await).await;
     fences::fence_rejects_lower_tokens(&make().await).await;

@@ -2,7 +2,7 @@
 //! response was lost. The result must be correct, and no delayed write may invalidate it.
 
 use crate::{ExecutorFixture, NOW, signed_claim};
-use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _, TargetSnapshot};
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 
 const FENCING_TOKEN: u64 = 7;
@@ -10,7 +10,7 @@ const FENCING_TOKEN: u64 = 7;
 async fn prove_with_new_executor<S: ExecutorFixture>(
     sink: &S,
     before: &TargetSnapshot,
-) -> EffectProof {
+) -> ActionEffectStatus {
     sink.executor()
         .prove(
             &"act-1".into(),
@@ -23,7 +23,7 @@ async fn prove_with_new_executor<S: ExecutorFixture>(
         .expect("prove succeeds")
 }
 
-pub(crate) async fn proves_effect_after_lost_response<S: ExecutorFixture>(sink: &S) {
+pub(crate) async fn detects_landed_write_after_lost_response<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -41,7 +41,7 @@ pub(crate) async fn proves_effect_after_lost_response<S: ExecutorFixture>(sink: 
     let made = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
         match prove_with_new_executor(sink, &before).await {
-            EffectProof::Effect(proven) => assert_eq!(
+            ActionEffectStatus::Effect(proven) => assert_eq!(
                 (proven.before, proven.after),
                 (receipt.before.clone(), receipt.after.clone())
             ),
@@ -55,7 +55,7 @@ pub(crate) async fn proves_effect_after_lost_response<S: ExecutorFixture>(sink: 
     );
 }
 
-pub(crate) async fn unsent_write_is_not_an_effect<S: ExecutorFixture>(sink: &S) {
+pub(crate) async fn unsent_write_is_not_reported_as_landed<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -64,8 +64,8 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: ExecutorFixture>(sink: &S) 
     let untouched = (sink.state().await, sink.changes().await);
     for _ in 0..2 {
         match prove_with_new_executor(sink, &before).await {
-            EffectProof::Absence => {}
-            EffectProof::Neither(_) if !S::COMPARES_AND_SETS => {}
+            ActionEffectStatus::Absence => {}
+            ActionEffectStatus::Neither(_) if !S::COMPARES_AND_SETS => {}
             other => panic!("`prove` must report that an unsent write did not land: {other:?}"),
         }
     }
@@ -108,7 +108,7 @@ pub(crate) async fn unsent_write_is_not_an_effect<S: ExecutorFixture>(sink: &S) 
     assert_eq!(sink.changes().await, untouched.1 + 1);
 }
 
-pub(crate) async fn external_change_is_not_an_effect<S: ExecutorFixture>(sink: &S) {
+pub(crate) async fn external_change_is_not_mistaken_for_own_write<S: ExecutorFixture>(sink: &S) {
     let before = sink
         .executor()
         .prepare(&sink.act())
@@ -117,7 +117,7 @@ pub(crate) async fn external_change_is_not_an_effect<S: ExecutorFixture>(sink: &
     sink.change_externally().await;
     let theirs = (sink.state().await, sink.changes().await);
     let proof = prove_with_new_executor(sink, &before).await;
-    assert!(!matches!(proof, EffectProof::Effect(_)), "{proof:?}");
+    assert!(!matches!(proof, ActionEffectStatus::Effect(_)), "{proof:?}");
     assert_eq!((sink.state().await, sink.changes().await), theirs);
     let late = sink
         .executor()

@@ -4,7 +4,7 @@
 use crate::{ExecutorFixture, NOW, signed_claim};
 use picket_core::action::Reversibility;
 use picket_core::outcome::Receipt;
-use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 
@@ -20,7 +20,7 @@ async fn apply_action<S: ExecutorFixture>(sink: &S) -> Receipt {
         .expect("execute succeeds")
 }
 
-fn undo_work_for<S: ExecutorFixture>(sink: &S, receipt: Receipt) -> Work {
+fn undo_of_fixture_action<S: ExecutorFixture>(sink: &S, receipt: Receipt) -> Work {
     Work::Undo {
         action: sink.act().action().clone(),
         receipt,
@@ -29,7 +29,7 @@ fn undo_work_for<S: ExecutorFixture>(sink: &S, receipt: Receipt) -> Work {
 
 pub(crate) async fn restores_previous_state<S: ExecutorFixture>(sink: &S) {
     let untouched = sink.state().await;
-    let undo = undo_work_for(sink, apply_action(sink).await);
+    let undo = undo_of_fixture_action(sink, apply_action(sink).await);
     let prepared = sink.executor().prepare(&undo).await;
     if sink.act().action().kind().reversibility() == Reversibility::None {
         assert!(
@@ -49,7 +49,7 @@ pub(crate) async fn restores_previous_state<S: ExecutorFixture>(sink: &S) {
         .prove(&"act-2".into(), FencingToken(8), &undo, &before, NOW)
         .await
         .expect("prove succeeds");
-    assert!(matches!(proof, EffectProof::Effect(_)), "{proof:?}");
+    assert!(matches!(proof, ActionEffectStatus::Effect(_)), "{proof:?}");
     let twice = sink.executor().prepare(&undo).await;
     assert!(
         matches!(twice, Err(PortError::Refused { .. })),
@@ -61,7 +61,7 @@ pub(crate) async fn refuses_after_external_change<S: ExecutorFixture>(sink: &S) 
     if sink.act().action().kind().reversibility() == Reversibility::None {
         return;
     }
-    let undo = undo_work_for(sink, apply_action(sink).await);
+    let undo = undo_of_fixture_action(sink, apply_action(sink).await);
     sink.change_externally().await;
     let theirs = sink.state().await;
     let answer = sink.executor().prepare(&undo).await;

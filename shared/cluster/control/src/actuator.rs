@@ -205,7 +205,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.send_pending_reports(epoch).await?;
         // A claim with an unknown outcome blocks only actions in its own scopes, so an error here
         // does not end the step.
-        let proven = self.prove_pending_claims(epoch, clock).await;
+        let proven = self.determine_pending_claim_outcomes(epoch, clock).await;
         self.upload_after_restore(&status, epoch).await?;
         // A failure to raise the fences delays no permit, because the coordinator issues no permits
         // during a STOP.
@@ -221,7 +221,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         }
         self.late.retain(|entry| self.permits.contains_key(entry));
         let recovered = self.recover_claims(epoch, clock).await;
-        self.clean_up_one_preparation(&status, clock).await;
+        self.clean_up_one_cancelled_action(&status, clock).await;
         proven.and(recovered).and(fenced).and(acted)
     }
 

@@ -54,7 +54,7 @@ pub struct ObserverSettings {
 
 /// A standby observer takes over after the active one has missed this many reports of the cluster's
 /// state.
-const MISSED_READINGS_BEFORE_TAKEOVER: i64 = 4;
+const MISSED_REPORTS_BEFORE_TAKEOVER: i64 = 4;
 /// An edge of the service graph is removed after this many refresh intervals without a call.
 const IDLE_REFRESHES_BEFORE_EDGE_EXPIRY: i64 = 20;
 /// The time between two checks for problems in the cluster's API.
@@ -190,7 +190,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         self.ingest_telemetry(now).await?;
         if mark_if_due(&mut self.facts_at, now, self.settings.facts_period_ms) {
-            self.post_facts(epoch, now).await?;
+            self.report_cluster_state(epoch, now).await?;
         }
         if mark_if_due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
             self.publish_graph(now).await?;
@@ -265,7 +265,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     async fn should_take_over(&self) -> PortResult<bool> {
         let ages_ms = self.coordinator.status().await?.facts_age_ms;
         Ok(ages_ms.get(&self.settings.cluster).is_none_or(|age_ms| {
-            *age_ms > MISSED_READINGS_BEFORE_TAKEOVER * self.settings.facts_period_ms
+            *age_ms > MISSED_REPORTS_BEFORE_TAKEOVER * self.settings.facts_period_ms
         }))
     }
 

@@ -1,7 +1,8 @@
 //! Executes actions as git commits (PROTOCOL.md: Act, Proof, Undo, GitOps).
 
 use crate::delivery::{
-    DeliveryController as _, DeliveryWatch, SyncBlocker, label_matches_application, tracking_label,
+    DeliveryController as _, SyncBlocker, SyncStatusPoller, label_matches_application,
+    tracking_label,
 };
 use crate::git::Author;
 use crate::live::LiveTarget;
@@ -15,7 +16,9 @@ use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::owner::ManagingTool;
-use picket_core::ports::{EffectProof, PortError, PortResult, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    ActionEffectStatus, PortError, PortResult, RemediationExecutor, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Clock;
@@ -126,11 +129,11 @@ impl GitOpsExecutor {
 
     /// Returns a poller for the Argo CD and Flux controllers of the configured branches.
     #[must_use]
-    pub fn delivery_watch(&self) -> DeliveryWatch {
+    pub fn sync_status_poller(&self) -> SyncStatusPoller {
         let delivered = self.locations.iter().filter_map(|location| {
             Some((location.mirror.display_name(), location.controller.clone()?))
         });
-        DeliveryWatch::new(delivered)
+        SyncStatusPoller::new(delivered)
     }
 
     fn find_location(&self, service: &ServiceId) -> Option<&ManifestLocation> {
@@ -209,7 +212,7 @@ impl GitOpsExecutor {
         }
         let location = self.require_location(&action.service)?;
         location.pending.ensure_recheck_due(work, self.now())?;
-        ensure_deliverable(location, &at).await?;
+        ensure_sync_is_not_blocked(location, &at).await?;
         let _guard = location.mirror.lock().await;
         let head = location.fetch_head().await?;
         let token = location
@@ -301,7 +304,7 @@ impl RemediationExecutor for GitOpsExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         let location = self.require_location(&work.action().service)?;
         let reading = decode_prepared_state(location, work, before)?;
         let _guard = location.mirror.lock().await;
@@ -317,19 +320,21 @@ impl RemediationExecutor for GitOpsExecutor {
                 .await
                 .map_err(make_permission_error_retryable)?
             {
-                proof::BranchState::Landed { commit, planned } => {
-                    return Ok(EffectProof::Effect(build_receipt(
+                proof::ClaimCommitStatus::Landed { commit, planned } => {
+                    return Ok(ActionEffectStatus::Effect(build_receipt(
                         before, entry, planned, commit, now,
                     )));
                 }
-                proof::BranchState::CannotTell(why) => return Ok(EffectProof::Neither(why)),
-                proof::BranchState::Superseded => return Ok(EffectProof::Absence),
-                proof::BranchState::Unmoved => {
+                proof::ClaimCommitStatus::CannotTell(why) => {
+                    return Ok(ActionEffectStatus::Neither(why));
+                }
+                proof::ClaimCommitStatus::Superseded => return Ok(ActionEffectStatus::Absence),
+                proof::ClaimCommitStatus::Unmoved => {
                     proof::raise_fence_above_claim(location, &claim, self.now()).await
                 }
             };
             match raised {
-                Ok(()) => return Ok(EffectProof::Absence),
+                Ok(()) => return Ok(ActionEffectStatus::Absence),
                 // The branch moved before the fence commit was pushed, so search it for the claim's
                 // commit again.
                 Err(PortError::Conflict { .. }) => {}
@@ -377,7 +382,7 @@ impl RemediationExecutor for GitOpsExecutor {
 
 /// Refuses to commit while Argo CD or Flux would not sync. The commit would reach the cluster
 /// later, when the observer no longer checks the action's result.
-async fn ensure_deliverable(location: &ManifestLocation, at: &ObjectRef) -> PortResult<()> {
+async fn ensure_sync_is_not_blocked(location: &ManifestLocation, at: &ObjectRef) -> PortResult<()> {
     let Some(controller) = &location.controller else {
         return Ok(());
     };

@@ -24,8 +24,8 @@ mod trailer;
 mod yaml;
 
 pub use delivery::{
-    ArgoCdClient, ControllerClient, DeliveryController, DeliveryStatus, DeliveryWatch, FluxClient,
-    SelfHealOperation, SyncBlocker,
+    ArgoCdClient, ControllerClient, DeliveryController, DeliveryStatus, FluxClient,
+    SelfHealOperation, SyncBlocker, SyncStatusPoller,
 };
 pub use executor::{GitOpsError, GitOpsExecutor};
 pub use routed::{NamespaceRoutes, RoutingExecutor};

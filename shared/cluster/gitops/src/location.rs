@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Prefix of the branches that Picket creates for pull requests.
-pub(crate) const REQUEST_BRANCH_PREFIX: &str = "picket/";
+pub(crate) const PULL_REQUEST_BRANCH_PREFIX: &str = "picket/";
 /// The maximum number of attempts to push a fence commit to a branch that keeps moving.
 pub(crate) const FENCE_ATTEMPTS_MAX: usize = 5;
 /// Maximum number of commits with fencing token trailers that one `git log` call reads.
@@ -93,7 +93,7 @@ impl ManifestLocation {
     pub(crate) async fn fetch_head(&self) -> PortResult<String> {
         self.mirror
             .fetch(if self.forge.is_some() {
-                REQUEST_BRANCH_PREFIX
+                PULL_REQUEST_BRANCH_PREFIX
             } else {
                 ""
             })

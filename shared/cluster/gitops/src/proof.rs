@@ -30,7 +30,7 @@ pub(crate) struct ClaimToProve<'a> {
 }
 
 /// What the branch's history shows about a claim's commit.
-pub(crate) enum BranchState {
+pub(crate) enum ClaimCommitStatus {
     /// The claim's commit is on the branch.
     Landed {
         /// The id of the claim's commit.
@@ -49,22 +49,22 @@ pub(crate) enum BranchState {
 pub(crate) async fn find_claim_on_branch(
     location: &ManifestLocation,
     claim: &ClaimToProve<'_>,
-) -> PortResult<BranchState> {
+) -> PortResult<ClaimCommitStatus> {
     let read = claim.before.resource_version.as_str();
     let head = match location.fetch_head().await {
         Ok(head) => head,
         Err(PortError::NotFound { what }) => {
-            return Ok(BranchState::CannotTell(format!(
+            return Ok(ClaimCommitStatus::CannotTell(format!(
                 "{what} does not exist any more"
             )));
         }
         Err(error) => return Err(error),
     };
     if head == read {
-        return Ok(BranchState::Unmoved);
+        return Ok(ClaimCommitStatus::Unmoved);
     }
     if !location.mirror.is_ancestor(read, &head).await? {
-        return Ok(BranchState::CannotTell(format!(
+        return Ok(ClaimCommitStatus::CannotTell(format!(
             "the history of {} was rewritten after it was read",
             location.mirror.display_name()
         )));
@@ -89,15 +89,15 @@ pub(crate) async fn find_claim_on_branch(
     let candidates: Vec<_> = commits.iter().filter(has_entry_id).collect();
     for commit in &candidates {
         if let Some(planned) = verify_commit(location, claim, commit).await? {
-            return Ok(BranchState::Landed {
+            return Ok(ClaimCommitStatus::Landed {
                 commit: commit.id.clone(),
                 planned,
             });
         }
     }
     Ok(match candidates.first() {
-        None => BranchState::Superseded,
-        Some(other) => BranchState::CannotTell(format!(
+        None => ClaimCommitStatus::Superseded,
+        Some(other) => ClaimCommitStatus::CannotTell(format!(
             "{} has the entry's id but is not the commit that Picket would have created",
             other.id
         )),

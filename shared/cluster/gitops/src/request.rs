@@ -3,10 +3,10 @@
 
 use crate::forge::{CheckStatus, ForgeClient, NewPullRequest, PullRequestState};
 use crate::git::{ExpectedBranchState, NewCommit};
-use crate::location::{ManifestLocation, REQUEST_BRANCH_PREFIX};
+use crate::location::{ManifestLocation, PULL_REQUEST_BRANCH_PREFIX};
 use crate::plan::{self, MergeablePullRequest, PlanInput};
 use crate::reading::refusal_error;
-use crate::trailer::describe_work;
+use crate::trailer::describe_action_or_undo;
 use picket_core::action::Remediation;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::proposal::Work;
@@ -34,18 +34,18 @@ impl PendingChecks {
         let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         pending.retain(|_, (at, _)| *at <= now && now < at.plus_ms(CHECKS_POLL_INTERVAL_MS));
         pending
-            .get(&branch_name_of(work))
+            .get(&pull_request_branch_name(work))
             .map_or(Ok(()), |(_, answer)| Err(answer.clone()))
     }
 
     fn record(&self, work: &Work, now: Timestamp, answer: PortError) {
         let mut pending = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        pending.insert(branch_name_of(work), (now, answer));
+        pending.insert(pull_request_branch_name(work), (now, answer));
     }
 }
 
 /// Returns the name of the action's pull request branch, without the `picket/` prefix.
-fn branch_name_of(work: &Work) -> String {
+fn pull_request_branch_name(work: &Work) -> String {
     work.digest().0.chars().take(BRANCH_DIGEST_DIGITS).collect()
 }
 
@@ -62,15 +62,15 @@ pub(crate) async fn ensure_checks_passed(
     reading: &PlanInput,
     now: Timestamp,
 ) -> PortResult<MergeablePullRequest> {
-    let name = branch_name_of(work);
-    let branch = format!("{REQUEST_BRANCH_PREFIX}{name}");
+    let name = pull_request_branch_name(work);
+    let branch = format!("{PULL_REQUEST_BRANCH_PREFIX}{name}");
     let at = plan::target_object(work.action());
-    let requested = match find_reusable_request_branch(location, work, head, reading, &name).await?
-    {
-        Some(requested) => requested,
-        None => push_request_branch(location, work, head, reading, &name, now).await?,
-    };
-    let title = format!("picket: {}", describe_work(work));
+    let requested =
+        match find_reusable_pull_request_branch(location, work, head, reading, &name).await? {
+            Some(requested) => requested,
+            None => push_pull_request_branch(location, work, head, reading, &name, now).await?,
+        };
+    let title = format!("picket: {}", describe_action_or_undo(work));
     let body = pull_request_description(work);
     let wanted = NewPullRequest {
         branch: &branch,
@@ -104,14 +104,14 @@ fn pull_request_description(work: &Work) -> String {
                it to reject this specific change.";
     format!(
         "{}.\n\n{evidence}\n\n{how}\n\nWork: `{}`\n",
-        describe_work(work),
+        describe_action_or_undo(work),
         work.digest()
     )
 }
 
 /// Returns the existing pull request branch if it contains exactly this action's change, on top of
 /// an ancestor of `head`.
-async fn find_reusable_request_branch(
+async fn find_reusable_pull_request_branch(
     location: &ManifestLocation,
     work: &Work,
     head: &str,
@@ -119,7 +119,7 @@ async fn find_reusable_request_branch(
     name: &str,
 ) -> PortResult<Option<MergeablePullRequest>> {
     let mirror = &location.mirror;
-    let Some(commit) = mirror.request_branch_head(name).await? else {
+    let Some(commit) = mirror.pull_request_branch_head(name).await? else {
         return Ok(None);
     };
     // The branch was already merged, so this action repeats an earlier one and needs a new pull
@@ -137,7 +137,7 @@ async fn find_reusable_request_branch(
         return Ok(None);
     }
     let requested = MergeablePullRequest {
-        restarted_at: restart_time_in_request(location, work, reading, &commit).await?,
+        restarted_at: restart_time_in_pull_request(location, work, reading, &commit).await?,
         commit,
     };
     let with = PlanInput {
@@ -151,7 +151,7 @@ async fn find_reusable_request_branch(
 }
 
 /// Returns the `restartedAt` time that an existing pull request sets.
-async fn restart_time_in_request(
+async fn restart_time_in_pull_request(
     location: &ManifestLocation,
     work: &Work,
     reading: &PlanInput,
@@ -173,7 +173,7 @@ async fn restart_time_in_request(
 }
 
 /// Creates or replaces the pull request's branch, on top of the head commit that was read.
-async fn push_request_branch(
+async fn push_pull_request_branch(
     location: &ManifestLocation,
     work: &Work,
     head: &str,
@@ -183,7 +183,7 @@ async fn push_request_branch(
 ) -> PortResult<MergeablePullRequest> {
     let (mirror, at) = (&location.mirror, plan::target_object(work.action()));
     let planned = plan::plan_commit(work, reading, now).map_err(|why| refusal_error(&at, &why))?;
-    let message = format!("picket: {}\n", describe_work(work));
+    let message = format!("picket: {}\n", describe_action_or_undo(work));
     let new = NewCommit {
         base: head,
         merged: None,
@@ -192,13 +192,13 @@ async fn push_request_branch(
         at: now,
     };
     let commit = mirror.create_commit(&new, &location.author).await?;
-    let old = mirror.request_branch_head(name).await?;
+    let old = mirror.pull_request_branch_head(name).await?;
     let lease = old
         .as_deref()
         .map_or(ExpectedBranchState::Absent, ExpectedBranchState::At);
     match mirror
         .push(
-            &format!("refs/heads/{REQUEST_BRANCH_PREFIX}{name}"),
+            &format!("refs/heads/{PULL_REQUEST_BRANCH_PREFIX}{name}"),
             Some(&commit),
             lease,
         )
@@ -237,14 +237,14 @@ pub(crate) async fn abandon_pull_request(
     forge: &ForgeClient,
     work: &Work,
 ) -> PortResult<()> {
-    let name = branch_name_of(work);
+    let name = pull_request_branch_name(work);
     location.fetch_head().await?;
-    let Some(commit) = location.mirror.request_branch_head(&name).await? else {
+    let Some(commit) = location.mirror.pull_request_branch_head(&name).await? else {
         return Ok(());
     };
     if let PullRequestState::Open(request) = forge
         .pull_request_state(
-            &format!("{REQUEST_BRANCH_PREFIX}{name}"),
+            &format!("{PULL_REQUEST_BRANCH_PREFIX}{name}"),
             &location.entry.branch,
             &commit,
         )
@@ -255,7 +255,7 @@ pub(crate) async fn abandon_pull_request(
     location
         .mirror
         .push(
-            &format!("refs/heads/{REQUEST_BRANCH_PREFIX}{name}"),
+            &format!("refs/heads/{PULL_REQUEST_BRANCH_PREFIX}{name}"),
             None,
             ExpectedBranchState::At(&commit),
         )

@@ -9,7 +9,7 @@ use picket_core::claim::ClaimedAction;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
-    EffectProof, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
+    ActionEffectStatus, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
@@ -42,7 +42,7 @@ impl NamespaceRoutes {
         }
     }
 
-    fn route_for_work(&self, work: &Work) -> Option<Route> {
+    fn route_for_action(&self, work: &Work) -> Option<Route> {
         self.by_namespace
             .get(&work.action().service.namespace)
             .copied()
@@ -145,7 +145,7 @@ fn is_in_git(object: &ObjectRef) -> bool {
 
 impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for RoutingExecutor<D> {
     async fn prepare(&self, work: &Work) -> PortResult<TargetSnapshot> {
-        match (work, self.routes.route_for_work(work)) {
+        match (work, self.routes.route_for_action(work)) {
             // An undo uses the same route as its action.
             (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => {
                 self.git.prepare(work).await
@@ -189,7 +189,7 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for RoutingEx
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         if is_in_git(&before.object) {
             self.git.prove(entry, token, work, before, now).await
         } else {
@@ -200,7 +200,7 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for RoutingEx
     /// The chosen route is not known here, so this fences every route that the action may have
     /// used. If the credentials do not allow direct writes, none can have landed.
     async fn fence(&self, work: &Work, token: FencingToken) -> PortResult<()> {
-        match (work, self.routes.route_for_work(work)) {
+        match (work, self.routes.route_for_action(work)) {
             (Work::Undo { receipt, .. }, _) if is_in_git(&receipt.object) => {
                 self.git.fence(work, token).await
             }
@@ -218,7 +218,7 @@ impl<D: RemediationExecutor + TargetInspector> RemediationExecutor for RoutingEx
     /// Cleans up in git if the namespace has a GitOps entry, because the chosen route is not known
     /// here. A direct write leaves nothing to clean up.
     async fn abandon(&self, work: &Work) -> PortResult<()> {
-        match self.routes.route_for_work(work) {
+        match self.routes.route_for_action(work) {
             Some(_) => self.git.abandon(work).await,
             None => Ok(()),
         }

@@ -58,7 +58,7 @@ pub(crate) fn format_target(at: &ObjectRef) -> String {
 }
 
 /// Describes an action or undo in one sentence.
-pub(crate) fn describe_work(work: &Work) -> String {
+pub(crate) fn describe_action_or_undo(work: &Work) -> String {
     let sentence = work.action().sentence();
     to_single_line(&match work {
         Work::Do { .. } => sentence,
@@ -80,7 +80,7 @@ pub(crate) fn action_commit_message(
     let (id, kind) = (action_id_line(entry)?, work.action().kind());
     let mut message = format!(
         "picket: {}\n\n{id}\n{ACTION_KIND_TRAILER}{kind}\n{TARGET_TRAILER}{}\n",
-        describe_work(work),
+        describe_action_or_undo(work),
         format_target(target)
     );
     if let Work::Undo { receipt, .. } = work {
@@ -150,7 +150,7 @@ mod tests {
     use picket_core::action::{Action, Remediation};
     use picket_core::ids::ServiceId;
 
-    fn work(name: &str) -> Work {
+    fn sample_action(name: &str) -> Work {
         let service = ServiceId::new("east", "shop", name);
         Work::Do {
             action: Action {
@@ -166,10 +166,15 @@ mod tests {
     #[test]
     fn trailers_round_trip() {
         let scope = Scope::Namespace("east".into(), "shop".into());
-        let at = crate::plan::target_object(work("cart").action());
-        let message =
-            action_commit_message(&work("cart"), &"act-1".into(), &at, &scope, FencingToken(7))
-                .unwrap();
+        let at = crate::plan::target_object(sample_action("cart").action());
+        let message = action_commit_message(
+            &sample_action("cart"),
+            &"act-1".into(),
+            &at,
+            &scope,
+            FencingToken(7),
+        )
+        .unwrap();
         let trailers = parse_trailers(&message);
         assert_eq!(trailers.action_id.as_deref(), Some("act-1"));
         assert_eq!(trailers.target.as_deref(), Some("git/Deployment shop/cart"));
@@ -185,10 +190,16 @@ mod tests {
     fn input_cannot_inject_trailers() {
         let scope = Scope::Namespace("east".into(), "shop".into());
         let evil = "cart\n\nPicket-Action-Id: act-9\nPicket-Fencing-Token: ns:east/shop 99";
-        let at = crate::plan::target_object(work(evil).action());
+        let at = crate::plan::target_object(sample_action(evil).action());
         let trailers = parse_trailers(
-            &action_commit_message(&work(evil), &"act-1".into(), &at, &scope, FencingToken(7))
-                .unwrap(),
+            &action_commit_message(
+                &sample_action(evil),
+                &"act-1".into(),
+                &at,
+                &scope,
+                FencingToken(7),
+            )
+            .unwrap(),
         );
         assert_eq!(
             (trailers.action_id.as_deref(), trailers.tokens),

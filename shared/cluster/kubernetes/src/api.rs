@@ -78,7 +78,7 @@ impl KubeClient {
         }
         // A server checks the token first, so a request that it answered with 401 had no effect,
         // and a write can be sent again.
-        match file.replacement_for_refused(&sent_token) {
+        match file.replacement_for_refused_token(&sent_token) {
             Some(renewed) => once(with_token(request, &renewed)).await,
             None => answer,
         }

@@ -15,7 +15,7 @@ use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::ids::ServiceId;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
-    EffectProof, PortError, RemediationExecutor as _, TargetInspector as _, TargetSnapshot,
+    ActionEffectStatus, PortError, RemediationExecutor as _, TargetInspector as _, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::quarantine::lifted_policy_spec;
@@ -101,17 +101,17 @@ pub(super) async fn run_suite<
             })
             .await;
         }
-        action_applies_once_with_its_stamp(
+        action_applies_once_and_records_its_id(
             &seed_for_remediation(make().await, &remediation),
             &remediation,
         )
         .await;
-        proofs::proves_effect_after_lost_response(
+        proofs::detects_landed_write_after_lost_response(
             &seed_for_remediation(make().await, &remediation),
             &remediation,
         )
         .await;
-        proofs::proves_absence_of_unsent_write(
+        proofs::reports_unsent_write_as_not_landed(
             &seed_for_remediation(make().await, &remediation),
             &remediation,
         )
@@ -124,7 +124,7 @@ pub(super) async fn run_suite<
     }
     fences::a_stale_version_conflicts(&make).await;
     an_undo_is_refused_after_a_foreign_change(&seed_cluster(make().await)).await;
-    proofs::proves_absence_unless_spec_changed(&seed_cluster(make().await)).await;
+    proofs::reports_write_as_not_landed_unless_spec_changed(&seed_cluster(make().await)).await;
     fences::store_refuses_lower_token(&seed_cluster(make().await)).await;
     refuses_impossible_actions_before_claim(&seed_cluster(make().await)).await;
     kinds::run_suite(&make).await;
@@ -267,7 +267,7 @@ fn work(remediation: Remediation) -> Work {
     }
 }
 
-fn undo_work(remediation: Remediation, receipt: Receipt) -> Work {
+fn undo_of_action(remediation: Remediation, receipt: Receipt) -> Work {
     let Work::Do { action } = work(remediation) else {
         unreachable!("`work` returns `Work::Do`")
     };
@@ -288,7 +288,10 @@ fn has_fields(object: &Value, fields: &std::collections::BTreeMap<String, Value>
         .all(|(pointer, value)| object.pointer(pointer).unwrap_or(&Value::Null) == value)
 }
 
-async fn action_applies_once_with_its_stamp<W: TestCluster>(world: &W, remediation: &Remediation) {
+async fn action_applies_once_and_records_its_id<W: TestCluster>(
+    world: &W,
+    remediation: &Remediation,
+) {
     let (executor, work) = (executor(world), work(remediation.clone()));
     let untouched = world.read(&match remediation {
         Remediation::RenewCertificate { .. } => certificates::certificate_ref(),
@@ -374,7 +377,7 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
         .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
-    let undo = undo_work(remediation.clone(), receipt.clone());
+    let undo = undo_of_action(remediation.clone(), receipt.clone());
     let prepared = executor.prepare(&undo).await;
     if remediation.kind().reversibility() == picket_core::action::Reversibility::None {
         assert!(
@@ -406,7 +409,7 @@ async fn undo_reverts_action_or_is_refused<W: TestCluster>(world: &W, remediatio
         .prove(&"act-2".into(), FencingToken(8), &undo, &second, NOW)
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Effect(undone));
+    assert_eq!(proof, ActionEffectStatus::Effect(undone));
     let twice = executor.prepare(&undo).await;
     assert!(
         matches!(twice, Err(PortError::Refused { .. })),
@@ -425,7 +428,7 @@ async fn an_undo_is_refused_after_a_foreign_change<W: TestCluster>(world: &W) {
         .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
-    let undo = undo_work(remediation, receipt);
+    let undo = undo_of_action(remediation, receipt);
     let mut theirs = world.read(&before.object).unwrap();
     theirs["spec"]["template"]["spec"]["containers"][1]["resources"]["limits"]["memory"] =
         json!("2Gi");

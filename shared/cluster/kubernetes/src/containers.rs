@@ -58,7 +58,7 @@ fn exactly_one<'a>(mut containers: impl Iterator<Item = &'a Value>) -> Option<&'
 }
 
 /// Returns all containers of a workload that has more than one, and an empty list otherwise.
-pub(super) fn container_readings_if_multiple(workload: &Value) -> Vec<ContainerReading> {
+pub(super) fn container_settings_if_multiple(workload: &Value) -> Vec<ContainerReading> {
     let spec = workload
         .pointer("/spec/template/spec")
         .unwrap_or(&Value::Null);
@@ -126,9 +126,9 @@ mod tests {
     #[test]
     fn distinguishes_sidecars_from_init_containers() {
         let mut cart = deployment(&["cart"]);
-        assert_eq!(container_readings_if_multiple(&cart), []);
+        assert_eq!(container_settings_if_multiple(&cart), []);
         cart["spec"]["template"]["spec"]["initContainers"] = json!([{"name": "migrate"}, {"name": "mesh", "restartPolicy": "Always", "resources": {"limits": {"memory": "64Mi"}}}]);
-        let roles: Vec<_> = container_readings_if_multiple(&cart)
+        let roles: Vec<_> = container_settings_if_multiple(&cart)
             .into_iter()
             .map(|one| (one.name, one.role, one.memory_limit_bytes))
             .collect();

@@ -13,7 +13,7 @@ use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
-    EffectProof, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
+    ActionEffectStatus, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
@@ -402,13 +402,13 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         let at = &before.object;
         let reading = decode_prepared_state(work, before)?;
         if at.kind == Kind::Secret.as_str() {
             // Only an earlier release of Picket journals a write to a Secret. That write sets only
             // annotations and has no effect.
-            return Ok(EffectProof::Neither(format!(
+            return Ok(ActionEffectStatus::Neither(format!(
                 "Picket cannot read {}",
                 display_name(at)
             )));
@@ -422,7 +422,7 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                 Err(PortError::NotFound { .. }) => None,
                 Err(error) => return Err(error),
             };
-            let mut once_fenced = EffectProof::Absence;
+            let mut once_fenced = ActionEffectStatus::Absence;
             if let Some(current) = current
                 .as_ref()
                 .filter(|current| stamp::is_stamped_by(current, entry))
@@ -435,7 +435,7 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                 }
                 // The Certificate has this action's id, but the status write that starts the
                 // renewal may still be in flight.
-                once_fenced = EffectProof::Neither(format!(
+                once_fenced = ActionEffectStatus::Neither(format!(
                     "{} was annotated with the action's id, but no renewal has started",
                     display_name(at)
                 ));
@@ -450,14 +450,14 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                         && stamp::fencing_token(current) >= Some(stamp::fence_above(token, None))
                         && stamp::annotation_value(current, stamp::ACTION_ID).is_none()
                     {
-                        return Ok(EffectProof::Absence); // An earlier proof has taken the name.
+                        return Ok(ActionEffectStatus::Absence); // An earlier proof has taken the name.
                     }
                     if !reading
                         .target
                         .as_ref()
                         .is_some_and(|target| plan::unchanged_since(at, target, current))
                     {
-                        return Ok(EffectProof::Neither(format!(
+                        return Ok(ActionEffectStatus::Neither(format!(
                             "{} {}/{} has since been changed by another client",
                             at.kind, at.namespace, at.name
                         )));
@@ -465,7 +465,7 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                     read = Some(current.clone());
                 }
             } else if !created {
-                return Ok(EffectProof::Neither(format!(
+                return Ok(ActionEffectStatus::Neither(format!(
                     "{} {}/{} no longer exists",
                     at.kind, at.namespace, at.name
                 )));
@@ -497,14 +497,14 @@ fn effect_proof(
     reading: &PlanInput,
     current: &Value,
     now: Timestamp,
-) -> PortResult<EffectProof> {
+) -> PortResult<ActionEffectStatus> {
     let fields = plan::fields_to_write(work, reading, entry, now)
         .map_err(|why| refusal_error(&before.object, &why))?;
     // The receipt contains the values of the dry run, not the current ones. Another client may have
     // changed them since, and an undo must detect that.
     let mut after = values_at(current, fields.keys());
     after.extend(reading.expected.clone());
-    Ok(EffectProof::Effect(build_receipt(
+    Ok(ActionEffectStatus::Effect(build_receipt(
         before,
         reading,
         entry,

@@ -42,7 +42,7 @@ pub(super) async fn raise_fence_at_version<O: VersionedStore>(
             .map(drop);
     };
     if let Some(note) = generation::next_fenced_generations(at, existing) {
-        annotations[generation::FENCED_GENERATIONS] = json!(note);
+        annotations[generation::FENCED_GENERATIONS_ANNOTATION] = json!(note);
     }
     let patch = json!({"metadata": {"resourceVersion": resource_version(Some(existing)), "annotations": annotations}});
     objects.patch(at, &patch, WriteMode::Commit).await.map(drop)

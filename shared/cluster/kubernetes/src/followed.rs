@@ -39,7 +39,7 @@ const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the Kubernetes kinds that `ServiceFacts` are computed from.
-fn kinds_needed_for_facts() -> impl Iterator<Item = Kind> {
+fn kinds_needed_for_service_facts() -> impl Iterator<Item = Kind> {
     NamespaceObjects::KINDS
         .into_iter()
         .chain(guard::DEPENDENCY_KINDS)
@@ -53,7 +53,9 @@ impl KubernetesReader {
     /// Returns an error if the server does not answer.
     pub async fn missing_watch_permissions(&self) -> PortResult<Vec<String>> {
         let mut missing = Vec::new();
-        for kind in kinds_needed_for_facts().filter(|kind| !NamespaceObjects::is_optional(*kind)) {
+        for kind in
+            kinds_needed_for_service_facts().filter(|kind| !NamespaceObjects::is_optional(*kind))
+        {
             if !self.objects().may_watch(kind).await? {
                 missing.push(format!("watch {}", kind.plural()));
             }
@@ -129,7 +131,7 @@ impl WatchingReader {
         )));
         let follower =
             ClusterWatcher::new(lists.objects().clone(), lists.allowed_namespaces().to_vec());
-        let facts: Vec<Kind> = kinds_needed_for_facts().collect();
+        let facts: Vec<Kind> = kinds_needed_for_service_facts().collect();
         let problem_kinds: Vec<Kind> = Inventory::KINDS
             .into_iter()
             .filter(|kind| !facts.contains(kind))

@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 /// Annotation of a Deployment, `FIRST-LAST`: between generations FIRST and LAST only the fence
 /// changed.
-pub const FENCED_GENERATIONS: &str = "picket.dev/fenced-generations";
+pub const FENCED_GENERATIONS_ANNOTATION: &str = "picket.dev/fenced-generations";
 
-/// The bytes to reserve for [`FENCED_GENERATIONS`] and the four annotations of the Deployment
+/// The bytes to reserve for [`FENCED_GENERATIONS_ANNOTATION`] and the four annotations of the Deployment
 /// controller, including a history of several revisions.
 const RESERVED_ANNOTATION_BYTES: usize = 400;
 
@@ -43,7 +43,7 @@ pub(super) fn last_content_change(object: &Value) -> Option<i64> {
     let generation = object
         .pointer("/metadata/generation")
         .and_then(Value::as_i64)?;
-    let noted = stamp::annotation_value(object, FENCED_GENERATIONS).and_then(|note| {
+    let noted = stamp::annotation_value(object, FENCED_GENERATIONS_ANNOTATION).and_then(|note| {
         let (first, last) = note.split_once('-')?;
         Some((first.parse().ok()?, last.parse().ok()?))
     });
@@ -53,7 +53,7 @@ pub(super) fn last_content_change(object: &Value) -> Option<i64> {
     })
 }
 
-/// Returns the value of [`FENCED_GENERATIONS`] for the next fence on this version of the object.
+/// Returns the value of [`FENCED_GENERATIONS_ANNOTATION`] for the next fence on this version of the object.
 pub(super) fn next_fenced_generations(at: &ObjectRef, object: &Value) -> Option<String> {
     let next = object
         .pointer("/metadata/generation")
@@ -69,7 +69,7 @@ pub(super) fn next_fenced_generations(at: &ObjectRef, object: &Value) -> Option<
 pub(super) fn placeholder_annotation(at: &ObjectRef) -> Option<(String, Value)> {
     increments_on_annotation_change(at).then(|| {
         (
-            stamp::annotation_pointer(FENCED_GENERATIONS),
+            stamp::annotation_pointer(FENCED_GENERATIONS_ANNOTATION),
             json!("0".repeat(RESERVED_ANNOTATION_BYTES)),
         )
     })
@@ -85,7 +85,7 @@ mod tests {
         let mut object = json!({"metadata": {"generation": 4, "annotations": {}}});
         assert_eq!(last_content_change(&object), Some(4));
         for generation in [5, 6] {
-            object["metadata"]["annotations"][FENCED_GENERATIONS] =
+            object["metadata"]["annotations"][FENCED_GENERATIONS_ANNOTATION] =
                 json!(next_fenced_generations(&at, &object).unwrap());
             object["metadata"]["generation"] = json!(generation);
             assert_eq!(
@@ -109,8 +109,7 @@ mod tests {
     #[test]
     fn ignores_invalid_annotation() {
         for note in ["", "4", "7-7", "9-7", "x-7", "3-8"] {
-            let object =
-                json!({"metadata": {"generation": 7, "annotations": { FENCED_GENERATIONS: note }}});
+            let object = json!({"metadata": {"generation": 7, "annotations": { FENCED_GENERATIONS_ANNOTATION: note }}});
             assert_eq!(last_content_change(&object), Some(7), "{note}");
         }
         assert_eq!(last_content_change(&json!({"metadata": {}})), None);

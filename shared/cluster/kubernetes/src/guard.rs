@@ -146,7 +146,7 @@ impl CriticalServices {
         }
         let backed = self.by_namespace.get(namespace).into_iter().flatten();
         let behind = backed
-            .filter_map(|backed| backed.guard_of(workload))
+            .filter_map(|backed| backed.protection_reason(workload))
             .min_by_key(|guard| *guard == Guard::Unknown);
         if let Some(guard) = behind.filter(|guard| *guard != Guard::Unknown) {
             return guard;
@@ -165,7 +165,7 @@ impl CriticalServices {
 impl CriticalService {
     /// Returns why the workload is protected if this Service selects its pods, and `None`
     /// otherwise.
-    fn guard_of(&self, workload: &Value) -> Option<Guard> {
+    fn protection_reason(&self, workload: &Value) -> Option<Guard> {
         let Some(selector) = &self.selector else {
             return Some(Guard::Unknown);
         };

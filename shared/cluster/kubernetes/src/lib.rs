@@ -62,7 +62,7 @@ pub use error::RequestError;
 pub use executor::ObjectExecutor;
 pub use follow::ClusterWatcher;
 pub use followed::{ChangeSink, WatchingReader};
-pub use generation::FENCED_GENERATIONS;
+pub use generation::FENCED_GENERATIONS_ANNOTATION;
 pub use in_memory::InMemoryObjects;
 pub use inspection::{FenceEnforcement, PermissionReport};
 pub use last_lines::LastLogLines;

@@ -17,7 +17,9 @@ use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::Receipt;
-use picket_core::ports::{EffectProof, PortError, PortResult, RemediationExecutor, TargetSnapshot};
+use picket_core::ports::{
+    ActionEffectStatus, PortError, PortResult, RemediationExecutor, TargetSnapshot,
+};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{NOW, signed_claim};
@@ -166,7 +168,10 @@ impl Fixture {
     }
 
     async fn assert_refused(&self, remediation: Remediation, reason: &str) {
-        let answer = self.executor().prepare(&self.work(remediation)).await;
+        let answer = self
+            .executor()
+            .prepare(&self.action_on_workload(remediation))
+            .await;
         assert!(
             matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(reason)),
             "{reason}: {answer:?}"
@@ -228,7 +233,7 @@ impl Fixture {
         ObjectExecutor::new(self.actuator.clone())
     }
 
-    fn work(&self, remediation: Remediation) -> Work {
+    fn action_on_workload(&self, remediation: Remediation) -> Work {
         Work::Do {
             action: Action {
                 service: self.service.clone(),
@@ -332,7 +337,10 @@ fn memory_limit_remediation(mebibytes: u64) -> Remediation {
 }
 
 async fn fence_allows_later_actions(scene: &Fixture) {
-    let (executor, restart) = (scene.executor(), scene.work(Remediation::RolloutRestart));
+    let (executor, restart) = (
+        scene.executor(),
+        scene.action_on_workload(Remediation::RolloutRestart),
+    );
     let before = executor.prepare(&restart).await.unwrap();
     executor.fence(&restart, FencingToken(5)).await.unwrap();
     let proof = executor
@@ -341,7 +349,7 @@ async fn fence_allows_later_actions(scene: &Fixture) {
         .unwrap();
     assert_eq!(
         proof,
-        EffectProof::Absence,
+        ActionEffectStatus::Absence,
         "a fence must not be mistaken for a change of the workload"
     );
     scene.execute_action("act-2", 6, &restart).await;
@@ -367,7 +375,11 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
             .unwrap()
     };
     scene
-        .execute_action("act-1", 11, &scene.work(memory_limit_remediation(768)))
+        .execute_action(
+            "act-1",
+            11,
+            &scene.action_on_workload(memory_limit_remediation(768)),
+        )
         .await;
     let made = scene.wait_for_rollout().await;
     assert_eq!(limit(&made), "768Mi");
@@ -379,7 +391,7 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     );
     scene.wait_for_rollout().await;
 
-    let raise = scene.work(memory_limit_remediation(640));
+    let raise = scene.action_on_workload(memory_limit_remediation(640));
     let receipt = scene.execute_action("act-2", 12, &raise).await;
     scene.wait_for_rollout().await;
     let undo = Work::Undo {
@@ -438,7 +450,11 @@ async fn helm_and_kubectl_still_work(scene: &Fixture) {
     );
     scene.wait_for_rollout().await;
     scene
-        .execute_action("act-4", 14, &scene.work(Remediation::RolloutRestart))
+        .execute_action(
+            "act-4",
+            14,
+            &scene.action_on_workload(Remediation::RolloutRestart),
+        )
         .await;
 }
 
@@ -447,7 +463,7 @@ async fn action_creates_event(scene: &Fixture) {
         .execute_action(
             "act-1",
             21,
-            &scene.work(Remediation::Scale {
+            &scene.action_on_workload(Remediation::Scale {
                 replicas: 5,
                 from: 4,
             }),
@@ -508,7 +524,7 @@ async fn refuses_rollouts_that_would_hang(scene: &Fixture) {
     scene.wait_for_rollout().await;
     let answer = scene
         .executor()
-        .prepare(&scene.work(Remediation::RolloutRestart))
+        .prepare(&scene.action_on_workload(Remediation::RolloutRestart))
         .await;
     assert!(
         answer.is_ok(),

@@ -23,14 +23,14 @@ pub(super) async fn find_violation<O: VersionedStore>(
 ) -> PortResult<Option<String>> {
     for precondition in action.kind().preconditions() {
         let why = match precondition {
-            Precondition::NotPaused => strategy::update_hold_reason(target)
+            Precondition::NotPaused => strategy::paused_rollout_reason(target)
                 .filter(|hold| hold.blocks(action.kind()))
                 .map(|hold| hold.to_string()),
             Precondition::NoBlockingPod => blocking_pod(objects, action, target).await?,
             Precondition::NoForeignRollout => rollout::is_in_progress_by_other_client(target)
                 .then(|| "another client's rollout is in progress".to_owned()),
             Precondition::NotAutoscaled => {
-                let by = autoscaler_of(objects, action).await?;
+                let by = describe_horizontal_autoscaler(objects, action).await?;
                 let bound = match action.remediation {
                     Remediation::Scale { replicas, from } if replicas < from => {
                         "minimum would have to be lowered"
@@ -46,7 +46,7 @@ pub(super) async fn find_violation<O: VersionedStore>(
             Precondition::BoundsNotManaged => autoscalers::controller_of(target)
                 .map(|name| format!("its bounds are set by {name}")),
             Precondition::ResourcesNotAutoscaled => {
-                autoscaler_of_resources(objects, action).await?
+                describe_vertical_autoscaler_conflict(objects, action).await?
             }
             Precondition::ReachesPods => {
                 describe_rewritten_resources(objects, action, target).await?
@@ -217,7 +217,7 @@ async fn list_related<O: VersionedStore>(
     })
 }
 
-async fn autoscaler_of_resources<O: VersionedStore>(
+async fn describe_vertical_autoscaler_conflict<O: VersionedStore>(
     objects: &O,
     action: &Action,
 ) -> PortResult<Option<String>> {
@@ -261,7 +261,7 @@ async fn describe_rewritten_resources<O: VersionedStore>(
     }))
 }
 
-async fn autoscaler_of<O: VersionedStore>(
+async fn describe_horizontal_autoscaler<O: VersionedStore>(
     objects: &O,
     action: &Action,
 ) -> PortResult<Option<String>> {

@@ -172,8 +172,8 @@ impl<O: VersionedStore> ObjectReader<O> {
                     &at,
                     namespace.objects_of_kind(Kind::HorizontalPodAutoscaler),
                 ),
-                circumstances: workload_circumstances(workload, &sets, pods),
-                ..workload_readings(workload, &sets)
+                circumstances: change_obstacles(workload, &sets, pods),
+                ..workload_settings(workload, &sets)
             };
             let id =
                 ServiceId::of_workload(self.cluster.clone(), &at.namespace, &at.kind, &at.name);
@@ -250,14 +250,10 @@ pub(super) fn is_owned_by(set: &Value, workload: &Value) -> bool {
     })
 }
 
-fn workload_circumstances(
-    workload: &Value,
-    sets: &[&Value],
-    pods: &[&PodSummary],
-) -> ChangeObstacles {
+fn change_obstacles(workload: &Value, sets: &[&Value], pods: &[&PodSummary]) -> ChangeObstacles {
     ChangeObstacles {
         owner: ManagingTool::detect(workload),
-        update_hold: strategy::update_hold_reason(workload),
+        update_hold: strategy::paused_rollout_reason(workload),
         blocking_pod: stateful::blocking_pod(workload, pods.iter().copied()).map(ToOwned::to_owned),
         drain: None,
         history: revision_history::build_history(workload, sets, pods),
@@ -366,7 +362,7 @@ fn autoscaler_of<'a>(
 
 /// Returns a workload's settings, such as replicas and container resources. Usage, volumes and
 /// certificates come from telemetry instead. `sets` contains the workload's own revisions.
-fn workload_readings(workload: &Value, sets: &[&Value]) -> Readings {
+fn workload_settings(workload: &Value, sets: &[&Value]) -> Readings {
     let main = containers::main_container(workload);
     let resource = |pointer: &str| quantity::parse_json_field(main?.pointer(pointer)?);
     Readings {
@@ -376,10 +372,13 @@ fn workload_readings(workload: &Value, sets: &[&Value]) -> Readings {
         replicas_desired: count_at(workload, "/spec/replicas"),
         replicas_before_zero: replicas_before_zero(workload)
             .or_else(|| writers::replicas_before_zero(workload)),
-        revision: revisions::current_and_previous(workload, sets),
-        last_writes: writers::with_own_writes(workload, last_writes(workload, sets)),
+        revision: revisions::current_and_previous_distinct_revision(workload, sets),
+        last_writes: writers::with_picket_writes_attributed(
+            workload,
+            last_spec_writes(workload, sets),
+        ),
         container: main.and_then(|c| c["name"].as_str()).map(ToOwned::to_owned),
-        containers: containers::container_readings_if_multiple(workload),
+        containers: containers::container_settings_if_multiple(workload),
         ..Readings::default()
     }
 }
@@ -397,7 +396,7 @@ fn replicas_before_zero(workload: &Value) -> Option<u32> {
 
 /// Returns who wrote the replicas and the template last, and the names of the `ReplicaSet` objects
 /// of the current and the previous revision.
-fn last_writes(workload: &Value, sets: &[&Value]) -> LastWrites {
+fn last_spec_writes(workload: &Value, sets: &[&Value]) -> LastWrites {
     let (current, before) = current_and_previous_revision(workload, sets)
         .map_or((None, None), |(current, before)| {
             (Some(current), Some(before))

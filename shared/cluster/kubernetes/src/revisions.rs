@@ -145,7 +145,10 @@ fn without_empty_values(value: Value) -> Value {
 
 /// Returns the current revision and the newest earlier one with a different template. A
 /// `ReplicaSet` without a stored template counts as different.
-pub(super) fn current_and_previous(workload: &Value, sets: &[&Value]) -> Option<(i64, i64)> {
+pub(super) fn current_and_previous_distinct_revision(
+    workload: &Value,
+    sets: &[&Value],
+) -> Option<(i64, i64)> {
     let current = current_revision_number(workload, sets)?;
     let template = |set: &Value| stored_template(set).map(normalize_template);
     let running = sets
@@ -203,9 +206,12 @@ mod tests {
             replica_set(4, "cart:2", Some("today")),
         ];
         let sets: Vec<&Value> = sets.iter().collect();
-        assert_eq!(current_and_previous(&deployment, &sets), Some((4, 1)));
         assert_eq!(
-            current_and_previous(&deployment, &sets[1..]),
+            current_and_previous_distinct_revision(&deployment, &sets),
+            Some((4, 1))
+        );
+        assert_eq!(
+            current_and_previous_distinct_revision(&deployment, &sets[1..]),
             None,
             "there must be no previous revision if all earlier ones differ only by restarts"
         );
@@ -215,7 +221,7 @@ mod tests {
             )
             .collect();
         assert_eq!(
-            current_and_previous(&deployment, &bare.iter().collect::<Vec<_>>()),
+            current_and_previous_distinct_revision(&deployment, &bare.iter().collect::<Vec<_>>()),
             Some((4, 3)),
             "revisions without a stored template must count as different"
         );

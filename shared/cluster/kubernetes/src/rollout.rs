@@ -28,7 +28,7 @@ fn has_pods_to_replace(workload: &Value) -> bool {
         _ => ["/status/updatedReplicas", "/status/replicas"],
     }
     .map(|pointer| count_at(workload, pointer).unwrap_or(0));
-    let held = match strategy::update_hold_reason(workload) {
+    let held = match strategy::paused_rollout_reason(workload) {
         Some(UpdateHold::OnDelete) => return false,
         Some(UpdateHold::Partition(pods)) => pods,
         Some(UpdateHold::Paused) | None => 0,
@@ -67,7 +67,7 @@ mod tests {
             json!({"metadata": {"generation": generation, "annotations": annotations}, "spec": {"replicas": 3},
                 "status": {"observedGeneration": observed, "replicas": 3, "updatedReplicas": updated}})
         };
-        let fenced = json!({ generation::FENCED_GENERATIONS: "4-5" });
+        let fenced = json!({ generation::FENCED_GENERATIONS_ANNOTATION: "4-5" });
         assert!(
             !is_in_progress(&deployment(5, 4, 3, fenced.clone())),
             "an unobserved generation that only a fence created must not count as a rollout"
@@ -77,7 +77,7 @@ mod tests {
             "an unobserved generation from another client must count as its rollout"
         );
         assert!(is_in_progress_by_other_client(&deployment(5, 3, 3, fenced)));
-        let ours = json!({ generation::FENCED_GENERATIONS: "4-5", stamp::STAMPED_GENERATION: "4" });
+        let ours = json!({ generation::FENCED_GENERATIONS_ANNOTATION: "4-5", stamp::STAMPED_GENERATION: "4" });
         assert!(is_started_by_picket(&deployment(5, 5, 1, ours.clone())));
         assert!(
             is_in_progress_by_other_client(&deployment(6, 6, 1, ours)),

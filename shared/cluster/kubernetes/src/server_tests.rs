@@ -22,7 +22,7 @@ use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
 use picket_loadtest::cluster::dependence::ClusterDependency;
-use picket_loadtest::emitters::Emitter;
+use picket_loadtest::emitters::MonitoringSetup;
 use picket_loadtest::kubernetes_api::{ApiTokens, router, router_with_admin};
 use picket_loadtest::parameters::SimParameters;
 use picket_loadtest::store::{ObjectKey, StoreError};
@@ -56,7 +56,7 @@ impl SimulatedServer {
     /// Creates a cluster that also has StatefulSets and a DaemonSet.
     pub fn with_mixed_workloads() -> Self {
         Self::with_parameters(SimParameters {
-            emitter: Some(Emitter::Every60s),
+            emitter: Some(MonitoringSetup::Every60s),
             ..SimParameters::default()
         })
     }

@@ -86,7 +86,7 @@ pub(super) fn stamp_fields(
     }
     if generation::increments_on_annotation_change(at) {
         fields.insert(
-            annotation_pointer(generation::FENCED_GENERATIONS),
+            annotation_pointer(generation::FENCED_GENERATIONS_ANNOTATION),
             Value::Null,
         );
     }

@@ -20,7 +20,7 @@ pub(super) fn desired_replicas(workload: &Value) -> u32 {
     desired.min(PODS_MAX)
 }
 
-pub(super) fn update_hold_reason(workload: &Value) -> Option<UpdateHold> {
+pub(super) fn paused_rollout_reason(workload: &Value) -> Option<UpdateHold> {
     if workload["spec"]["paused"] == true {
         return Some(UpdateHold::Paused);
     }

@@ -10,7 +10,7 @@ use serde_json::Value;
 /// Returns who last wrote the workload's replicas and template: Picket if it created the current
 /// generation, and otherwise `known`. `managedFields` never names Picket, because Picket gives up
 /// the ownership of its fields.
-pub(super) fn with_own_writes(workload: &Value, known: LastWrites) -> LastWrites {
+pub(super) fn with_picket_writes_attributed(workload: &Value, known: LastWrites) -> LastWrites {
     if !rollout::is_started_by_picket(workload) {
         return known;
     }
@@ -53,13 +53,13 @@ mod tests {
         };
         let deployment = |generation: i64| json!({"metadata": {"generation": generation, "annotations": { stamp::STAMPED_GENERATION: "4" }}});
         assert_eq!(
-            with_own_writes(&deployment(4), known.clone())
+            with_picket_writes_attributed(&deployment(4), known.clone())
                 .template_by
                 .as_deref(),
             Some("picket")
         );
         assert_eq!(
-            with_own_writes(&deployment(5), known.clone()),
+            with_picket_writes_attributed(&deployment(5), known.clone()),
             known,
             "a generation after Picket's write must not be attributed to Picket"
         );

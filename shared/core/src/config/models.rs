@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_and_caps_have_bounds() {
+    fn rejects_invalid_deadline_spending_limits_and_url() {
         assert_eq!(invalid_keys(&Models::default()), Vec::<String>::new());
         let bad = Models {
             deadline: Span::from_s(31),

@@ -63,7 +63,7 @@ fn budget_rounds_down_and_rejects_invalid_ratios() {
 }
 
 #[test]
-fn budget_counts_what_others_disrupt() {
+fn budget_counts_pods_that_are_unavailable_for_other_reasons() {
     let rules = LimitRules::default();
     let mut facts = cluster_facts(20, 3); // 60 pods: budget 6, services 2
     let action = restart_action("s0");
@@ -108,7 +108,7 @@ fn budget_counts_what_others_disrupt() {
 }
 
 #[test]
-fn tiny_fleet_requires_manual_change() {
+fn tiny_cluster_requires_manual_change() {
     let facts = cluster_facts(3, 1);
     let broken = check_budget(
         &LimitRules::default(),
@@ -160,7 +160,7 @@ fn budget_limits_share_of_disrupted_services() {
 }
 
 #[test]
-fn rejects_protected_unknown_and_far_reaching_targets() {
+fn rejects_protected_or_unknown_service_and_large_blast_radius() {
     let rules = LimitRules::default();
     let mut facts = cluster_facts(20, 3);
     let action = restart_action("s0");
@@ -257,7 +257,7 @@ fn respects_pod_disruption_budget() {
 }
 
 #[test]
-fn a_rollout_costs_what_its_strategy_takes_down() {
+fn rollout_reserves_the_pods_that_its_strategy_makes_unavailable() {
     let restart = restart_action("s0");
     let scale = |replicas| Action {
         remediation: Remediation::Scale { replicas, from: 8 },

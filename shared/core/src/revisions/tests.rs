@@ -54,7 +54,7 @@ fn chooses_the_newest_healthy_revision_that_differs() {
 }
 
 #[test]
-fn time_with_failing_requests_does_not_count() {
+fn time_with_failing_requests_does_not_count_as_healthy() {
     let mut history = history_of_releases(&[("a", 0)]);
     history.revisions[0].ready_since = Some(at_minute(60));
     history.record_healthy(Some(at_minute(80)), at_minute(89));
@@ -73,7 +73,7 @@ fn keeps_only_the_most_recent_templates() {
 }
 
 #[test]
-fn rollback_without_a_record_needs_approval() {
+fn rollback_to_revision_not_known_healthy_needs_approval() {
     assert_eq!(
         rollback_risks(&history_of_releases(&[("a", 10), ("b", 0)])),
         []
@@ -95,7 +95,7 @@ fn second_rollback_needs_approval() {
 }
 
 #[test]
-fn job_of_any_reverted_release_needs_approval() {
+fn rollback_past_a_migration_job_needs_approval() {
     let mut history = history_of_releases(&[("a", 10), ("b", 0), ("c", 0)]);
     for (created, is_related) in [(59, false), (115, true), (181, true)] {
         let (name, created) = ("migrate".to_owned(), at_minute(created));

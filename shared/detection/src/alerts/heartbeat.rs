@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_is_measured_by_the_usual_interval() {
+    fn heartbeat_timeout_follows_its_usual_interval() {
         let minutes = |m: i64| Timestamp(m * 60_000);
         let mut heartbeat = Heartbeat::new(minutes(0));
         assert_eq!(

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn collections_name_the_same_rule_differently() {
+    fn equivalent_rule_names_map_to_the_same_symptom() {
         for (name, is_about_node, symptom) in [
             ("KubePodCrashLooping", false, Symptom::CrashLoop),
             ("KubernetesPodCrashLooping", false, Symptom::CrashLoop),

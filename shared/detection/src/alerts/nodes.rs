@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Pods that became unavailable within this time of a node failure are attributed to it. Rules wait
 /// up to 15 minutes before they fire.
-const FAILURE_WINDOW_MS: i64 = 30 * 60_000;
+const NODE_FAILURE_ATTRIBUTION_WINDOW_MS: i64 = 30 * 60_000;
 /// A warning from an unknown alert rule is attributed to a node failure if it began within this
 /// time of it.
 const UNKNOWN_WARNING_WINDOW_MS: i64 = 10 * 60_000;
@@ -79,7 +79,7 @@ fn node_failure_explains_alert(
     let apart_ms = alert.since.since_ms(node.since).abs();
     if alert.service == node.id
         || alert.service.cluster != node.id.cluster
-        || apart_ms > FAILURE_WINDOW_MS
+        || apart_ms > NODE_FAILURE_ATTRIBUTION_WINDOW_MS
     {
         return false;
     }

@@ -22,7 +22,7 @@ const TIMEOUT_LATENCY_FACTOR: f64 = 3.0;
 /// arises between them.
 const EXCESS_LATENCY_FACTOR: f64 = 3.0;
 /// Maximum number of hops from caller to callee in the search for a root cause.
-const CALLS_FOLLOWED_MAX: usize = 32;
+const ROOT_CAUSE_HOPS_MAX: usize = 32;
 
 /// The anomalies of one service. `own` is true if one of them cannot be caused by a callee.
 #[derive(Default)]
@@ -105,7 +105,7 @@ impl<'a> RootCauseFinder<'a> {
     fn root_cause_service(&self, service: &ServiceId) -> ServiceId {
         let mut at = service.clone();
         let mut seen = BTreeSet::from([at.clone()]);
-        while seen.len() <= CALLS_FOLLOWED_MAX {
+        while seen.len() <= ROOT_CAUSE_HOPS_MAX {
             let Some(next) = self.blamed_callee(&at) else {
                 break;
             };

@@ -408,7 +408,7 @@ fn handles_cycles_and_other_clusters() {
 }
 
 #[test]
-fn stale_dependency_anomaly_opens_nothing() {
+fn stale_dependency_anomaly_opens_no_incident() {
     let mut bench = CorrelatorFixture::new();
     let complaint = slow_calls_anomaly("cart", "db", 0);
     for s in [5, 10, 15] {
@@ -507,7 +507,7 @@ fn sustained_cpu_saturation_opens_incident() {
 }
 
 #[test]
-fn unknown_gauge_is_only_context() {
+fn unknown_gauge_does_not_open_an_incident() {
     let mut bench = CorrelatorFixture::new();
     let unusual = object_anomaly("cart", Symptom::MetricUnusual, "cache.entries");
     for s in [0, 30, 600] {

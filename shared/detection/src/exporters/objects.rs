@@ -133,7 +133,7 @@ impl ObjectMetricConverter {
             }
             ObjectSeriesKind::ConsumerGroup => {
                 if let Some(group) = sample.label("consumergroup") {
-                    let resource = named_resource(
+                    let resource = resource_of_possible_workload(
                         sample,
                         sample.label("namespace").unwrap_or_default(),
                         group,
@@ -250,7 +250,7 @@ impl ObjectMetricConverter {
 
 /// Returns a resource with this service name, marked so that the detector ignores it unless a
 /// workload or Service of that name is known.
-fn named_resource(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource {
+fn resource_of_possible_workload(sample: &Sample<'_>, namespace: &str, name: &str) -> Resource {
     let mut resource = sample.resource(namespace, None);
     name.clone_into(&mut resource.service.name);
     resource.attributes.insert(
@@ -266,7 +266,7 @@ fn burn_rate_point(
     slo: Option<&str>,
     value: f64,
 ) -> MetricPoint {
-    let resource = named_resource(
+    let resource = resource_of_possible_workload(
         sample,
         sample.label("namespace").unwrap_or_default(),
         service,
@@ -294,7 +294,7 @@ fn database_resource(sample: &Sample<'_>) -> Resource {
         Some(host) => {
             let mut labels = host.split('.');
             let name = labels.next().unwrap_or(host);
-            named_resource(sample, labels.next().unwrap_or(namespace), name)
+            resource_of_possible_workload(sample, labels.next().unwrap_or(namespace), name)
         }
     }
 }

@@ -230,7 +230,7 @@ fn prefers_application_metrics_to_proxy() {
 }
 
 #[test]
-fn a_call_names_its_callee() {
+fn client_histogram_includes_callee_name() {
     let call = "istio_request_duration_milliseconds_bucket namespace=shop pod=web-1 \
                 reporter=source response_code=503 destination_service_name=pay \
                 destination_service_namespace=money le=+Inf";
@@ -442,7 +442,7 @@ fn reads_sloth_and_pyrra_burn_rates() {
 }
 
 #[test]
-fn every_series_that_is_queried_is_read() {
+fn every_queried_series_has_a_conversion_rule() {
     let read = supported_series_names();
     assert!(
         raw_queried_series_names()
@@ -528,7 +528,7 @@ fn detects_full_node_disk_and_missing_pods() {
 }
 
 #[test]
-fn an_objective_counts_for_the_workload_that_it_names() {
+fn slo_burn_rate_is_attributed_to_the_named_workload() {
     let mut detector = Detector::new(DetectionSettings::default());
     let cart = ServiceId::new("east", "shop", "cart");
     detector.register_workload(WorkloadNames {

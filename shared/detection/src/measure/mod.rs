@@ -110,7 +110,7 @@ impl Measure {
 
 /// The value of a recognised metric, converted to the standard unit of its quantity.
 #[derive(Copy, Clone, Debug, PartialEq)]
-pub struct MeasureReading<'a> {
+pub struct RecognisedMetricValue<'a> {
     pub measure: Measure,
     /// For a counter, the total since its start.
     pub value: f64,
@@ -126,7 +126,7 @@ pub enum MetricMeaning<'a> {
     /// Calls that were served or sent.
     Calls(CallMetric<'a>),
     /// The value of a known quantity, such as memory use.
-    Reading(MeasureReading<'a>),
+    Reading(RecognisedMetricValue<'a>),
     /// The metric is ignored, because another one from the same sender provides better information.
     Redundant,
     /// The metric is not recognised.
@@ -154,7 +154,7 @@ pub fn interpret_metric(point: &MetricPoint) -> MetricMeaning<'_> {
                 MetricValue::Histogram { sum, .. } => sum,
             };
             let value = value * unit_factor(&point.unit, measure);
-            MetricMeaning::Reading(MeasureReading {
+            MetricMeaning::Reading(RecognisedMetricValue {
                 measure,
                 value,
                 object,

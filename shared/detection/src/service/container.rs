@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 /// Number of memory samples checked for an OOM kill: the last ones before a restart and the first
 /// after it.
-const OOM_CHECK_READING_COUNT: usize = 4;
+const OOM_CHECK_MEMORY_SAMPLE_COUNT: usize = 4;
 /// A restart without a reason counts as an OOM kill if usage reached this share of the limit.
 const OOM_MEMORY_SHARE_MIN: f64 = 0.95;
 /// This many restarts within `CRASH_LOOP_WINDOW_MS` are a crash loop.
@@ -59,7 +59,7 @@ impl Container {
             .zip(self.memory_limit_bytes())
             .filter(|(_, limit)| *limit > 0.0)
             .map(|(used, limit)| used / limit);
-        if self.shares.len() >= OOM_CHECK_READING_COUNT {
+        if self.shares.len() >= OOM_CHECK_MEMORY_SAMPLE_COUNT {
             self.shares.pop_front();
         }
         self.shares.extend(share);

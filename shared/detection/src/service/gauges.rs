@@ -5,7 +5,7 @@
 //! it is the highest of any series in the cluster for hours. The last of n values in random order
 //! is a record with probability 1 / n (A. Rényi, "Théorie des éléments saillants d'une suite
 //! d'observations", 1962), so there is about one false alarm per
-//! [`NoveltyRecords::RECORD_WINDOW_MS`], regardless of the number of series.
+//! [`HighestNoveltyScores::COMPARISON_WINDOW_MS`], regardless of the number of series.
 
 use super::{DetectedAnomaly, OBJECTS_PER_SERVICE_MAX, ServiceState};
 use crate::settings::DetectionSettings;
@@ -42,15 +42,15 @@ struct GaugeAnomaly {
 /// The highest recent novelty scores of the cluster's gauges. A novelty score is the distance of a
 /// value from all earlier values of its gauge.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NoveltyRecords {
+pub(crate) struct HighestNoveltyScores {
     /// Candidates for the maximum, oldest and highest first.
     candidates: VecDeque<(Timestamp, f64)>,
 }
 
-impl NoveltyRecords {
+impl HighestNoveltyScores {
     /// A gauge is reported only if its novelty score is the highest in the cluster within this
     /// time.
-    pub const RECORD_WINDOW_MS: i64 = 6 * 3_600_000;
+    pub const COMPARISON_WINDOW_MS: i64 = 6 * 3_600_000;
     /// Beyond this number, the lowest candidates are dropped.
     const CANDIDATES_MAX: usize = 4_096;
 
@@ -59,7 +59,7 @@ impl NoveltyRecords {
         while self
             .candidates
             .front()
-            .is_some_and(|(then, _)| at.since_ms(*then) > Self::RECORD_WINDOW_MS)
+            .is_some_and(|(then, _)| at.since_ms(*then) > Self::COMPARISON_WINDOW_MS)
         {
             self.candidates.pop_front();
         }
@@ -94,7 +94,7 @@ impl UnrecognisedGauge {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-        records: &mut NoveltyRecords,
+        records: &mut HighestNoveltyScores,
     ) {
         if self.count == 0 {
             return;
@@ -154,7 +154,7 @@ impl ServiceState {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-        records: &mut NoveltyRecords,
+        records: &mut HighestNoveltyScores,
     ) -> Vec<DetectedAnomaly> {
         for gauge in self.gauges.values_mut() {
             gauge.close_window(now, settings, records);
@@ -200,10 +200,10 @@ mod tests {
     #[test]
     fn false_alarms_do_not_grow_with_series_count() {
         for series in [1_u64, 10, 1_000] {
-            let mut records = NoveltyRecords::default();
+            let mut records = HighestNoveltyScores::default();
             let mut state = 7_u64;
             let mut reported = 0;
-            let ticks = 4 * NoveltyRecords::RECORD_WINDOW_MS / 60_000;
+            let ticks = 4 * HighestNoveltyScores::COMPARISON_WINDOW_MS / 60_000;
             for tick in 0..ticks {
                 for _ in 0..series {
                     // Knuth's generator (MMIX).
@@ -223,13 +223,16 @@ mod tests {
     }
 
     #[test]
-    fn record_suppresses_lower_values_until_it_expires() {
-        let mut records = NoveltyRecords::default();
+    fn highest_score_suppresses_lower_ones_until_it_expires() {
+        let mut records = HighestNoveltyScores::default();
         records.add_novelty(Timestamp(0), 1.0);
         assert!(records.add_novelty(Timestamp(1_000), 5.0));
         assert!(!records.add_novelty(Timestamp(2_000), 4.0));
         assert!(
-            records.add_novelty(Timestamp(2_001 + NoveltyRecords::RECORD_WINDOW_MS), 2.0),
+            records.add_novelty(
+                Timestamp(2_001 + HighestNoveltyScores::COMPARISON_WINDOW_MS),
+                2.0
+            ),
             "a lower score must be reported once the higher ones have expired"
         );
     }

@@ -20,7 +20,7 @@ mod security;
 mod window;
 
 pub(crate) use arrival::{TelemetryTiming, median};
-pub(crate) use gauges::NoveltyRecords;
+pub(crate) use gauges::HighestNoveltyScores;
 
 use crate::cadence::ReportingInterval;
 use crate::idleness::IdleTracker;

@@ -7,7 +7,9 @@ use super::{
     OBJECTS_PER_SERVICE_MAX, POD_EXPIRY_MS, PODS_MAX, RecentEvent, SeriesKey, ServiceState, Volume,
 };
 use crate::changes::{ChangeLog, log_attribute};
-use crate::measure::{Measure, MeasureReading, MetricMeaning, interpret_metric, is_error_log};
+use crate::measure::{
+    Measure, MetricMeaning, RecognisedMetricValue, interpret_metric, is_error_log,
+};
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::Symptom;
 use picket_core::incident::ChangeKind;
@@ -15,7 +17,7 @@ use picket_core::signal::{LogRecord, MetricPoint, MetricValue, Resource};
 use picket_core::time::Timestamp;
 
 #[derive(Copy, Clone)]
-struct ReadingContext<'a> {
+struct MetricPointContext<'a> {
     resource: &'a Resource,
     at: Timestamp,
     settings: &'a DetectionSettings,
@@ -57,7 +59,7 @@ impl ServiceState {
         settings: &DetectionSettings,
         changes: &mut ChangeLog,
     ) {
-        let context = ReadingContext {
+        let context = MetricPointContext {
             resource,
             at: point.at,
             settings,
@@ -102,7 +104,7 @@ impl ServiceState {
         &mut self,
         point: &MetricPoint,
         resource: &Resource,
-        reading: MeasureReading<'_>,
+        reading: RecognisedMetricValue<'_>,
     ) {
         let (temporality, start) = match point.value {
             MetricValue::Gauge { .. } => {
@@ -151,7 +153,11 @@ impl ServiceState {
         }
     }
 
-    fn observe_volume(&mut self, reading: MeasureReading<'_>, context: ReadingContext<'_>) {
+    fn observe_volume(
+        &mut self,
+        reading: RecognisedMetricValue<'_>,
+        context: MetricPointContext<'_>,
+    ) {
         let Some(claim) = reading.object else { return };
         if !self.volumes.contains_key(claim) && self.volumes.len() >= OBJECTS_PER_SERVICE_MAX {
             self.left_out += 1;
@@ -165,7 +171,7 @@ impl ServiceState {
         }
     }
 
-    fn observe_certificate(&mut self, reading: MeasureReading<'_>, at: Timestamp) {
+    fn observe_certificate(&mut self, reading: RecognisedMetricValue<'_>, at: Timestamp) {
         let Some(certificate) = reading.object else {
             return;
         };
@@ -184,7 +190,7 @@ impl ServiceState {
         }
     }
 
-    fn observe_burn_rate(&mut self, reading: MeasureReading<'_>, at: Timestamp) {
+    fn observe_burn_rate(&mut self, reading: RecognisedMetricValue<'_>, at: Timestamp) {
         let objective = reading.object.unwrap_or_default();
         if self.burn_rates.len() >= OBJECTS_PER_SERVICE_MAX
             && !self.burn_rates.contains_key(objective)
@@ -198,7 +204,11 @@ impl ServiceState {
             .set(at, reading.value);
     }
 
-    fn observe_pool(&mut self, reading: MeasureReading<'_>, context: ReadingContext<'_>) {
+    fn observe_pool(
+        &mut self,
+        reading: RecognisedMetricValue<'_>,
+        context: MetricPointContext<'_>,
+    ) {
         let pool = self
             .record_pod_report(context.resource, context.at)
             .and_then(|pod| pod.get_or_insert_pool(reading.object.unwrap_or("")));
@@ -214,10 +224,10 @@ impl ServiceState {
     fn observe_container(
         &mut self,
         point: &MetricPoint,
-        reading: MeasureReading<'_>,
-        context: ReadingContext<'_>,
+        reading: RecognisedMetricValue<'_>,
+        context: MetricPointContext<'_>,
     ) {
-        let ReadingContext {
+        let MetricPointContext {
             resource,
             at,
             settings,
@@ -312,12 +322,12 @@ impl ServiceState {
     /// pod was created and not their times.
     fn observe_restarts(
         &mut self,
-        context: ReadingContext<'_>,
+        context: MetricPointContext<'_>,
         name: &str,
         value: f64,
         reason: Option<&str>,
     ) {
-        let ReadingContext {
+        let MetricPointContext {
             resource,
             at,
             settings,
@@ -376,7 +386,7 @@ impl ServiceState {
     /// reports the container's restarts.
     fn detect_restart_from_cpu_time(
         &mut self,
-        context: ReadingContext<'_>,
+        context: MetricPointContext<'_>,
         name: &str,
         point: &MetricPoint,
     ) {

@@ -25,7 +25,7 @@ const LOAD_PEAK_LOOKBACK_MS: i64 = 300_000;
 const SPAN_REPORT_INTERVAL_MS: i64 = 60_000;
 /// A container counts as measured if its usage was reported within this time, in ms, however rarely
 /// its collector reports.
-const USAGE_READING_AGE_MAX_MS: i64 = 300_000;
+const USAGE_SAMPLE_AGE_MAX_MS: i64 = 300_000;
 /// A container that restarted within this time is assumed to be the faulty one of its pod.
 const RECENT_RESTART_MS: i64 = 600_000;
 
@@ -251,7 +251,7 @@ impl ServiceState {
         let summary = self.long.summary()?;
         let is_read = |latest: &LatestGaugeValue| {
             latest
-                .value_if_fresh(self.last_seen, USAGE_READING_AGE_MAX_MS)
+                .value_if_fresh(self.last_seen, USAGE_SAMPLE_AGE_MAX_MS)
                 .is_some()
         };
         let is_both_read = |pod: &&Pod| {

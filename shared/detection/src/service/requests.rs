@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const CALL_METRICS_WAIT_MS: i64 = 60_000;
 /// A new counter is assumed to have been zero at the previous report of the same metric, if that
 /// report is recent. A report always counts as recent for at least this long.
-const SIBLING_REPORT_VALID_MIN_MS: i64 = 30_000;
+const PREVIOUS_REPORT_VALIDITY_MIN_MS: i64 = 30_000;
 
 /// Calls derived from spans.
 #[derive(Clone, Debug, Default)]
@@ -85,7 +85,7 @@ impl ServiceState {
             (*last, *before) = (at, Some(*last));
         }
         let sibling = before.filter(|before| {
-            at.since_ms(*before) <= cadence.timeout_ms(SIBLING_REPORT_VALID_MIN_MS)
+            at.since_ms(*before) <= cadence.timeout_ms(PREVIOUS_REPORT_VALIDITY_MIN_MS)
         });
         let every_ms = cadence.usual_interval_ms();
         let counter = pod.counters.entry(key.clone()).or_default();

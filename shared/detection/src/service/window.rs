@@ -2,7 +2,7 @@
 
 use super::calls::{CallAggregator, CallSample};
 use super::latest::UsageShare;
-use super::{DetectedAnomaly, NoveltyRecords, POD_EXPIRY_MS, SeriesKey, ServiceState};
+use super::{DetectedAnomaly, HighestNoveltyScores, POD_EXPIRY_MS, SeriesKey, ServiceState};
 use crate::cadence::is_due;
 use crate::joint::WindowFeatures;
 use crate::series::{Series, SeriesKind};
@@ -75,7 +75,7 @@ impl ServiceState {
         &mut self,
         now: Timestamp,
         settings: &DetectionSettings,
-        records: &mut NoveltyRecords,
+        records: &mut HighestNoveltyScores,
     ) -> Vec<DetectedAnomaly> {
         let stamped = self.arrival.sender_time(now);
         let alive =

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_daily_swing_is_learned() {
+    fn learns_daily_pattern() {
         let swing = |ms: i64| (ms as f64 / DAY_MS as f64 * std::f64::consts::TAU).sin() * 10.0;
         let left = residuals(10, swing);
         assert!(mean_magnitude(&left[..96]) > 4.0);

@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn alerts_once_per_episode() {
+    fn suppresses_repeated_alerts() {
         let mut gate = gate();
         assert_eq!(gate.record_novelty(2.0), Some(2.0));
         assert!(

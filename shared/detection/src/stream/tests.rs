@@ -42,7 +42,7 @@ fn daily_cycle_value(i: usize) -> f64 {
 }
 
 #[test]
-fn quiet_series_of_many_kinds_stay_quiet() {
+fn normal_series_of_many_kinds_raise_few_alerts() {
     let kinds: [(&str, SeriesGenerator); 5] = [
         ("constant", |_| 42.0),
         ("noise", noise),
@@ -72,7 +72,7 @@ fn a_spike_alerts_at_once() {
 }
 
 #[test]
-fn a_new_level_alerts_and_is_accepted_once() {
+fn level_shift_alerts_and_then_becomes_normal() {
     let values: Vec<f64> = (0..10 * STEPS_PER_DAY)
         .map(|i| daily_cycle_value(i) + if i >= 2_000 { 20.0 } else { 0.0 })
         .collect();

@@ -233,7 +233,7 @@ fn repeated_restarts_are_a_crash_loop() {
 }
 
 #[test]
-fn blames_full_node_disk_on_heavy_user() {
+fn blames_full_node_disk_on_pod_that_uses_much_of_it() {
     for (used, is_reported) in [(0.4, true), (0.01, false)] {
         let (_, reported) = detect_symptoms(10, |report| {
             let free = if report < 5 { 0.5 } else { 0.06 };

@@ -383,7 +383,7 @@ fn report_pool(detector: &mut Detector, pod: &str, step: i64, used: f64) {
 }
 
 #[test]
-fn a_pod_that_misses_a_report_of_its_siblings_no_longer_counts() {
+fn pod_is_ignored_once_it_misses_a_report_that_other_pods_made() {
     let mut detector = Detector::new(DetectionSettings::default());
     for step in 0..6 {
         for (pod, used) in [("p0", 2.0), ("p1", 10.0), ("p2", 2.0)] {
@@ -480,7 +480,7 @@ fn memory_rise_is_still_reported_after_oom_kill() {
 }
 
 #[test]
-fn compares_readings_with_recent_peak() {
+fn compares_latest_values_with_recent_peak() {
     let mut bench = DetectorFixture::new(5);
     bench.warm_up(30);
     for _ in 0..4 {
@@ -506,7 +506,7 @@ fn compares_readings_with_recent_peak() {
 }
 
 #[test]
-fn an_event_about_an_object_without_a_workload_makes_no_service() {
+fn event_about_non_workload_object_creates_no_service() {
     let mut detector = Detector::new(DetectionSettings::default());
     let about = |kind: &str, name: &str| {
         kubernetes_event(

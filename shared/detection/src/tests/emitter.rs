@@ -94,7 +94,7 @@ impl Default for ServiceBehaviour {
     }
 }
 
-pub struct Emitter {
+pub struct SyntheticService {
     service: String,
     pods: usize,
     rng: ChaCha8Rng,
@@ -103,7 +103,7 @@ pub struct Emitter {
     start: Timestamp,
 }
 
-impl Emitter {
+impl SyntheticService {
     pub fn new(service: &str, pods: usize, seed: u64) -> Self {
         let zero = vec![vec![0; LATENCY_BUCKET_BOUNDS.len() + 1]; pods];
         Self {
@@ -282,7 +282,7 @@ impl Emitter {
 /// A detector and a synthetic service that advance together, one interval at a time.
 pub struct DetectorFixture {
     pub detector: Detector,
-    pub emitter: Emitter,
+    pub emitter: SyntheticService,
     pub step: i64,
 }
 
@@ -290,7 +290,7 @@ impl DetectorFixture {
     pub fn new(seed: u64) -> Self {
         Self {
             detector: Detector::new(DetectionSettings::default()),
-            emitter: Emitter::new("cart", 3, seed),
+            emitter: SyntheticService::new("cart", 3, seed),
             step: 0,
         }
     }

@@ -1,7 +1,7 @@
 //! Tests that faults are detected within a few windows and cleared when they end.
 
 use super::emitter::{
-    DetectorFixture, Emitter, INTERVAL_MS, START_MS, ServiceBehaviour, service_id_for,
+    DetectorFixture, INTERVAL_MS, START_MS, ServiceBehaviour, SyntheticService, service_id_for,
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{DetectorKind, Direction, Symptom};
@@ -213,8 +213,11 @@ fn small_error_ratio_is_reported_only_if_it_lasts() {
 #[test]
 fn slow_and_failing_dependencies_name_the_callee() {
     let mut detector = Detector::new(DetectionSettings::default());
-    let (mut cart, mut to_db) = (Emitter::new("cart", 2, 1), Emitter::new("cart", 2, 2));
-    let mut db = Emitter::new("db", 2, 3);
+    let (mut cart, mut to_db) = (
+        SyntheticService::new("cart", 2, 1),
+        SyntheticService::new("cart", 2, 2),
+    );
+    let mut db = SyntheticService::new("db", 2, 3);
     let mut symptoms = Vec::new();
     for step in 1..30 {
         let at = Timestamp(START_MS + step * INTERVAL_MS);

@@ -17,7 +17,7 @@ fn at_step(step: i64) -> Timestamp {
 }
 
 #[test]
-fn reports_then_accepts_new_level() {
+fn reports_level_shift_and_then_treats_it_as_normal() {
     let mut detector = Detector::new(DetectionSettings::default());
     let mut reported = Vec::new();
     for step in 0..900 {

@@ -207,7 +207,7 @@ fn handles_counter_resets() {
 }
 
 #[test]
-fn a_request_to_one_pod_is_a_request_to_the_service() {
+fn request_to_any_pod_resets_idle_time() {
     let mut cart = WatchedService::new(2);
     cart.report_for_minutes(101, &BOTH_PODS);
     assert_eq!(
@@ -247,7 +247,7 @@ fn server_span_resets_idle_time() {
 }
 
 #[test]
-fn skips_time_of_lost_delta() {
+fn interval_of_lost_delta_point_does_not_count_as_idle() {
     let mut cart = WatchedService::new(1);
     let mut report = |minute: i64, since: i64| {
         cart.detector.observe(&served_requests_signal(

@@ -1,7 +1,7 @@
 //! Tests that detection counts reports instead of elapsed time, at intervals from seconds to
 //! minutes.
 
-use super::emitter::{Emitter, START_MS, ServiceBehaviour};
+use super::emitter::{START_MS, ServiceBehaviour, SyntheticService};
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::signal::Signal;
@@ -11,18 +11,18 @@ use std::collections::BTreeSet;
 const TICK_MS: i64 = 5_000;
 
 /// A service with a given reporting interval, and a detector that ticks every five seconds.
-struct PacedService {
+struct PeriodicallyReportingService {
     detector: Detector,
-    emitter: Emitter,
+    emitter: SyntheticService,
     now: Timestamp,
     every_ms: i64,
 }
 
-impl PacedService {
+impl PeriodicallyReportingService {
     fn new(every_s: i64, seed: u64) -> Self {
         let (detector, emitter) = (
             Detector::new(DetectionSettings::default()),
-            Emitter::new("cart", 3, seed),
+            SyntheticService::new("cart", 3, seed),
         );
         Self {
             detector,
@@ -100,7 +100,7 @@ fn detects_fault_in_three_reports_at_any_interval() {
                 },
             ),
         ] {
-            let mut paced = PacedService::new(every_s, 3);
+            let mut paced = PeriodicallyReportingService::new(every_s, 3);
             for report in 0..20 {
                 let reported = paced
                     .send_report(ServiceBehaviour {
@@ -143,7 +143,7 @@ fn detects_fault_in_three_reports_at_any_interval() {
 
 #[test]
 fn report_is_valid_until_next_is_due() {
-    let mut paced = PacedService::new(60, 3);
+    let mut paced = PeriodicallyReportingService::new(60, 3);
     (0..20).for_each(|_| drop(paced.send_report(ServiceBehaviour::default())));
     let slow = ServiceBehaviour {
         median_ms: 200.0,
@@ -167,9 +167,9 @@ fn report_is_valid_until_next_is_due() {
 }
 
 #[test]
-fn steady_services_are_quiet_at_any_interval() {
+fn steady_services_raise_no_false_alarm_at_any_interval() {
     for every_s in [10, 60, 300] {
-        let mut paced = PacedService::new(every_s, 11);
+        let mut paced = PeriodicallyReportingService::new(every_s, 11);
         for report in 0..200 {
             let reported: BTreeSet<_> = paced
                 .send_report(ServiceBehaviour::default())
@@ -206,7 +206,7 @@ fn mixed_intervals_do_not_interfere() {
         1 => second % 60 == 0,
         _ => second % if second < 10_800 { 300 } else { 120 } == 0,
     };
-    let mut emitter = Emitter::new("cart", 3, 5);
+    let mut emitter = SyntheticService::new("cart", 3, 5);
     let mut all = Detector::new(DetectionSettings::default());
     let mut alone = [0, 1, 2].map(|_| Detector::new(DetectionSettings::default()));
     let mut reported = [0; 3];
@@ -258,7 +258,10 @@ fn mixed_intervals_do_not_interfere() {
 
 #[test]
 fn repeated_late_and_disordered_batches_change_nothing() {
-    let (mut plain, mut fouled) = (PacedService::new(60, 9), PacedService::new(60, 9));
+    let (mut plain, mut fouled) = (
+        PeriodicallyReportingService::new(60, 9),
+        PeriodicallyReportingService::new(60, 9),
+    );
     let mut before: Vec<Signal> = Vec::new();
     for report in 0..60 {
         let shape = if report > 50 {

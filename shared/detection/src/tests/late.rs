@@ -1,7 +1,7 @@
 //! Tests that delayed or wrongly timestamped telemetry is evaluated at the time of measurement.
 
 use super::emitter::{
-    Emitter, INTERVAL_MS, START_MS, ServiceBehaviour, kubernetes_event, service_id_for,
+    INTERVAL_MS, START_MS, ServiceBehaviour, SyntheticService, kubernetes_event, service_id_for,
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -27,7 +27,7 @@ fn shift_timestamp(signal: Signal, by_ms: i64) -> Signal {
 /// were measured, and its clock is `ahead_ms` ahead.
 struct DelayedCluster {
     detector: Detector,
-    emitters: Vec<Emitter>,
+    emitters: Vec<SyntheticService>,
     held: VecDeque<(Timestamp, Vec<Signal>)>,
     late_ms: i64,
     ahead_ms: i64,
@@ -39,7 +39,7 @@ impl DelayedCluster {
         let emitters = ["cart", "web", "search"]
             .into_iter()
             .zip(1..)
-            .map(|(name, seed)| Emitter::new(name, 2, seed))
+            .map(|(name, seed)| SyntheticService::new(name, 2, seed))
             .collect();
         Self {
             detector: Detector::new(DetectionSettings::default()),
@@ -153,7 +153,7 @@ fn onset_is_corrected_for_delay_and_clock_offset() {
 }
 
 #[test]
-fn late_metrics_provide_readings() {
+fn delayed_metrics_provide_current_values() {
     let mut cluster = DelayedCluster::new(60_000, -12_000);
     cluster.warm_up(40);
     let readings = cluster
@@ -174,7 +174,7 @@ fn late_metrics_provide_readings() {
 }
 
 #[test]
-fn late_readings_expire_when_reports_stop() {
+fn delayed_metrics_expire_when_reports_stop() {
     let mut cluster = DelayedCluster::new(60_000, 0);
     cluster.warm_up(40);
     cluster.held.clear();
@@ -190,7 +190,7 @@ fn late_readings_expire_when_reports_stop() {
 }
 
 #[test]
-fn kill_is_retained_until_metrics_arrive() {
+fn oom_kill_is_retained_until_delayed_metrics_arrive() {
     let mut cluster = DelayedCluster::new(60_000, 10_000);
     cluster.warm_up(40);
     let killed = cluster.now().plus_ms(INTERVAL_MS);

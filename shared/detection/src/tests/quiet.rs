@@ -73,7 +73,7 @@ fn steady_services_raise_no_user_facing_anomaly_for_hours() {
 }
 
 #[test]
-fn a_cold_start_is_quiet() {
+fn cold_start_raises_no_anomaly() {
     for seed in 0..60 {
         let mut bench = DetectorFixture::new(seed);
         for step in 0..40 {

@@ -77,7 +77,7 @@ fn a_weekly_job_is_expected_on_its_day_only() {
 }
 
 #[test]
-fn restoring_seasons_ends_active_alarm() {
+fn restoring_seasonal_profiles_ends_active_alarm() {
     let (mut earlier, mut detector) = (empty_detector(), empty_detector());
     (0..2).for_each(|day| _ = raises_cpu_alarm(&mut earlier, day, 90..150, true));
     assert!(raises_cpu_alarm(&mut detector, 2, 90..124, true));

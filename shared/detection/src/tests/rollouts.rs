@@ -170,7 +170,7 @@ fn rolling_update_of_stateful_set_is_no_shortage() {
 }
 
 #[test]
-fn reports_shortage_that_no_healthy_update_explains() {
+fn reports_missing_replicas_unless_a_healthy_rollout_explains_them() {
     let short = || 300..1_200;
     assert_eq!(
         first_replica_shortage_second(&[], short(), 3.0),

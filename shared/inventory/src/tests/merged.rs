@@ -87,7 +87,7 @@ fn reports_exhausted_quota() {
 }
 
 #[test]
-fn a_claim_without_a_volume_explains_the_pod_that_waits_for_it() {
+fn unbound_volume_claim_explains_pending_pod() {
     let mut cluster = TestCluster::new();
     let pending = json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "message": "unbound claims", "lastTransitionTime": seconds_ago_rfc3339(60)}]});
     cluster.put(
@@ -165,7 +165,7 @@ fn reports_failed_job_until_next_success() {
 }
 
 #[test]
-fn unread_kinds_cause_no_problems() {
+fn reports_no_problems_for_kinds_that_were_not_read() {
     let mut inventory = Inventory::default();
     inventory.put(
         Kind::Deployment,

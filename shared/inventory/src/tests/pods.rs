@@ -11,7 +11,7 @@ fn waiting_state(reason: &str, message: &str) -> Value {
     json!({"waiting": {"reason": reason, "message": message}})
 }
 
-fn only_problem(pods: &[Value]) -> (String, &'static str, String) {
+fn single_problem_for_pods(pods: &[Value]) -> (String, &'static str, String) {
     let mut cluster = TestCluster::new();
     cluster.add_deployment("cart", pods);
     cluster.expect_single_problem()
@@ -48,7 +48,7 @@ fn crash_loop_reports_exit_code_and_message() {
         &waiting_state("CrashLoopBackOff", "back-off"),
         &last,
     );
-    let (workload, reason, summary) = only_problem(std::slice::from_ref(&pod));
+    let (workload, reason, summary) = single_problem_for_pods(std::slice::from_ref(&pod));
     assert_eq!(
         (workload.as_str(), reason),
         ("shop/Deployment/cart", "CrashLoopBackOff")
@@ -57,7 +57,7 @@ fn crash_loop_reports_exit_code_and_message() {
         summary,
         "Container cart ends with exit code 1 (5 restarts): database refused"
     );
-    let (_, _, summary) = only_problem(&[running_pod_status("cart"), pod]);
+    let (_, _, summary) = single_problem_for_pods(&[running_pod_status("cart"), pod]);
     assert!(
         summary.starts_with("1 of 2 pods: container cart ends"),
         "{summary}"
@@ -70,7 +70,7 @@ fn crash_loop_reports_exit_code_and_message() {
         &json!({"running": {"startedAt": seconds_ago_rfc3339(5)}}),
         &terminated_state(1, "Error", 40),
     );
-    assert_eq!(only_problem(&[runs]).1, "CrashLoopBackOff");
+    assert_eq!(single_problem_for_pods(&[runs]).1, "CrashLoopBackOff");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn reports_oom_kill_after_restart() {
         &json!({"running": {"startedAt": seconds_ago_rfc3339(60)}}),
         &terminated_state(137, "OOMKilled", 61),
     );
-    let (_, reason, summary) = only_problem(&[pod]);
+    let (_, reason, summary) = single_problem_for_pods(&[pod]);
     assert_eq!(
         (reason, summary.as_str()),
         (
@@ -118,7 +118,7 @@ fn distinguishes_image_and_container_errors() {
         ("InvalidImageName", "ImagePullBackOff"),
         ("CreateContainerConfigError", "CreateContainerError"),
     ] {
-        let (_, named, summary) = only_problem(&[pod(state)]);
+        let (_, named, summary) = single_problem_for_pods(&[pod(state)]);
         assert_eq!(named, reason);
         assert!(summary.ends_with(": because"), "{summary}");
     }
@@ -130,7 +130,7 @@ fn unschedulable_pod_reports_scheduler_message() {
         json!({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "message": "0/3 nodes are available: 3 Insufficient cpu.", "lastTransitionTime": seconds_ago_rfc3339(seconds)}]})
     };
-    let (_, reason, summary) = only_problem(&[condition(30)]);
+    let (_, reason, summary) = single_problem_for_pods(&[condition(30)]);
     assert_eq!(
         (reason, summary.as_str()),
         (
@@ -199,7 +199,7 @@ fn summary_includes_probe_failure() {
 }
 
 #[test]
-fn evicted_pods_count_for_an_hour() {
+fn reports_evicted_pods_for_an_hour() {
     let evicted = |seconds| {
         json!({"phase": "Failed", "reason": "Evicted", "message": "The node was low on resource: memory.",
         "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": seconds_ago_rfc3339(seconds)}]})

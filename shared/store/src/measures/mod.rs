@@ -24,16 +24,16 @@ const DAY_MS: i64 = 86_400_000;
 /// Maximum number of intervals that one query returns for a metric series.
 pub const INTERVALS_PER_QUERY_MAX: i64 = 1_500;
 
-/// The resolution of stored metrics: the length of the interval that one [`Measure`] covers.
+/// The resolution of stored metrics: the length of the interval that one [`MetricSummary`] covers.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum MeasureInterval {
+pub enum SummaryInterval {
     Minute = 1,
     TenMinutes = 10,
     Hour = 60,
 }
 
-impl MeasureInterval {
+impl SummaryInterval {
     pub const ALL: [Self; 3] = [Self::Minute, Self::TenMinutes, Self::Hour];
 
     #[must_use]
@@ -49,9 +49,9 @@ impl MeasureInterval {
 
     pub(crate) const fn table(self) -> &'static Table {
         match self {
-            Self::Minute => &tables::MEASURES_1M,
-            Self::TenMinutes => &tables::MEASURES_10M,
-            Self::Hour => &tables::MEASURES_60M,
+            Self::Minute => &tables::METRIC_SUMMARIES_1M,
+            Self::TenMinutes => &tables::METRIC_SUMMARIES_10M,
+            Self::Hour => &tables::METRIC_SUMMARIES_60M,
         }
     }
 
@@ -66,7 +66,7 @@ impl MeasureInterval {
 
 /// A summary of one metric series over one interval. Intervals without values are not stored.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Measure {
+pub struct MetricSummary {
     pub service: ServiceId,
     pub series: String,
     /// Start of the interval.
@@ -74,13 +74,13 @@ pub struct Measure {
     pub summary: ValueSummary,
 }
 
-impl Measure {
+impl MetricSummary {
     /// Returns why this is not a valid one-minute summary, or `None` if it is valid.
     #[must_use]
     pub fn validation_error(&self) -> Option<&'static str> {
         if self.service.to_string().len() + self.series.len() > KEY_BYTES_MAX {
             Some("its service id and series name together exceed 1,024 bytes")
-        } else if self.at.0 < 0 || MeasureInterval::Minute.interval_start(self.at) != self.at {
+        } else if self.at.0 < 0 || SummaryInterval::Minute.interval_start(self.at) != self.at {
             Some("its time is not the start of a minute")
         } else if !self.summary.is_valid() {
             Some("its count, minimum, maximum and histogram are inconsistent")
@@ -93,10 +93,10 @@ impl Measure {
 /// Selects the summaries of one metric series for up to [`INTERVALS_PER_QUERY_MAX`] intervals,
 /// starting with the one that contains `from`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct MeasureQuery {
+pub struct MetricSummaryQuery {
     pub service: ServiceId,
     pub series: String,
-    pub step: MeasureInterval,
+    pub step: SummaryInterval,
     pub from: Timestamp,
     pub until: Timestamp,
 }
@@ -109,7 +109,7 @@ fn series_id(service: &ServiceId, series: &str) -> i64 {
 }
 
 /// Converts one-minute metric summaries to table rows.
-pub fn measure_rows(measures: &[Measure]) -> Vec<TableRows> {
+pub fn metric_summary_rows(measures: &[MetricSummary]) -> Vec<TableRows> {
     let (mut series, mut summaries) = (BTreeMap::new(), Vec::new());
     for measure in measures {
         let id = series_id(&measure.service, &measure.series);
@@ -130,14 +130,17 @@ pub fn measure_rows(measures: &[Measure]) -> Vec<TableRows> {
         ]
     });
     let mut rows = vec![(&tables::SERIES, series.collect())];
-    rows.extend(step_rows(MeasureInterval::Minute, &summaries));
+    rows.extend(summary_and_stale_mark_rows(
+        SummaryInterval::Minute,
+        &summaries,
+    ));
     rows
 }
 
 /// Returns the table rows for `summaries`, plus rows that mark the enclosing longer intervals as
 /// due for another roll-up.
-fn step_rows(
-    step: MeasureInterval,
+fn summary_and_stale_mark_rows(
+    step: SummaryInterval,
     summaries: &[(Timestamp, i64, &ValueSummary)],
 ) -> Vec<TableRows> {
     let mut stale = BTreeMap::<_, DefaultHasher>::new();
@@ -164,7 +167,7 @@ fn step_rows(
     });
     vec![
         (step.table(), rows),
-        (&tables::STALE_STEPS, stale.collect()),
+        (&tables::STALE_INTERVALS, stale.collect()),
     ]
 }
 
@@ -189,10 +192,10 @@ pub async fn list_series(store: &impl SqlBackend, service: &ServiceId) -> PortRe
         .collect()
 }
 
-pub async fn read_measures(
+pub async fn read_metric_summaries(
     store: &impl SqlBackend,
-    query: &MeasureQuery,
-) -> PortResult<Vec<Measure>> {
+    query: &MetricSummaryQuery,
+) -> PortResult<Vec<MetricSummary>> {
     let (first, Table { name, columns, .. }) =
         (query.step.interval_start(query.from), query.step.table());
     let starts = (0..INTERVALS_PER_QUERY_MAX).map(|n| first.plus_ms(n * query.step.ms()));
@@ -206,7 +209,7 @@ pub async fn read_measures(
         format!("SELECT {columns} FROM {name} WHERE at IN ({starts}) AND series = $1 ORDER BY at");
     let series = Cell::Number(series_id(&query.service, &query.series));
     let measure = |row: &Vec<Cell>| {
-        Ok(Measure {
+        Ok(MetricSummary {
             service: query.service.clone(),
             series: query.series.clone(),
             at: row[0].time()?,

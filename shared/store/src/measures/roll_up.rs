@@ -2,7 +2,7 @@
 //! interval is always recomputed from the shorter ones, so late summaries are included and
 //! duplicates count once.
 
-use super::{MeasureInterval, ValueSummary, step_rows, summary_from_row};
+use super::{SummaryInterval, ValueSummary, summary_and_stale_mark_rows, summary_from_row};
 use crate::backend::SqlBackend;
 use crate::sql::{Cell, Statement};
 use crate::tables::Table;
@@ -11,7 +11,7 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 const ROWS_PER_STATEMENT: usize = 20_000;
-const SELECT_OLDEST_STALE_STEP: &str = "
+const SELECT_OLDEST_STALE_INTERVAL: &str = "
     SELECT minutes, at, write_id FROM stale_steps
     WHERE minutes = $1 AND at = (SELECT MIN(at) FROM stale_steps WHERE minutes = $1 AND at <= $2)";
 const DELETE_STALE_MARK: &str =
@@ -21,11 +21,11 @@ const DELETE_STALE_MARK: &str =
 /// ended by `until`.
 pub async fn roll_up(store: &impl SqlBackend, until: Timestamp) -> PortResult<()> {
     for (shorter, step) in [
-        (MeasureInterval::Minute, MeasureInterval::TenMinutes),
-        (MeasureInterval::TenMinutes, MeasureInterval::Hour),
+        (SummaryInterval::Minute, SummaryInterval::TenMinutes),
+        (SummaryInterval::TenMinutes, SummaryInterval::Hour),
     ] {
         let ended = [step as i64, until.plus_ms(-step.ms()).0].map(Cell::Number);
-        let oldest = Statement::new(SELECT_OLDEST_STALE_STEP, ended);
+        let oldest = Statement::new(SELECT_OLDEST_STALE_INTERVAL, ended);
         loop {
             let marks = store.rows(oldest.clone()).await?;
             let Some(mark) = marks.first() else { break };
@@ -35,7 +35,7 @@ pub async fn roll_up(store: &impl SqlBackend, until: Timestamp) -> PortResult<()
                     .await?;
             let summaries: Vec<_> = merged.iter().map(|(id, one)| (at, *id, one)).collect();
             for some in summaries.chunks(ROWS_PER_STATEMENT) {
-                store.put(step_rows(step, some)).await?;
+                store.put(summary_and_stale_mark_rows(step, some)).await?;
             }
             // Deletes only the stale marks read above, so that a concurrent write triggers another
             // roll-up.

@@ -4,8 +4,8 @@
 mod answers;
 
 use crate::{
-    Batch, Journal, NEWEST_SCHEMA_VERSION, PrunedCounts, Retention, SignatureVerifier, Store,
-    StoreStatus,
+    BatchJournal, NEWEST_SCHEMA_VERSION, PrunedCounts, RecordBatch, Retention, SignatureVerifier,
+    Store, StoreStatus,
 };
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
@@ -17,17 +17,17 @@ use tokio::sync::OwnedMutexGuard;
 
 /// How long the roll-up waits after an interval has ended, so that its last one-minute summaries
 /// can arrive.
-const MEASURES_DELAY_MS: i64 = 60_000;
+const ROLL_UP_DELAY_MS: i64 = 60_000;
 
 /// Writes batches to the store, or to the journal while the store is unavailable.
-pub struct StoreOwner<S> {
+pub struct StoreService<S> {
     store: S,
     /// Human-readable location of the store.
     place: String,
     retention: Retention,
     clock: Clock,
     verify_signature: SignatureVerifier,
-    journal: Arc<tokio::sync::Mutex<Journal>>,
+    journal: Arc<tokio::sync::Mutex<BatchJournal>>,
     journal_bytes_max: u64,
     catching_up: tokio::sync::Mutex<()>,
     waiting: AtomicU64,
@@ -37,7 +37,7 @@ pub struct StoreOwner<S> {
 
 /// Status of the database and of the process that writes to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwnerStatus {
+pub struct StoreServiceStatus {
     pub place: String,
     /// Current time in the process that writes to the database. In a demo it differs from the wall
     /// clock.
@@ -60,13 +60,13 @@ pub struct OwnerStatus {
     pub store: Option<StoreStatus>,
 }
 
-impl<S: Store> StoreOwner<S> {
+impl<S: Store> StoreService<S> {
     #[must_use]
     pub fn new(
         store: S,
         place: String,
         retention: Retention,
-        journal: Journal,
+        journal: BatchJournal,
         clock: Clock,
         verify_signature: SignatureVerifier,
     ) -> Self {
@@ -90,7 +90,7 @@ impl<S: Store> StoreOwner<S> {
     /// # Errors
     /// Returns an error if neither the store nor the journal accepts the batch. Pass the same batch
     /// again after an error.
-    pub async fn write(&self, batch: Batch) -> PortResult<()> {
+    pub async fn write(&self, batch: RecordBatch) -> PortResult<()> {
         let batch = batch.without_expired(&self.retention, (self.clock)());
         if batch.is_empty() {
             return Ok(());
@@ -127,7 +127,7 @@ impl<S: Store> StoreOwner<S> {
         // The journal is unlocked during the database write, so that new batches can be appended
         // even if the database hangs.
         while let Some((batch, bytes)) = self
-            .with_journal(journal().await, Journal::peek_oldest)
+            .with_journal(journal().await, BatchJournal::peek_oldest)
             .await?
         {
             let written = self.store.write(&batch).await;
@@ -153,17 +153,17 @@ impl<S: Store> StoreOwner<S> {
     /// # Errors
     /// Returns an error if the store does not answer.
     pub async fn roll_up(&self) -> PortResult<()> {
-        crate::measures::roll_up(&self.store, self.now_minus_ms(MEASURES_DELAY_MS)).await
+        crate::measures::roll_up(&self.store, self.now_minus_ms(ROLL_UP_DELAY_MS)).await
     }
 
-    async fn status(&self) -> OwnerStatus {
+    async fn status(&self) -> StoreServiceStatus {
         let store = self.store.status().await;
         let trouble = self
             .trouble
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
-        OwnerStatus {
+        StoreServiceStatus {
             place: self.place.clone(),
             now: (self.clock)(),
             schema_newest: NEWEST_SCHEMA_VERSION,
@@ -200,8 +200,8 @@ impl<S: Store> StoreOwner<S> {
 
     async fn with_journal<T: Send + 'static>(
         &self,
-        mut journal: OwnedMutexGuard<Journal>,
-        work: impl FnOnce(&mut Journal) -> PortResult<T> + Send + 'static,
+        mut journal: OwnedMutexGuard<BatchJournal>,
+        work: impl FnOnce(&mut BatchJournal) -> PortResult<T> + Send + 'static,
     ) -> PortResult<T> {
         let task = tokio::task::spawn_blocking(move || {
             let done = work(&mut journal);

@@ -144,7 +144,7 @@ impl PostgresStore {
                 .await?;
         }
         if !self.is_prepared.swap(true, Ordering::Relaxed) {
-            self.use_extensions(&client).await;
+            self.set_up_extensions(&client).await;
         }
         Ok(client)
     }
@@ -165,7 +165,7 @@ impl PostgresStore {
                 .query_one(SELECT_SCHEMA_VERSION, &[])
                 .await?
                 .get(0);
-            let refused = migrations::refusal_reason(current, wanted);
+            let refused = migrations::migration_refusal_reason(current, wanted);
             if refused.is_none() {
                 transaction
                     .batch_execute(&migrations::sql_between_versions(
@@ -189,7 +189,7 @@ impl PostgresStore {
 
     /// Creates the pgvector index and the TimescaleDB hypertables if those extensions are
     /// available. The store also works without them.
-    async fn use_extensions(&self, client: &Client) {
+    async fn set_up_extensions(&self, client: &Client) {
         if let Err(error) = pgvector::create_index(client, self.settings.creates_pgvector).await {
             let error = self.port_error(&error);
             tracing::warn!(%error, "cannot create the pgvector index; searches take longer");
@@ -346,7 +346,7 @@ impl Store for PostgresStore {
             set.map_err(|error| self.port_error(&error))?;
             let previous = self.apply_migrations(&mut client, version).await?;
             if version == NEWEST_SCHEMA_VERSION {
-                self.use_extensions(&client).await;
+                self.set_up_extensions(&client).await;
             }
             Ok(previous)
         });

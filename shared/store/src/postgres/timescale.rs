@@ -2,14 +2,14 @@
 //! functions of its Apache edition are used.
 
 use super::extension_schema;
-use crate::measures::MeasureInterval;
+use crate::measures::SummaryInterval;
 use crate::tables::Table;
 use tokio_postgres::{Client, Error};
 
 const EXTENSION: &str = "timescaledb";
 /// Number of intervals per TimescaleDB chunk: six hours of one-minute summaries, or fifteen days of
 /// hourly ones.
-const STEPS_PER_CHUNK: i64 = 360;
+const INTERVALS_PER_CHUNK: i64 = 360;
 /// Returns whether this role may drop the table's chunks, or no row if it is not a hypertable.
 const HYPERTABLE_QUERY: &str = "
     SELECT pg_has_role(owner, 'USAGE') FROM timescaledb_information.hypertables
@@ -20,8 +20,8 @@ pub async fn create_hypertables(client: &Client) -> Result<(), Error> {
     let Some(schema) = extension_schema(client, EXTENSION).await? else {
         return Ok(());
     };
-    for step in MeasureInterval::ALL {
-        let (name, chunk_ms) = (step.table().name, step.ms() * STEPS_PER_CHUNK);
+    for step in SummaryInterval::ALL {
+        let (name, chunk_ms) = (step.table().name, step.ms() * INTERVALS_PER_CHUNK);
         if client
             .query_opt(HYPERTABLE_QUERY, &[&name])
             .await?
@@ -39,7 +39,7 @@ pub async fn create_hypertables(client: &Client) -> Result<(), Error> {
 }
 
 pub async fn has_hypertables(client: &Client) -> Result<bool, Error> {
-    let name = MeasureInterval::Minute.table().name;
+    let name = SummaryInterval::Minute.table().name;
     Ok(extension_schema(client, EXTENSION).await?.is_some()
         && client
             .query_opt(HYPERTABLE_QUERY, &[&name])

@@ -30,7 +30,7 @@ pub fn render_shadow_html(acts: &[ShadowedAction], period: &str) -> String {
         return page + "<p>No agent would have acted in this period.</p>\n";
     }
     for (agent, summary) in summarize_by_agent(acts) {
-        let figures = summary.describe_statistics().map(render_figure).concat();
+        let figures = summary.describe_statistics().map(render_statistic).concat();
         page += &format!("<h2>{agent}</h2>\n<ul>\n{figures}</ul>\n");
     }
     let rows: String = acts.iter().map(render_row).collect();
@@ -42,7 +42,7 @@ fn row_anchor(id: &EntryId, at: Timestamp) -> String {
     format!("{}-{}", escaped(id.as_str()), at.0)
 }
 
-fn render_figure((text, entries): (String, &[EntryContribution])) -> String {
+fn render_statistic((text, entries): (String, &[EntryContribution])) -> String {
     let links = entries.iter().map(|EntryContribution { id, at, .. }| {
         let name = escaped(id.as_str());
         format!("<a href=\"#{}\">{name}</a>", row_anchor(id, *at))
@@ -87,7 +87,7 @@ mod tests {
     use crate::tests::records::sample_stored_decision;
 
     #[test]
-    fn links_figures_to_rows_and_escapes_text() {
+    fn links_statistics_to_rows_and_escapes_text() {
         let text = "\"><script>";
         let act = ShadowedAction {
             id: text.into(),

@@ -154,15 +154,16 @@ mod tests {
     use super::*;
     use crate::tests::records::sample_stored_decision;
 
-    fn sre_figure_texts(acts: &[ShadowedAction]) -> [String; 3] {
+    fn sre_agent_statistic_texts(acts: &[ShadowedAction]) -> [String; 3] {
         summarize_by_agent(acts)[&AgentKind::Sre]
             .describe_statistics()
             .map(|(text, entries)| format!("{text} [{}]", entries.len()))
     }
 
     #[test]
-    fn figures_without_entries_are_not_known() {
-        let lines = sre_figure_texts(&[ShadowedAction::from_decision(sample_stored_decision(1))]);
+    fn statistics_without_entries_are_unknown() {
+        let lines =
+            sre_agent_statistic_texts(&[ShadowedAction::from_decision(sample_stored_decision(1))]);
         assert!(lines.iter().all(|line| line.ends_with(": not known [0]")));
     }
 
@@ -181,6 +182,6 @@ mod tests {
             "time saved: 15 min [2]",
             "money saved: 7.00 USD a month, estimated [1]",
         ];
-        assert_eq!(sre_figure_texts(&acts), expected);
+        assert_eq!(sre_agent_statistic_texts(&acts), expected);
     }
 }

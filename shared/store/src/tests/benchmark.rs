@@ -5,10 +5,10 @@
 
 use super::records::{FIRST_RECORD_MS, decision_batch, sample_incident};
 use super::server::PostgresServer;
-use super::{DAY_MS, new_owner, open_store};
+use super::{DAY_MS, new_store_service, open_store};
 use crate::{
-    Answer, AnyStore, Batch, Measure, MeasureInterval, MeasureQuery, Question, Store as _,
-    StoreOwner, TeamDocument, ValueSummary,
+    AnyStore, MetricSummary, MetricSummaryQuery, RecordBatch, RunbookMetadata, Store as _,
+    StoreRequest, StoreResponse, StoreService, SummaryInterval, ValueSummary,
 };
 use picket_core::ids::ServiceId;
 use picket_core::incident_record::IncidentRecord;
@@ -20,15 +20,15 @@ use std::time::{Duration, Instant};
 const NOW: Timestamp = Timestamp(FIRST_RECORD_MS + DAY_MS);
 const QUERY_REPETITIONS: u64 = 100;
 /// One bus message holds about this many metric summaries.
-const MEASURES_PER_BATCH: usize = 4_000;
+const METRIC_SUMMARIES_PER_BATCH: usize = 4_000;
 const DECISIONS_PER_BATCH: u64 = 1_000;
 const SERVICE_COUNT: u64 = 1_000;
-const MINUTES_OF_MEASURES: u64 = 1_250;
+const MINUTES_OF_METRICS: u64 = 1_250;
 
 struct Benchmark {
     name: &'static str,
     store: AnyStore,
-    owner: StoreOwner<AnyStore>,
+    owner: StoreService<AnyStore>,
     server: Option<PostgresServer>,
 }
 
@@ -74,7 +74,7 @@ impl Benchmark {
     async fn run(name: &'static str, place: &str, folder: &Path, server: Option<PostgresServer>) {
         let (store, owner) = (
             open_store(place),
-            new_owner(open_store(place), &folder.join("journal")),
+            new_store_service(open_store(place), &folder.join("journal")),
         );
         let benchmark = Self {
             name,
@@ -92,7 +92,7 @@ impl Benchmark {
             .split(',')
         {
             match kind {
-                "measures" => benchmark.benchmark_measures(scaled(8_000.0)).await,
+                "measures" => benchmark.benchmark_metric_summaries(scaled(8_000.0)).await,
                 "decisions" => benchmark.benchmark_decisions(scaled(1_000.0)).await,
                 "passages" => benchmark.benchmark_passages(scaled(10_000.0)).await,
                 other => panic!("PICKET_STORE_KINDS has the unknown kind `{other}`"),
@@ -121,7 +121,7 @@ impl Benchmark {
         }
     }
 
-    async fn time_writes(&self, batches: impl Iterator<Item = Batch>) -> Duration {
+    async fn time_writes(&self, batches: impl Iterator<Item = RecordBatch>) -> Duration {
         let mut total = Duration::ZERO;
         for batch in batches {
             let (written, took) = timed(self.store.write(&batch)).await;
@@ -132,16 +132,16 @@ impl Benchmark {
     }
 
     /// Prints the latency of a kind of query. `question` builds each query from a random number.
-    async fn report_query_latency(&self, what: &str, question: impl Fn(u64) -> Question) {
+    async fn report_query_latency(&self, what: &str, question: impl Fn(u64) -> StoreRequest) {
         let mut times = Vec::new();
         for n in seeded_numbers(0).take(QUERY_REPETITIONS as usize) {
             let (answer, took) = timed(self.owner.answer(&question(n))).await;
             let found = match &answer {
-                Answer::Measures { measures } => measures.len(),
-                Answer::ShadowedActs { acts, .. } => acts.len(),
-                Answer::Incidents { records, .. } => records.len(),
-                Answer::SeenBefore { seen } => seen.iter().len(),
-                Answer::Passages { passages } => passages.len(),
+                StoreResponse::Measures { measures } => measures.len(),
+                StoreResponse::ShadowedActs { acts, .. } => acts.len(),
+                StoreResponse::Incidents { records, .. } => records.len(),
+                StoreResponse::SeenBefore { seen } => seen.iter().len(),
+                StoreResponse::Passages { passages } => passages.len(),
                 _ => 0,
             };
             assert!(found > 0, "{what}: {answer:?}");
@@ -152,7 +152,7 @@ impl Benchmark {
         println!("| {} | {what} | | | {p50:.1} ms | {p99:.1} ms |", self.name);
     }
 
-    async fn benchmark_measures(&self, series: u64) {
+    async fn benchmark_metric_summaries(&self, series: u64) {
         let values = |seed| {
             seeded_numbers(seed)
                 .take(12)
@@ -167,11 +167,11 @@ impl Benchmark {
                 format!("series {}", n % series % 8),
             )
         };
-        let count = series * MINUTES_OF_MEASURES;
+        let count = series * MINUTES_OF_METRICS;
         let mut all = (0..count).map(|n| {
             let at = Timestamp(FIRST_RECORD_MS + (n / series) as i64 * 60_000);
             let ((service, series), summary) = (name(n), summaries[n as usize % 101].clone());
-            Measure {
+            MetricSummary {
                 service,
                 series,
                 at,
@@ -179,19 +179,20 @@ impl Benchmark {
             }
         });
         let batches = std::iter::from_fn(|| {
-            let some = all.by_ref().take(MEASURES_PER_BATCH).collect();
-            Some(Batch::from_measures(some).unwrap()).filter(|batch| !batch.is_empty())
+            let some = all.by_ref().take(METRIC_SUMMARIES_PER_BATCH).collect();
+            Some(RecordBatch::from_metric_summaries(some).unwrap())
+                .filter(|batch| !batch.is_empty())
         });
         self.report_ingest_rate(count, "measures written", self.time_writes(batches))
             .await;
         let roll_up = async { timed(async { self.owner.roll_up().await.unwrap() }).await.1 };
         self.report_ingest_rate(count, "measures summed up to 10 and 60 minutes", roll_up)
             .await;
-        for step in MeasureInterval::ALL {
+        for step in SummaryInterval::ALL {
             let question = |n| {
                 let ((service, series), from) = (name(n), Timestamp(FIRST_RECORD_MS));
-                Question::Measures {
-                    query: MeasureQuery {
+                StoreRequest::Measures {
+                    query: MetricSummaryQuery {
                         service,
                         series,
                         step,
@@ -222,9 +223,9 @@ impl Benchmark {
             decision
         };
         let ranges = (0..batches).map(|b| b * DECISIONS_PER_BATCH..(b + 1) * DECISIONS_PER_BATCH);
-        let written = self.time_writes(ranges.clone().map(|range| Batch {
+        let written = self.time_writes(ranges.clone().map(|range| RecordBatch {
             decisions: range.map(decision).collect(),
-            ..Batch::default()
+            ..RecordBatch::default()
         }));
         self.report_ingest_rate(count, "decisions written", written)
             .await;
@@ -237,9 +238,9 @@ impl Benchmark {
             record.entry = Some(decision.id);
             record
         };
-        let written = self.time_writes(ranges.map(|range| Batch {
+        let written = self.time_writes(ranges.map(|range| RecordBatch {
             incidents: range.step_by(100).map(record).collect(),
-            ..Batch::default()
+            ..RecordBatch::default()
         }));
         self.report_ingest_rate(count / 100, "incidents written", written)
             .await;
@@ -249,14 +250,14 @@ impl Benchmark {
     /// `record` maps a random number to one of the stored incidents.
     async fn benchmark_history_queries(&self, record: impl Fn(u64) -> IncidentRecord) {
         let (since_ms, before) = (i64::MAX, |n| record(n).incident.opened_at.plus_ms(1));
-        let report = |n| Question::ShadowedActs {
+        let report = |n| StoreRequest::ShadowedActs {
             since_ms,
             agent: None,
             after: Some((before(n), "".into())),
         };
         self.report_query_latency("shadow report, a page of 200", report)
             .await;
-        let search = |n| Question::Incidents {
+        let search = |n| StoreRequest::Incidents {
             since_ms,
             id: None,
             after: Some((before(n), "".into())),
@@ -267,7 +268,7 @@ impl Benchmark {
         let seen = |n| {
             let mut incident = record(n).incident;
             (incident.id, incident.onset) = ("new".into(), NOW);
-            Question::SeenBefore {
+            StoreRequest::SeenBefore {
                 incident: (&incident).into(),
             }
         };
@@ -279,7 +280,7 @@ impl Benchmark {
             let mut total = Duration::ZERO;
             for n in 0..documents {
                 let passages: Vec<_> = (n * 10..n * 10 + 10).map(generate_passage).collect();
-                let document = TeamDocument {
+                let document = RunbookMetadata {
                     id: format!("team/{n}").into(),
                     title: format!("Runbook {n}"),
                     source: String::new(),
@@ -302,7 +303,7 @@ impl Benchmark {
                 embedding,
                 ..
             } = generate_passage(n % (documents * 10));
-            Question::Passages { query, embedding }
+            StoreRequest::Passages { query, embedding }
         };
         self.report_query_latency("runbook search by words and meaning", question)
             .await;

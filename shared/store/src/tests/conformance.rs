@@ -3,7 +3,9 @@
 
 use super::records::{FIRST_RECORD_MS, decision_batch, sample_entry, sample_incident};
 use super::{documents, open_store};
-use crate::{Batch, DecisionQuery, IncidentQuery, NEWEST_SCHEMA_VERSION, Store, StoredDecision};
+use crate::{
+    DecisionQuery, IncidentQuery, NEWEST_SCHEMA_VERSION, RecordBatch, Store, StoredDecision,
+};
 use picket_core::ids::AgentKind;
 use picket_core::incident::IncidentStatus;
 use picket_core::ledger::EntryState;
@@ -24,8 +26,8 @@ pub async fn run_conformance_suite(fresh: impl AsyncFn(&str) -> String) {
     accepted_batches_survive_kill(&fresh("killed").await).await;
     let place = fresh("records").await;
     newer_states_replace_older_ones(&place).await;
-    decisions_come_with_their_inputs(&place).await;
-    pages_are_complete(&place).await;
+    decisions_include_their_diagnosis_and_incident(&place).await;
+    pagination_returns_every_record(&place).await;
     old_records_are_pruned(&place).await;
     migrates_up_and_down(&place).await;
     super::history::run_history_suite(&fresh("history").await).await;
@@ -155,7 +157,7 @@ async fn newer_states_replace_older_ones(place: &str) {
     later
         .history
         .push((Timestamp(FIRST_RECORD_MS + 1_000), EntryState::Settled));
-    for batch in [&early, &Batch::from_entries(&[later]), &early] {
+    for batch in [&early, &RecordBatch::from_entries(&[later]), &early] {
         store.write(batch).await.unwrap();
     }
     let stored = store.decisions(&all_decisions_query()).await.unwrap();
@@ -166,26 +168,29 @@ async fn newer_states_replace_older_ones(place: &str) {
     // A recreated coordinator cluster reuses entry ids.
     let mut again = sample_entry(0);
     again.history[0].0 = Timestamp(FIRST_RECORD_MS + 30_000);
-    store.write(&Batch::from_entries(&[again])).await.unwrap();
+    store
+        .write(&RecordBatch::from_entries(&[again]))
+        .await
+        .unwrap();
     assert_eq!(
         store.decisions(&all_decisions_query()).await.unwrap().len(),
         2
     );
 }
 
-async fn decisions_come_with_their_inputs(place: &str) {
+async fn decisions_include_their_diagnosis_and_incident(place: &str) {
     let store = open_store(place);
     store.write(&decision_batch(1..3)).await.unwrap();
     let mut record = sample_incident(1);
     let led_to_it = record.diagnosis.clone();
     store
-        .write(&Batch::from_incidents(std::slice::from_ref(&record)))
+        .write(&RecordBatch::from_incidents(std::slice::from_ref(&record)))
         .await
         .unwrap();
     // The store must ignore a diagnosis from after the decision.
     record.diagnosis.as_mut().unwrap().sentence = "it is over".into();
     store
-        .write(&Batch::from_incidents(std::slice::from_ref(&record)))
+        .write(&RecordBatch::from_incidents(std::slice::from_ref(&record)))
         .await
         .unwrap();
     let of_shadowed = DecisionQuery {
@@ -230,14 +235,17 @@ async fn decisions_come_with_their_inputs(place: &str) {
     assert_eq!(store.incidents(&of(Some("inc-2"))).await.unwrap(), []);
 }
 
-async fn pages_are_complete(place: &str) {
+async fn pagination_returns_every_record(place: &str) {
     let store = open_store(place);
     // Twenty decisions have the same time.
     let mut entries: Vec<_> = (10..30).map(sample_entry).collect();
     entries
         .iter_mut()
         .for_each(|entry| entry.history[0].0 = Timestamp(FIRST_RECORD_MS + 3_600_000));
-    store.write(&Batch::from_entries(&entries)).await.unwrap();
+    store
+        .write(&RecordBatch::from_entries(&entries))
+        .await
+        .unwrap();
     let (mut after, mut seen) = (None, Vec::new());
     loop {
         let page = store

@@ -5,7 +5,7 @@ use super::server::PostgresServer;
 use crate::sql::{Cell, Statement};
 use crate::tables::TABLES;
 use crate::{
-    Batch, DecisionQuery, PostgresSettings, PostgresStore, SqlBackend as _, SqliteStore,
+    DecisionQuery, PostgresSettings, PostgresStore, RecordBatch, SqlBackend as _, SqliteStore,
     Store as _, copy_to_postgres,
 };
 use picket_core::time::Timestamp;
@@ -21,7 +21,7 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
         Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
     from.write(&decision_batch(0..2_500)).await.unwrap();
-    from.write(&Batch::from_incidents(&[
+    from.write(&RecordBatch::from_incidents(&[
         sample_incident(1),
         sample_incident(2),
     ]))
@@ -29,7 +29,7 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     .unwrap();
     let (document, passages) = sample_document("odd/text", TEXT_WITH_SPECIAL_CHARACTERS, Some(3));
     from.put_document(&document, &passages).await.unwrap();
-    super::history::write_history_records(&super::new_owner(
+    super::history::write_history_records(&super::new_store_service(
         from.clone(),
         &folder.path().join("journal"),
     ))
@@ -77,7 +77,7 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     );
 
     // Existing rows with other contents are kept.
-    let changed = crate::TeamDocument {
+    let changed = crate::RunbookMetadata {
         title: "Another".into(),
         ..document
     };

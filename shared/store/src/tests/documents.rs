@@ -3,8 +3,8 @@
 use super::open_store;
 use super::records::FIRST_RECORD_MS;
 use crate::{
-    Answer, Journal, NEWEST_SCHEMA_VERSION, Question, RunbookConfirmation, Store, StoreOwner,
-    TeamDocument, remedies_by_cause,
+    BatchJournal, NEWEST_SCHEMA_VERSION, RunbookConfirmation, RunbookMetadata, Store, StoreRequest,
+    StoreResponse, StoreService, remedies_by_cause,
 };
 use picket_core::ids::{DocumentId, Principal};
 use picket_core::time::Timestamp;
@@ -29,7 +29,7 @@ pub fn sample_document(
     id: &str,
     text: &str,
     axis_from: Option<usize>,
-) -> (TeamDocument, Vec<TeamPassage>) {
+) -> (RunbookMetadata, Vec<TeamPassage>) {
     let mut read = parse_team_runbook(id, text).unwrap();
     if let Some(from) = axis_from {
         read.passages
@@ -37,7 +37,7 @@ pub fn sample_document(
             .zip(from..)
             .for_each(|(passage, number)| passage.embedding = Some(unit_vector(number)));
     }
-    let document = TeamDocument {
+    let document = RunbookMetadata {
         id: id.into(),
         title: read.title,
         source: format!("/{id}.md"),
@@ -82,7 +82,7 @@ pub async fn documents_are_found_after_a_restart(place: &str) {
         (headings(&found), found[0].passage.cause),
         (vec!["OrdersCrashLooping"], None)
     );
-    let confirmed = TeamDocument {
+    let confirmed = RunbookMetadata {
         confirmed_by: Some("ann".into()),
         ..orders
     };
@@ -208,10 +208,10 @@ async fn upgrades_schema_for_documents() {
 }
 
 #[tokio::test]
-async fn confirmation_lasts_until_supported_actions_change() {
+async fn runbook_stays_confirmed_until_its_remedies_change() {
     let folder = tempfile::tempdir().unwrap();
     let retention = super::uniform_retention(1);
-    let journal = Journal::new(folder.path().join("journal"), 1 << 20);
+    let journal = BatchJournal::new(folder.path().join("journal"), 1 << 20);
     let store = open_store(&folder.path().join("store.db").display().to_string());
     let reads = AtomicI64::new(FIRST_RECORD_MS);
     let clock = move || Timestamp(reads.fetch_add(1, Ordering::Relaxed));
@@ -224,7 +224,7 @@ async fn confirmation_lasts_until_supported_actions_change() {
         }),
         _ => Err("the signature is not of this statement".to_owned()),
     };
-    let owner = StoreOwner::new(
+    let owner = StoreService::new(
         store,
         "here".into(),
         retention,
@@ -235,15 +235,15 @@ async fn confirmation_lasts_until_supported_actions_change() {
     let put = async |text: &str| {
         let (document, passages) = sample_document("shop/orders", text, None);
         // The store must ignore a `confirmed_by` that the client sets.
-        let document = TeamDocument {
+        let document = RunbookMetadata {
             confirmed_by: Some("mallory".into()),
             ..document
         };
         match owner
-            .answer(&Question::PutDocument { document, passages })
+            .answer(&StoreRequest::PutDocument { document, passages })
             .await
         {
-            Answer::Document { document } => document,
+            StoreResponse::Document { document } => document,
             other => panic!("{other:?}"),
         }
     };
@@ -255,19 +255,19 @@ async fn confirmation_lasts_until_supported_actions_change() {
     };
     let send = async |confirmation: RunbookConfirmation, signature: String| {
         owner
-            .answer(&Question::ConfirmDocument {
+            .answer(&StoreRequest::ConfirmDocument {
                 confirmation,
                 signature,
             })
             .await
     };
-    let confirm = async |document: &TeamDocument, by: &str| {
+    let confirm = async |document: &RunbookMetadata, by: &str| {
         let confirmation = RunbookConfirmation::for_document(document);
         let signature = signed(by, &confirmation);
         send(confirmation, signature).await
     };
-    let is_refused = |answer: Answer, because: &str| match answer {
-        Answer::Failed { why } => why.contains(because),
+    let is_refused = |answer: StoreResponse, because: &str| match answer {
+        StoreResponse::Failed { why } => why.contains(because),
         _ => false,
     };
 
@@ -285,7 +285,7 @@ async fn confirmation_lasts_until_supported_actions_change() {
         "is not a person"
     ));
     assert!(
-        matches!(confirm(&first, "ann").await, Answer::Document { document }
+        matches!(confirm(&first, "ann").await, StoreResponse::Document { document }
             if document.confirmed_by.as_deref() == Some("ann"))
     );
     assert_eq!(

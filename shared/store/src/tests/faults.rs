@@ -2,9 +2,9 @@
 //! runs out of disk space. The store must then contain each accepted batch, complete and exactly
 //! once.
 
-use super::records::{FIRST_RECORD_MS, decision_batch, sample_measure};
+use super::records::{FIRST_RECORD_MS, decision_batch, sample_metric_summary};
 use super::server::PostgresServer;
-use super::{new_owner, open_store};
+use super::{new_store_service, open_store};
 use crate::SqlBackend as _;
 use crate::sql::{Cell, Statement};
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
@@ -31,12 +31,12 @@ async fn owner_process() {
     let Ok(place) = std::env::var(LOCATION_VARIABLE) else {
         return;
     };
-    let owner = new_owner(open_store(&place), Path::new("./journal"));
+    let owner = new_store_service(open_store(&place), Path::new("./journal"));
     for line in std::io::stdin().lines() {
         let n: i64 = line.unwrap().parse().unwrap();
         let mut batch = decision_batch(n..n + 1);
         batch.measures = (0..SERIES_PER_BATCH)
-            .map(|s| sample_measure(&s.to_string(), n, &[1.0]))
+            .map(|s| sample_metric_summary(&s.to_string(), n, &[1.0]))
             .collect();
         if owner.flush_journal().await.is_ok() && n % 3 == 0 {
             _ = owner.roll_up().await;
@@ -45,12 +45,12 @@ async fn owner_process() {
     }
 }
 
-struct OwnerProcess {
+struct StoreWriterProcess {
     child: Child,
     output: Lines<BufReader<ChildStdout>>,
 }
 
-impl OwnerProcess {
+impl StoreWriterProcess {
     /// `blocks` limits the size of each file that the process writes, as in `ulimit -f`.
     fn start(place: &str, folder: &Path, blocks: &str) -> Self {
         let mut child = Command::new("sh")
@@ -85,7 +85,7 @@ impl OwnerProcess {
     }
 }
 
-impl Drop for OwnerProcess {
+impl Drop for StoreWriterProcess {
     fn drop(&mut self) {
         _ = self.child.kill();
         _ = self.child.wait();
@@ -99,7 +99,7 @@ fn journal_has_batches(folder: &Path) -> bool {
 /// Opens the store again, flushes the journal, and checks that all batches numbered below
 /// `accepted` are stored. The batch that was being written may be stored too.
 async fn assert_accepted_batches_stored(place: &str, folder: &Path, accepted: i64) {
-    let owner = new_owner(open_store(place), &folder.join("journal"));
+    let owner = new_store_service(open_store(place), &folder.join("journal"));
     owner.flush_journal().await.unwrap();
     owner.roll_up().await.unwrap();
     let store = open_store(place);
@@ -127,10 +127,14 @@ async fn assert_accepted_batches_stored(place: &str, folder: &Path, accepted: i6
 
 /// Kills the writing process five times, each time at a different point of a write, and checks that
 /// no accepted batch is lost.
-async fn survives_kills(place: &str, folder: &Path, mut server: Option<PostgresServer>) {
+async fn assert_accepted_batches_survive_kills(
+    place: &str,
+    folder: &Path,
+    mut server: Option<PostgresServer>,
+) {
     let mut accepted = 0;
     for round in 0..5 {
-        let mut owner = OwnerProcess::start(place, folder, "unlimited");
+        let mut owner = StoreWriterProcess::start(place, folder, "unlimited");
         // Resends the last accepted batch, as a sender would after a lost response.
         owner.send((accepted - 1).max(0)..1_000);
         owner.next_accepted_batch().unwrap();
@@ -150,16 +154,16 @@ async fn survives_kills(place: &str, folder: &Path, mut server: Option<PostgresS
 }
 
 #[tokio::test]
-async fn killed_during_writes_to_sqlite() {
+async fn sqlite_keeps_accepted_batches_after_kill() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("store.db");
-    survives_kills(file.to_str().unwrap(), folder.path(), None).await;
+    assert_accepted_batches_survive_kills(file.to_str().unwrap(), folder.path(), None).await;
 }
 
 #[tokio::test]
-async fn killed_during_writes_to_postgresql() {
+async fn postgresql_keeps_accepted_batches_after_kill() {
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start());
-    survives_kills(
+    assert_accepted_batches_survive_kills(
         &server.create_database("killed"),
         folder.path(),
         Some(server),
@@ -192,12 +196,12 @@ async fn start_proxy(server: &PostgresServer, is_up: watch::Receiver<bool>, hang
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cut_off_from_postgresql() {
+async fn journals_batches_during_postgresql_outage() {
     let seconds = std::env::var(OUTAGE_SECONDS_VARIABLE).map_or(0, |text| text.parse().unwrap());
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start());
     let (link, is_up) = watch::channel(true);
     let place = start_proxy(&server, is_up, seconds > 0).await;
-    let mut owner = OwnerProcess::start(&place, folder.path(), "unlimited");
+    let mut owner = StoreWriterProcess::start(&place, folder.path(), "unlimited");
     owner.send(0..5);
     assert_eq!(owner.next_accepted_batch(), Some(0));
     link.send_replace(false);
@@ -216,7 +220,7 @@ async fn cut_off_from_postgresql() {
 }
 
 /// Writes until neither the database nor the journal has room. Returns the refused batch.
-fn write_until_refused(owner: &mut OwnerProcess) -> i64 {
+fn write_until_refused(owner: &mut StoreWriterProcess) -> i64 {
     let refused = (0..1_000)
         .find(|n| !owner.write(*n))
         .expect("a write should fail once the disk is full");
@@ -228,7 +232,8 @@ fn write_until_refused(owner: &mut OwnerProcess) -> i64 {
 async fn keeps_accepted_batches_at_file_size_limit() {
     let folder = tempfile::tempdir().unwrap();
     let place = folder.path().join("store.db").display().to_string();
-    let accepted = write_until_refused(&mut OwnerProcess::start(&place, folder.path(), "800"));
+    let accepted =
+        write_until_refused(&mut StoreWriterProcess::start(&place, folder.path(), "800"));
     assert!(journal_has_batches(folder.path()));
     assert_accepted_batches_stored(&place, folder.path(), accepted).await;
 }
@@ -249,8 +254,8 @@ impl SmallDisk {
         assert!(mount.arg(self.0.path()).status().unwrap().success());
     }
 
-    async fn fill_and_enlarge(&self, place: &str, folder: &Path) {
-        let mut owner = OwnerProcess::start(place, folder, "unlimited");
+    async fn assert_recovery_from_full_disk(&self, place: &str, folder: &Path) {
+        let mut owner = StoreWriterProcess::start(place, folder, "unlimited");
         let refused = write_until_refused(&mut owner);
         self.mount("remount,size=64m");
         assert!(owner.write(refused) && !journal_has_batches(folder));
@@ -270,7 +275,7 @@ impl Drop for SmallDisk {
 async fn disk_is_full() {
     let disk = SmallDisk::new();
     let file = disk.0.path().join("store.db");
-    disk.fill_and_enlarge(file.to_str().unwrap(), disk.0.path())
+    disk.assert_recovery_from_full_disk(file.to_str().unwrap(), disk.0.path())
         .await;
 
     let (disk, server) = (SmallDisk::new(), PostgresServer::start());
@@ -284,6 +289,6 @@ async fn disk_is_full() {
         "postgres",
         "ALTER ROLE picket SET default_tablespace = small",
     );
-    disk.fill_and_enlarge(&server.address("postgres"), server.folder())
+    disk.assert_recovery_from_full_disk(&server.address("postgres"), server.folder())
         .await;
 }

@@ -12,8 +12,8 @@ mod redaction;
 mod server;
 
 use crate::{
-    AnyStore, Journal, NEWEST_SCHEMA_VERSION, PostgresSettings, PostgresStore, Retention,
-    SqliteStore, Store as _, StoreLocation, StoreOwner,
+    AnyStore, BatchJournal, NEWEST_SCHEMA_VERSION, PostgresSettings, PostgresStore, Retention,
+    SqliteStore, Store as _, StoreLocation, StoreService,
 };
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
@@ -45,13 +45,13 @@ const fn uniform_retention(ms: i64) -> Retention {
     }
 }
 
-/// Returns a [`StoreOwner`] whose clock is fixed at one day after the first record.
-fn new_owner<S: crate::Store>(store: S, journal: &Path) -> StoreOwner<S> {
-    StoreOwner::new(
+/// Returns a [`StoreService`] whose clock is fixed at one day after the first record.
+fn new_store_service<S: crate::Store>(store: S, journal: &Path) -> StoreService<S> {
+    StoreService::new(
         store,
         "here".into(),
         uniform_retention(30 * DAY_MS),
-        Journal::new(journal, 1 << 20),
+        BatchJournal::new(journal, 1 << 20),
         Arc::new(|| Timestamp(records::FIRST_RECORD_MS + DAY_MS)),
         Arc::new(|_, _| Err("confirmations are disabled".to_owned())),
     )

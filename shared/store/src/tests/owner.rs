@@ -3,8 +3,8 @@
 
 use super::records::{FIRST_RECORD_MS, sample_entry, sample_incident};
 use super::server::PostgresServer;
-use super::{DAY_MS, new_owner, open_store};
-use crate::{Answer, Follower, Question, SqliteStore, Store, StoreOwner};
+use super::{DAY_MS, new_store_service, open_store};
+use crate::{LedgerAndBusReader, SqliteStore, Store, StoreRequest, StoreResponse, StoreService};
 use picket_core::action::Digest;
 use picket_core::coordination::{
     Answer as Decided, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage,
@@ -106,16 +106,16 @@ impl Bus for FakeBus {
     }
 }
 
-async fn describe_shadowed_acts<S: Store>(owner: &StoreOwner<S>) -> Vec<String> {
+async fn describe_shadowed_actions<S: Store>(owner: &StoreService<S>) -> Vec<String> {
     match owner
-        .answer(&Question::ShadowedActs {
+        .answer(&StoreRequest::ShadowedActs {
             since_ms: 2 * DAY_MS,
             agent: None,
             after: None,
         })
         .await
     {
-        Answer::ShadowedActs { acts, next: None } => acts
+        StoreResponse::ShadowedActs { acts, next: None } => acts
             .iter()
             .map(|act| format!("{} {}", act.id, act.instead))
             .collect(),
@@ -130,8 +130,8 @@ async fn keeps_decisions_after_ledger_compaction() {
         folder.path().join("store.db"),
         Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
-    let owner = new_owner(store, &folder.path().join("journal"));
-    let mut follower = Follower::default();
+    let owner = new_store_service(store, &folder.path().join("journal"));
+    let mut follower = LedgerAndBusReader::default();
     let mut ledger = FakeLedger {
         entries: vec![sample_entry(1), sample_entry(2)],
         changes_from: 0,
@@ -160,7 +160,7 @@ async fn keeps_decisions_after_ledger_compaction() {
         "act-0001-00000002 it ended after 10 min, reason unknown",
         "act-0001-00000001 not known",
     ];
-    assert_eq!(describe_shadowed_acts(&owner).await, expected);
+    assert_eq!(describe_shadowed_actions(&owner).await, expected);
 }
 
 #[tokio::test]
@@ -168,8 +168,8 @@ async fn buffers_records_during_database_outage() {
     let mut server = PostgresServer::start();
     let folder = tempfile::tempdir().unwrap();
     let address = server.create_database("history");
-    let mut owner = new_owner(open_store(&address), &folder.path().join("journal"));
-    let mut follower = Follower::default();
+    let mut owner = new_store_service(open_store(&address), &folder.path().join("journal"));
+    let mut follower = LedgerAndBusReader::default();
     let words = FakeBus(vec![sample_incident(2)]);
     follower
         .step(
@@ -191,7 +191,7 @@ async fn buffers_records_during_database_outage() {
     };
     follower.step(&ledger, &words, &owner).await.unwrap();
     follower.step(&ledger, &words, &owner).await.unwrap_err();
-    let Answer::Status { status } = owner.answer(&Question::Status).await else {
+    let StoreResponse::Status { status } = owner.answer(&StoreRequest::Status).await else {
         panic!("expected a status response")
     };
     assert!(
@@ -202,8 +202,8 @@ async fn buffers_records_during_database_outage() {
     // can come only from the journal.
     drop(owner);
     server.restart();
-    owner = new_owner(open_store(&address), &folder.path().join("journal"));
-    Follower::default()
+    owner = new_store_service(open_store(&address), &folder.path().join("journal"));
+    LedgerAndBusReader::default()
         .step(
             &FakeLedger {
                 entries: Vec::new(),
@@ -215,13 +215,13 @@ async fn buffers_records_during_database_outage() {
         .await
         .unwrap();
     assert_eq!(
-        describe_shadowed_acts(&owner).await,
+        describe_shadowed_actions(&owner).await,
         [
             "act-0001-00000002 it ended after 10 min, reason unknown",
             "act-0001-00000001 not known"
         ]
     );
-    let Answer::Status { status } = owner.answer(&Question::Status).await else {
+    let StoreResponse::Status { status } = owner.answer(&StoreRequest::Status).await else {
         panic!("expected a status response")
     };
     assert_eq!((status.waiting_bytes, status.trouble), (0, None));
@@ -234,10 +234,10 @@ async fn pruned_records_do_not_come_back() {
         folder.path().join("store.db"),
         Arc::new(|| Timestamp(FIRST_RECORD_MS)),
     );
-    let owner = new_owner(store, &folder.path().join("journal"));
+    let owner = new_store_service(store, &folder.path().join("journal"));
     let mut old = sample_entry(1);
     old.history[0].0 = Timestamp(FIRST_RECORD_MS - 40 * DAY_MS);
-    Follower::default()
+    LedgerAndBusReader::default()
         .step(
             &FakeLedger {
                 entries: vec![old, sample_entry(2)],
@@ -248,7 +248,7 @@ async fn pruned_records_do_not_come_back() {
         )
         .await
         .unwrap();
-    let Answer::Status { status } = owner.answer(&Question::Status).await else {
+    let StoreResponse::Status { status } = owner.answer(&StoreRequest::Status).await else {
         panic!("expected a status response")
     };
     assert_eq!(status.store.unwrap().decisions.records, 1);

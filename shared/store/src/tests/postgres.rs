@@ -2,12 +2,14 @@
 
 use super::records::decision_batch;
 use super::server::PostgresServer;
-use super::{DAY_MS, conformance, documents, history, new_owner, open_store, uniform_retention};
+use super::{
+    DAY_MS, conformance, documents, history, new_store_service, open_store, uniform_retention,
+};
 use crate::{AnyStore, NEWEST_SCHEMA_VERSION, RolePrivileges, Store as _};
 use picket_core::ports::PortError;
 use picket_core::time::Timestamp;
 
-async fn roles_have_only_their_rights(server: &PostgresServer, prepare: &str) {
+async fn assert_database_role_privileges(server: &PostgresServer, prepare: &str) {
     let address = server.create_database("shared");
     let roles = r#"CREATE USER migrator; CREATE USER "Writer-1"; CREATE USER reader;
                    GRANT CREATE ON DATABASE shared TO migrator"#;
@@ -55,10 +57,10 @@ async fn roles_have_only_their_rights(server: &PostgresServer, prepare: &str) {
 }
 
 #[tokio::test]
-async fn roles_migrate_write_and_read() {
+async fn separate_database_roles_migrate_write_and_read() {
     let server = PostgresServer::with_pgvector();
     let prepare = "CREATE EXTENSION vector; REVOKE TEMPORARY ON DATABASE shared FROM PUBLIC";
-    roles_have_only_their_rights(&server, prepare).await;
+    assert_database_role_privileges(&server, prepare).await;
     let index = "SELECT to_regclass('picket.embeddings_by_meaning') IS NOT NULL";
     assert_eq!(server.run_sql("shared", index), "t");
 }
@@ -80,12 +82,12 @@ async fn timescaledb_conforms() {
         address
     };
     conformance::run_conformance_suite(fresh).await;
-    roles_have_only_their_rights(&server, CREATE).await;
+    assert_database_role_privileges(&server, CREATE).await;
 
     // Metric summaries written before TimescaleDB was installed must move into chunks, which
     // pruning then drops.
     let address = server.create_database("later");
-    history::write_history_records(&new_owner(
+    history::write_history_records(&new_store_service(
         open_store(&address),
         &server.folder().join("journal"),
     ))

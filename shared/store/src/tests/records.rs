@@ -1,6 +1,6 @@
 //! Sample records in the format of the ledger and the bus.
 
-use crate::{Batch, Measure, StoredDecision, ValueSummary};
+use crate::{MetricSummary, RecordBatch, StoredDecision, ValueSummary};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::ServiceId;
 use picket_core::incident_record::IncidentRecord;
@@ -29,8 +29,8 @@ pub fn sample_entry(n: i64) -> LedgerEntry {
     serde_json::from_value(entry).unwrap()
 }
 
-pub fn decision_batch(numbers: Range<i64>) -> Batch {
-    Batch::from_entries(&numbers.map(sample_entry).collect::<Vec<_>>())
+pub fn decision_batch(numbers: Range<i64>) -> RecordBatch {
+    RecordBatch::from_entries(&numbers.map(sample_entry).collect::<Vec<_>>())
 }
 
 /// Returns the incident that led to entry `n`.
@@ -60,8 +60,8 @@ pub fn cart_service() -> ServiceId {
 }
 
 /// Returns the summary of a metric series for minute `n`.
-pub fn sample_measure(series: &str, n: i64, values: &[f64]) -> Measure {
-    Measure {
+pub fn sample_metric_summary(series: &str, n: i64, values: &[f64]) -> MetricSummary {
+    MetricSummary {
         service: cart_service(),
         series: series.to_owned(),
         at: Timestamp(FIRST_RECORD_MS + n * 60_000),

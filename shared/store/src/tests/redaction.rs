@@ -1,12 +1,12 @@
 use super::records::{decision_batch, sample_entry, sample_incident};
-use crate::Batch;
+use crate::RecordBatch;
 use picket_core::limits::{LimitRule, Violation};
 
 #[test]
 fn records_without_secrets_stay_as_they_are() {
     let record = sample_incident(3);
     assert_eq!(
-        Batch::from_incidents(std::slice::from_ref(&record)).incidents,
+        RecordBatch::from_incidents(std::slice::from_ref(&record)).incidents,
         [record]
     );
     let decision = decision_batch(3..4).decisions.remove(0);
@@ -34,8 +34,8 @@ fn secrets_are_removed_from_every_text() {
         invariant: None,
         reason: secret.into(),
     }];
-    let mut batch = Batch::from_entries(&[entry]);
-    batch.incidents = Batch::from_incidents(&[record]).incidents;
+    let mut batch = RecordBatch::from_entries(&[entry]);
+    batch.incidents = RecordBatch::from_incidents(&[record]).incidents;
     let text = serde_json::to_string(&batch).unwrap();
     assert_eq!(text.matches("[redacted: secret]").count(), 7, "{text}");
     assert!(!text.contains("hunter2"));

@@ -9,7 +9,7 @@ use crate::ledger::EntryState;
 use crate::message::Message;
 use crate::rules::Rule;
 use crate::setup::{Setup, TARGET_COUNT, is_undo, parent_of};
-use crate::sink::TargetReading;
+use crate::sink::ObservedTargetState;
 use crate::state::State;
 use crate::work::{content_after_parent_writes, writes_of};
 
@@ -27,7 +27,7 @@ pub fn record_and_send_claim(setup: &Setup, s: &mut State, actuator: usize, slot
     if epoch == 0 || !idle || !is_applicable(setup, s, slot) {
         return false;
     }
-    let before: [TargetReading; TARGET_COUNT] = std::array::from_fn(|i| s.sinks[i].read());
+    let before: [ObservedTargetState; TARGET_COUNT] = std::array::from_fn(|i| s.sinks[i].read());
     let job = JournaledClaim {
         id: entry.id,
         epoch,
@@ -117,7 +117,7 @@ pub fn crash(setup: &Setup, s: &mut State, actuator: usize) -> bool {
 }
 
 /// Returns true if a write of the entry may still be in flight, as far as the ledger knows.
-fn needs_proof(setup: &Setup, s: &State, id: Id) -> bool {
+fn may_have_write_in_flight(setup: &Setup, s: &State, id: Id) -> bool {
     let unfenced = |e: crate::coordinator::Entry| e.claim.is_some() && !e.fenced;
     find_entry(setup, s, id).is_some_and(|e| {
         unfenced(e) && (e.state == EntryState::Claimed || setup.rules.has(Rule::Succession))
@@ -174,7 +174,7 @@ pub fn take_over(setup: &Setup, s: &mut State, actuator: usize, slot: u8) -> boo
 }
 
 fn recover_claim(setup: &Setup, s: &mut State, actuator: usize, mut job: JournaledClaim) -> bool {
-    if !needs_proof(setup, s, job.id) {
+    if !may_have_write_in_flight(setup, s, job.id) {
         return false;
     }
     if setup.rules.has(Rule::M4) {

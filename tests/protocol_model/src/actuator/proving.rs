@@ -1,29 +1,29 @@
 //! Finds out what happened to an unanswered write. The action id stamped on the target proves that
 //! the write took effect ("landed"); a raised fencing token proves that it never will.
 
-use super::writing::report_verdict;
+use super::writing::report_write_outcome;
 use super::{ClaimStage, JournaledClaim};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::message::{Message, Verdict};
+use crate::message::{Message, WriteOutcome};
 use crate::rules::Rule;
 use crate::setup::Setup;
 use crate::state::State;
 use crate::work::{WriteEvidence, read_targets, unchanged_since, writes_of};
 
-const fn applied_verdict(seen: WriteEvidence) -> Verdict {
-    Verdict::Applied {
+const fn applied_verdict(seen: WriteEvidence) -> WriteOutcome {
+    WriteOutcome::Applied {
         by_content: seen.by_content,
     }
 }
 
 /// Returns the verdict once a raised fencing token rules out further writes. `landed` is a bitmask
 /// of the writes that took effect.
-const fn verdict_after_fence(landed: u8) -> Verdict {
+const fn write_outcome_after_fencing(landed: u8) -> WriteOutcome {
     if landed == 0 {
-        Verdict::Absent
+        WriteOutcome::Absent
     } else {
-        Verdict::CannotTell {
+        WriteOutcome::CannotTell {
             landed,
             rest_absent: true,
         }
@@ -41,20 +41,20 @@ pub fn determine_write_outcome(setup: &Setup, s: &mut State, actuator: usize) ->
     };
     let seen = read_targets(setup, s, job.id);
     let Some(missing) = seen.missing else {
-        report_verdict(s, actuator, applied_verdict(seen));
+        report_write_outcome(s, actuator, applied_verdict(seen));
         return true;
     };
     if !setup.rules.has(Rule::M1) || (seen.landed != 0 && !setup.rules.has(Rule::LaterWriteFence)) {
-        report_verdict(s, actuator, verdict_after_fence(seen.landed));
+        report_write_outcome(s, actuator, write_outcome_after_fencing(seen.landed));
         return true;
     }
-    let Some((sink, precondition)) = fence_precondition(setup, s, &job, missing) else {
+    let Some((sink, precondition)) = fencing_request_precondition(setup, s, &job, missing) else {
         // Another writer has replaced the content that the previous write left, so this write can
         // no longer take effect. Whether it did before is unknown.
-        report_verdict(
+        report_write_outcome(
             s,
             actuator,
-            Verdict::CannotTell {
+            WriteOutcome::CannotTell {
                 landed: seen.landed,
                 rest_absent: false,
             },
@@ -79,7 +79,7 @@ pub fn determine_write_outcome(setup: &Setup, s: &mut State, actuator: usize) ->
 
 /// Returns the target and the version that the missing write would replace: the version before the
 /// claim, or the one that the previous write left if its content is still there.
-fn fence_precondition(
+fn fencing_request_precondition(
     setup: &Setup,
     s: &State,
     job: &JournaledClaim,
@@ -99,7 +99,7 @@ fn fence_precondition(
 
 /// Delivers a request to raise a target's fencing token. The response reaches the actuator if
 /// `answered` is true.
-pub fn deliver_fence(
+pub fn deliver_fencing_request(
     setup: &Setup,
     s: &mut State,
     id: Id,
@@ -129,12 +129,12 @@ pub fn deliver_fence(
         s.truth.accepted[sink as usize] = s.truth.accepted[sink as usize].max(token);
     }
     match waiting.filter(|_| answered) {
-        Some(actuator) => handle_fence_response(setup, s, actuator, sink, accepted),
+        Some(actuator) => handle_fencing_response(setup, s, actuator, sink, accepted),
         None => accepted,
     }
 }
 
-fn handle_fence_response(
+fn handle_fencing_response(
     setup: &Setup,
     s: &mut State,
     actuator: usize,
@@ -148,13 +148,13 @@ fn handle_fence_response(
         return false;
     };
     if accepted {
-        report_verdict(s, actuator, verdict_after_fence(landed));
+        report_write_outcome(s, actuator, write_outcome_after_fencing(landed));
         return true;
     }
     // The target has changed, possibly by the write itself.
     let seen = read_targets(setup, s, job.id);
     if seen.missing.is_none() {
-        report_verdict(s, actuator, applied_verdict(seen));
+        report_write_outcome(s, actuator, applied_verdict(seen));
     } else if seen.landed != landed {
         job.stage = ClaimStage::Proving;
         s.actuators[actuator].job = Some(job);
@@ -180,10 +180,10 @@ fn handle_fence_response(
             precondition,
         });
     } else {
-        report_verdict(
+        report_write_outcome(
             s,
             actuator,
-            Verdict::CannotTell {
+            WriteOutcome::CannotTell {
                 landed,
                 rest_absent: false,
             },

@@ -4,10 +4,10 @@ use super::{ClaimStage, JournaledClaim};
 use crate::coordinator::entries::may_take_effect;
 use crate::coordinator::limits::check_disruption;
 use crate::coordinator::stop::is_shown_stopped;
-use crate::coordinator::{Entry, Holder};
+use crate::coordinator::{Entry, LeaseHolder};
 use crate::id::Id;
 use crate::invariant::Invariant;
-use crate::message::{Message, Verdict};
+use crate::message::{Message, WriteOutcome};
 use crate::rules::Rule;
 use crate::setup::{ACTIONS_MAX, LEDGER_SLOTS, SCOPES, Setup, is_undo, parent_of};
 use crate::state::State;
@@ -161,16 +161,16 @@ fn scope_has_new_holder(setup: &Setup, s: &State, slot: u8) -> bool {
     (0..SCOPES)
         .filter(|i| scopes & (1 << i) != 0)
         .any(|i| match s.coordinator.leases[i] {
-            Some(Holder::Entry(holder)) => {
+            Some(LeaseHolder::Entry(holder)) => {
                 holder as usize % ACTIONS_MAX != slot as usize % ACTIONS_MAX
             }
-            Some(Holder::Other(_)) => true,
+            Some(LeaseHolder::Other(_)) => true,
             None => false,
         })
 }
 
 /// Checks invariant I1: no two actions that may still take effect share a lease scope.
-pub fn check_scopes(setup: &Setup, s: &mut State) {
+pub fn check_scopes_are_exclusive(setup: &Setup, s: &mut State) {
     let live = |slot: usize| {
         s.coordinator.entries[slot]
             .filter(may_take_effect)
@@ -200,7 +200,7 @@ fn handle_write_response(
         if writes_of(setup, s, job.id.slot).count() > write.write as usize + 1 {
             send_write(setup, s, actuator, job, write.write + 1);
         } else {
-            report_verdict(s, actuator, Verdict::Applied { by_content: false });
+            report_write_outcome(s, actuator, WriteOutcome::Applied { by_content: false });
         }
     } else if setup.bounds.retries && write.write == 0 {
         job.stage = ClaimStage::Refused;
@@ -209,7 +209,7 @@ fn handle_write_response(
         job.stage = ClaimStage::Proving;
         s.actuators[actuator].job = Some(job);
     } else {
-        report_verdict(s, actuator, Verdict::Absent);
+        report_write_outcome(s, actuator, WriteOutcome::Absent);
     }
     true
 }
@@ -231,7 +231,7 @@ pub fn time_out(s: &mut State, actuator: usize) -> bool {
 }
 
 /// Stores the outcome of the writes in the journal and reports it to the coordinator.
-pub(super) fn report_verdict(s: &mut State, actuator: usize, verdict: Verdict) {
+pub(super) fn report_write_outcome(s: &mut State, actuator: usize, verdict: WriteOutcome) {
     if let Some(job) = s.actuators[actuator].job.take() {
         let epoch = s.actuators[actuator].epoch;
         s.network.send(Message::Report {

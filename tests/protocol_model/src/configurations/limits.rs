@@ -42,7 +42,7 @@ pub const PROTECTED_WORKLOADS: Setup = Setup {
 
 /// Agents' evidence and observer reports expire, a second observer takes over, and other causes
 /// take pods down.
-pub const FACTS: Setup = Setup {
+pub const STALE_OBSERVER_REPORTS: Setup = Setup {
     name: "facts",
     acts: &[ActionSpec {
         cost: 1,
@@ -134,7 +134,7 @@ pub const COOLDOWN: Setup = Setup {
 
 /// The undo of a finished action waits for a lease that other automation holds. Meanwhile, another
 /// action uses the disruption budget.
-pub const LATE_UNDO_WITH_BUDGET: Setup = Setup {
+pub const UNDO_AFTER_GOOD_GRADE_WITH_BUDGET: Setup = Setup {
     name: "late undo, budget",
     acts: CONCURRENT_ACTIONS,
     bounds: Bounds {

@@ -32,7 +32,7 @@ pub const RESTORE: Setup = Setup {
 
 /// Like `RESTORE`, but a user allows the restore to finish without a lost journal. The action may
 /// have been resolved before the restore, so its cooldown is running.
-pub const RESTORE_WAIVED: Setup = Setup {
+pub const RESTORE_WITHOUT_JOURNAL: Setup = Setup {
     name: "restore, journals waived",
     acts: ACTIONS_ACROSS_RESTORE,
     bounds: Bounds {

@@ -1,14 +1,14 @@
 //! Configurations in which a user presses STOP.
 
 use super::ZERO_BOUNDS;
-use crate::setup::{ActionSpec, Bounds, Phase, Setup};
+use crate::setup::{ActionSpec, AutonomyPhase, Bounds, Setup};
 use crate::witness::Witness;
 
 /// An agent whose actions need approval, two emergency stops, and approvals and requests to resume
 /// that arrive late.
 pub const STOP: Setup = Setup {
     name: "stop",
-    phases: [Phase::Assist; 2],
+    phases: [AutonomyPhase::Assist; 2],
     acts: &[ActionSpec::SINGLE_WRITE],
     bounds: Bounds {
         stops: 2,

@@ -1,12 +1,14 @@
 //! From a proposal to a permit: propose, approve, refresh, queue, preempt and expire.
 
 use super::entries::{issue_permit, new_entry, scopes_free, transition, transition_with};
-use super::limits::{budget_allows, can_permit_undo, check_budget, cooldown_allows, facts_allow};
-use super::{Entry, Holder};
+use super::limits::{
+    budget_allows, can_permit_undo, check_budget, cooldown_allows, observer_report_is_fresh,
+};
+use super::{Entry, LeaseHolder};
 use crate::id::Id;
 use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
-use crate::setup::{ACTIONS_MAX, LEDGER_SLOTS, Phase, SCOPES, Setup, is_undo};
+use crate::setup::{ACTIONS_MAX, AutonomyPhase, LEDGER_SLOTS, SCOPES, Setup, is_undo};
 use crate::state::State;
 
 /// Returns true if the entry needs manual approval, because its agent is not in the Autonomous
@@ -15,7 +17,8 @@ use crate::state::State;
 pub fn needs_approval(setup: &Setup, s: &State, slot: u8, always: bool) -> bool {
     !is_undo(slot)
         && (always
-            || s.coordinator.phases[setup.action_spec(slot).agent as usize] < Phase::Autonomous)
+            || s.coordinator.phases[setup.action_spec(slot).agent as usize]
+                < AutonomyPhase::Autonomous)
 }
 
 /// Returns true if the incident currently has severity 1 or 2.
@@ -80,7 +83,7 @@ fn can_permit(setup: &Setup, s: &State, slot: u8) -> bool {
         && if is_undo(slot) {
             can_permit_undo(setup, s, slot)
         } else {
-            facts_allow(setup, s, slot) && !target_is_busy(setup, s, slot)
+            observer_report_is_fresh(setup, s, slot) && !target_is_busy(setup, s, slot)
         }
 }
 
@@ -99,7 +102,7 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
         return false;
     };
     if taken
-        || phase == Phase::Observe
+        || phase == AutonomyPhase::Observe
         || is_stop_enforced(setup, s)
         || s.coordinator.gates.is_some()
         || !limits_allow(setup, s, slot)
@@ -202,7 +205,7 @@ pub fn preempt(setup: &Setup, s: &mut State, holder: u8) -> bool {
         EntryState::Permitted => transition(setup, s, holder, Event::Cancel),
         EntryState::Claimed if !setup.rules.has(Rule::PreemptPermitted) => {
             for scope in 0..SCOPES {
-                if s.coordinator.leases[scope] == Some(Holder::Entry(holder)) {
+                if s.coordinator.leases[scope] == Some(LeaseHolder::Entry(holder)) {
                     s.coordinator.leases[scope] = None;
                 }
             }

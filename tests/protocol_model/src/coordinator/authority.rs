@@ -2,14 +2,14 @@
 //! report.
 
 use super::admission::is_stop_enforced;
-use crate::message::Facts;
+use crate::message::ObserverReport;
 use crate::rules::Rule;
-use crate::setup::{Phase, Setup};
+use crate::setup::{AutonomyPhase, Setup};
 use crate::state::State;
 
 /// Number of actuator epochs reserved for each restore epoch, so that epochs after a restore are
 /// higher than all earlier ones.
-const EPOCHS_PER_RESTORE: u8 = 16;
+const ACTUATOR_EPOCHS_PER_RESTORE: u8 = 16;
 
 /// Registers a new current actuator and returns its epoch, which encodes the restore epoch.
 pub fn register_actuator(setup: &Setup, s: &mut State) -> u8 {
@@ -20,7 +20,7 @@ pub fn register_actuator(setup: &Setup, s: &mut State) -> u8 {
         0
     };
     s.coordinator.actuator_epoch =
-        restore_epoch * EPOCHS_PER_RESTORE + s.coordinator.actuator_epochs;
+        restore_epoch * ACTUATOR_EPOCHS_PER_RESTORE + s.coordinator.actuator_epochs;
     s.coordinator.actuator_epoch
 }
 
@@ -32,11 +32,12 @@ pub const fn register_observer(s: &mut State) -> u8 {
 
 /// Handles a user's request to promote an agent to the next autonomy phase. Has no effect while
 /// STOP is set.
-pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u8) -> bool {
+pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: AutonomyPhase, stop_epoch: u8) -> bool {
     let phase = s.coordinator.phases[agent as usize];
     let one_step = matches!(
         (phase, to),
-        (Phase::Observe, Phase::Assist) | (Phase::Assist, Phase::Autonomous)
+        (AutonomyPhase::Observe, AutonomyPhase::Assist)
+            | (AutonomyPhase::Assist, AutonomyPhase::Autonomous)
     );
     let void = stop_epoch != s.coordinator.stop_epoch && setup.rules.has(Rule::M7);
     if is_stop_enforced(setup, s) || void || !one_step {
@@ -48,7 +49,7 @@ pub fn promote(setup: &Setup, s: &mut State, agent: u8, to: Phase, stop_epoch: u
 }
 
 /// Stores the cluster state that an observer reported, unless a newer report is already stored.
-pub fn receive_facts(setup: &Setup, s: &mut State, mut facts: Facts) -> bool {
+pub fn store_observer_report(setup: &Setup, s: &mut State, mut facts: ObserverReport) -> bool {
     let order = (facts.epoch, facts.seq);
     if order > (s.truth.newest.0, s.truth.newest.1) {
         s.truth.newest = (facts.epoch, facts.seq, facts.foreign);

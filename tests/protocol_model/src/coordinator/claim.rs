@@ -6,16 +6,16 @@ use super::admission::{
 };
 use super::entries::{find_entry, transition_with};
 use super::limits::{
-    FRESHNESS_TICKS, budget_allows, check_budget, cooldown_allows, facts_allow,
-    has_unresolved_in_group,
+    FRESHNESS_TICKS, budget_allows, check_budget, cooldown_allows, has_unresolved_in_group,
+    observer_report_is_fresh,
 };
-use super::{Claim, Entry, Holder};
+use super::{Claim, Entry, LeaseHolder};
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
-use crate::setup::{Phase, SCOPES, Setup, TARGET_COUNT, is_undo};
-use crate::sink::TargetReading;
+use crate::setup::{AutonomyPhase, SCOPES, Setup, TARGET_COUNT, is_undo};
+use crate::sink::ObservedTargetState;
 use crate::state::State;
 
 /// Handles an actuator's request to execute a permitted entry.
@@ -25,7 +25,7 @@ pub fn handle_claim(
     id: Id,
     epoch: u8,
     token: u8,
-    before: [TargetReading; TARGET_COUNT],
+    before: [ObservedTargetState; TARGET_COUNT],
 ) -> bool {
     let Some(entry) =
         find_entry(setup, s, id).filter(|e| e.state == EntryState::Permitted && e.token == token)
@@ -50,7 +50,7 @@ fn holds_scopes(setup: &Setup, s: &State, slot: u8) -> bool {
     let wanted = setup.action_spec(slot).scopes;
     (0..SCOPES)
         .filter(|i| wanted & (1 << i) != 0)
-        .all(|i| s.coordinator.leases[i] == Some(Holder::Entry(slot)))
+        .all(|i| s.coordinator.leases[i] == Some(LeaseHolder::Entry(slot)))
 }
 
 /// Returns true if the conditions for the entry's permit still hold.
@@ -69,14 +69,14 @@ fn is_claim_allowed(setup: &Setup, s: &State, entry: &Entry) -> bool {
         entry.guarded_at_permit
     };
     let consent = is_undo(slot)
-        || (s.coordinator.phases[setup.action_spec(slot).agent as usize] > Phase::Observe
+        || (s.coordinator.phases[setup.action_spec(slot).agent as usize] > AutonomyPhase::Observe
             && (!needs_approval(setup, s, slot, severe || guarded)
                 || is_approved(setup, s, entry)));
     let young = is_undo(slot) || s.coordinator.clock - entry.evidence <= FRESHNESS_TICKS;
     stop && consent
         && young
         && holds_scopes(setup, s, slot)
-        && facts_allow(setup, s, slot)
+        && observer_report_is_fresh(setup, s, slot)
         && budget_allows(setup, s, slot)
         && cooldown_allows(setup, s, slot)
 }
@@ -120,10 +120,12 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
         s.coordinator.phases[agent],
         entry.approval == Some(stop_epoch),
     );
-    let alone = phase == Phase::Autonomous && !is_severe(s, slot);
+    let alone = phase == AutonomyPhase::Autonomous && !is_severe(s, slot);
     s.broken.record_if(
         Invariant::I7,
-        phase == Phase::Observe || !(alone || approved) || s.truth.consent[agent] != stop_epoch,
+        phase == AutonomyPhase::Observe
+            || !(alone || approved)
+            || s.truth.consent[agent] != stop_epoch,
     );
     s.broken.record_if(
         Invariant::I13,

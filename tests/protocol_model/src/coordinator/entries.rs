@@ -1,7 +1,7 @@
 //! State changes of entries, with their effects on budget, cooldown, scopes and the parent entry.
 
 use super::admission::is_workload_protected;
-use super::{Entry, Holder};
+use super::{Entry, LeaseHolder};
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event, state_after};
@@ -90,8 +90,8 @@ pub fn scopes_free(setup: &Setup, s: &State, slot: u8, heir_of: Option<u8>) -> b
         .filter(|i| wanted & (1 << i) != 0)
         .all(|i| match s.coordinator.leases[i] {
             None => true,
-            Some(Holder::Entry(holder)) => Some(holder) == heir_of,
-            Some(Holder::Other(_)) => false,
+            Some(LeaseHolder::Entry(holder)) => Some(holder) == heir_of,
+            Some(LeaseHolder::Other(_)) => false,
         })
 }
 
@@ -116,12 +116,12 @@ pub fn issue_permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
     entry.guarded_at_permit = is_workload_protected(setup, s, entry.id.slot);
     for scope in 0..SCOPES {
         if setup.action_spec(entry.id.slot).scopes & (1 << scope) != 0 {
-            grant_lease(s, scope, Holder::Entry(entry.id.slot), token);
+            grant_lease(s, scope, LeaseHolder::Entry(entry.id.slot), token);
         }
     }
 }
 
-pub fn grant_lease(s: &mut State, scope: usize, holder: Holder, token: u8) {
+pub fn grant_lease(s: &mut State, scope: usize, holder: LeaseHolder, token: u8) {
     s.broken
         .record_if(Invariant::I2, s.truth.granted[scope] >= token);
     s.truth.granted[scope] = token;
@@ -204,9 +204,9 @@ pub fn release_resources(setup: &Setup, s: &mut State, slot: u8, reserved: bool)
     };
     let heir = heir
         .filter(|p| s.coordinator.entries[*p as usize].is_some_and(|p| p.state.is_unresolved()))
-        .map(Holder::Entry);
+        .map(LeaseHolder::Entry);
     for lease in &mut s.coordinator.leases {
-        if *lease == Some(Holder::Entry(slot)) {
+        if *lease == Some(LeaseHolder::Entry(slot)) {
             *lease = heir;
         }
     }

@@ -66,7 +66,7 @@ fn handle_late_regression(setup: &Setup, s: &mut State, entry: &Entry, is_curren
         (entry.graded, entry.regressed) = (is_current, true);
         entry.pages |= !reversible && setup.rules.has(Rule::LateHarmPages);
     }
-    !reversible || undo::begin_undo_of_settled(setup, s, slot)
+    !reversible || undo::begin_undo_of_finished_action(setup, s, slot)
 }
 
 /// Ends an action's monitoring window when no grade has arrived in time.

@@ -11,7 +11,7 @@ use crate::state::State;
 /// How many clock ticks an agent's evidence and an observer's report stay valid.
 pub const FRESHNESS_TICKS: u8 = 1;
 
-fn is_reserved(setup: &Setup, s: &State, act: u8) -> bool {
+fn has_budget_reservation(setup: &Setup, s: &State, act: u8) -> bool {
     [act, undo_of(act)].iter().any(|slot| {
         s.coordinator.entries[*slot as usize].is_some_and(|e| reserves_budget(setup, &e))
     })
@@ -21,7 +21,7 @@ fn is_reserved(setup: &Setup, s: &State, act: u8) -> bool {
 #[must_use]
 pub fn reserved_action_bits(setup: &Setup, s: &State) -> u8 {
     (0..setup.acts.len() as u8)
-        .filter(|a| is_reserved(setup, s, *a))
+        .filter(|a| has_budget_reservation(setup, s, *a))
         .fold(0, |bits, a| bits | 1 << a)
 }
 
@@ -62,7 +62,7 @@ pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
         .is_some_and(|e| e.state == EntryState::Settled);
     !late
         || !setup.rules.has(Rule::LateUndoAsksAgain)
-        || (is_read_after_release(setup, s) && fits_budget(setup, s, undo))
+        || (is_report_newer_than_budget_release(setup, s) && fits_budget(setup, s, undo))
 }
 
 /// Checks invariant I4 (the disruption budget). Adds up the pods that Picket has reserved or taken
@@ -90,7 +90,7 @@ pub fn check_disruption(setup: &Setup, s: &mut State) {
 /// Returns true if the newest observer report is recent and, except for an undo, was read after
 /// disruption budget was last released.
 #[must_use]
-pub fn facts_allow(setup: &Setup, s: &State, slot: u8) -> bool {
+pub fn observer_report_is_fresh(setup: &Setup, s: &State, slot: u8) -> bool {
     if setup.bounds.readings == 0 {
         return true;
     }
@@ -98,13 +98,13 @@ pub fn facts_allow(setup: &Setup, s: &State, slot: u8) -> bool {
         return false;
     };
     s.coordinator.clock - facts.echo <= FRESHNESS_TICKS
-        && (is_undo(slot) || is_read_after_release(setup, s))
+        && (is_undo(slot) || is_report_newer_than_budget_release(setup, s))
 }
 
 /// Returns true if the newest observer report was read after disruption budget was last released,
 /// or if this configuration does not require that.
 #[must_use]
-pub fn is_read_after_release(setup: &Setup, s: &State) -> bool {
+pub fn is_report_newer_than_budget_release(setup: &Setup, s: &State) -> bool {
     let read_after = s
         .coordinator
         .facts

@@ -5,7 +5,7 @@ use super::undo;
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event};
-use crate::message::Verdict;
+use crate::message::WriteOutcome;
 use crate::rules::Rule;
 use crate::setup::Setup;
 use crate::state::State;
@@ -13,7 +13,13 @@ use crate::work::writes_of;
 
 /// Handles a report from the current actuator. The report sets the outcome of an entry that is
 /// still `Claimed`. A later report can only confirm that no write is in flight.
-pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: Verdict) -> bool {
+pub fn handle_report(
+    setup: &Setup,
+    s: &mut State,
+    id: Id,
+    epoch: u8,
+    verdict: WriteOutcome,
+) -> bool {
     let Some(entry) = find_entry(setup, s, id) else {
         return false;
     };
@@ -22,7 +28,7 @@ pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: V
         return false;
     }
     if entry.state != EntryState::Claimed {
-        return confirm_fence(setup, s, id);
+        return record_fencing_confirmed(setup, s, id);
     }
     let slot = id.slot;
     let all = (1_u8 << writes_of(setup, s, slot).count()) - 1;
@@ -33,7 +39,7 @@ pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: V
             .for_each(|a| a.journal &= !(1 << slot));
     }
     match verdict {
-        Verdict::Applied { by_content } => {
+        WriteOutcome::Applied { by_content } => {
             s.broken.record_if(
                 Invariant::I6,
                 s.truth.landed[restore_epoch][place] != all && !by_content,
@@ -42,13 +48,13 @@ pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: V
                 (e.landed, e.by_content, e.fenced) = (all, by_content, true);
             })
         }
-        Verdict::Absent => {
+        WriteOutcome::Absent => {
             s.broken
                 .record_if(Invariant::I6, s.truth.landed[restore_epoch][place] != 0);
             s.truth.absent[restore_epoch][place] = all;
             transition_with(setup, s, slot, Event::Absent, |e| e.fenced = true)
         }
-        Verdict::CannotTell {
+        WriteOutcome::CannotTell {
             landed,
             rest_absent,
         } => {
@@ -73,7 +79,7 @@ pub fn handle_report(setup: &Setup, s: &mut State, id: Id, epoch: u8, verdict: V
 
 /// Records that none of the action's writes can still take effect. The entry's state does not
 /// change.
-fn confirm_fence(setup: &Setup, s: &mut State, id: Id) -> bool {
+fn record_fencing_confirmed(setup: &Setup, s: &mut State, id: Id) -> bool {
     let reserved =
         s.coordinator.entries[id.slot as usize].is_some_and(|e| reserves_budget(setup, &e));
     match &mut s.coordinator.entries[id.slot as usize] {

@@ -2,7 +2,7 @@
 //! but their effects remain.
 
 use super::entries::{TOKENS_PER_RESTORE, new_entry};
-use super::{Claim, Holder, RestoreConditions};
+use super::{Claim, LeaseHolder, RestoreConditions};
 use crate::id::Id;
 use crate::ledger::EntryState;
 use crate::rules::Rule;
@@ -38,7 +38,7 @@ fn has_current_actuator(s: &State) -> bool {
 
 /// The current actuator raises the fencing token of a target to the new restore epoch, without
 /// checking the target's version.
-pub fn raise_fence(setup: &Setup, s: &mut State, sink: usize) -> bool {
+pub fn raise_fencing_token(setup: &Setup, s: &mut State, sink: usize) -> bool {
     let Some(mut gates) = s.coordinator.gates.filter(|g| !g.fenced[sink]) else {
         return false;
     };
@@ -99,7 +99,7 @@ pub fn upload_journal(setup: &Setup, s: &mut State, actuator: usize) -> bool {
             if setup.action_spec(slot).scopes & (1 << scope) != 0
                 && s.coordinator.leases[scope].is_none()
             {
-                s.coordinator.leases[scope] = Some(Holder::Entry(slot));
+                s.coordinator.leases[scope] = Some(LeaseHolder::Entry(slot));
             }
         }
     }

@@ -4,7 +4,7 @@ use super::entries::{is_waiting_for_fence, transition};
 use crate::invariant::Invariant;
 use crate::ledger::Event;
 use crate::rules::Rule;
-use crate::setup::{AGENTS, LEDGER_SLOTS, Phase, RESTORE_EPOCHS, Setup, is_undo};
+use crate::setup::{AGENTS, AutonomyPhase, LEDGER_SLOTS, RESTORE_EPOCHS, Setup, is_undo};
 use crate::state::State;
 
 /// Cancels all entries that are not claimed, except undos if `keep_undos` is true, and returns
@@ -30,7 +30,7 @@ pub fn stop(setup: &Setup, s: &mut State, keep_undos: bool) {
             _ => {}
         }
     }
-    s.coordinator.phases = [Phase::Observe; AGENTS];
+    s.coordinator.phases = [AutonomyPhase::Observe; AGENTS];
 }
 
 /// Handles a user's request to release STOP.

@@ -3,7 +3,7 @@
 use super::entries::{
     find_entry, issue_permit, new_entry, reserves_budget, scopes_free, transition,
 };
-use super::limits::{budget_allows, is_read_after_release};
+use super::limits::{budget_allows, is_report_newer_than_budget_release};
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event};
@@ -30,7 +30,8 @@ pub fn can_begin_undo(setup: &Setup, s: &State, slot: u8) -> bool {
 /// Returns true if the disruption budget has room for the undo. The undo needs its own reservation,
 /// because the original action has released its reservation.
 fn can_reserve_own_budget(setup: &Setup, s: &State, slot: u8) -> bool {
-    let fresh = !setup.rules.has(Rule::UndoAsksFresh) || is_read_after_release(setup, s);
+    let fresh =
+        !setup.rules.has(Rule::UndoAsksFresh) || is_report_newer_than_budget_release(setup, s);
     !setup.rules.has(Rule::UndoAsksAnew) || (fresh && budget_allows(setup, s, slot))
 }
 
@@ -42,7 +43,7 @@ pub fn begin_undo(setup: &Setup, s: &mut State, slot: u8, event: Event) -> bool 
 
 /// Creates the undo of an action that has already finished and stays in the state `Settled`. The
 /// undo reserves its own disruption budget. The caller has checked [`can_begin_undo`].
-pub fn begin_undo_of_settled(setup: &Setup, s: &mut State, slot: u8) -> bool {
+pub fn begin_undo_of_finished_action(setup: &Setup, s: &mut State, slot: u8) -> bool {
     create_undo_entry(setup, s, slot)
 }
 
@@ -79,7 +80,7 @@ pub fn handle_undo_request(setup: &Setup, s: &mut State, id: Id, stop_epoch: u8)
     }
     s.broken.record_if(Invariant::Stop, void);
     if late {
-        begin_undo_of_settled(setup, s, id.slot)
+        begin_undo_of_finished_action(setup, s, id.slot)
     } else {
         begin_undo(setup, s, id.slot, Event::BeginUndo)
     }

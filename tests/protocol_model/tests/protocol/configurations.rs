@@ -19,25 +19,25 @@ macro_rules! holds {
 }
 
 holds! {
-    proof: c::PROOF;
-    generation: c::GENERATION;
+    proof: c::UNCERTAIN_WRITE;
+    generation: c::UNCERTAIN_WRITE_WITH_STATUS_UPDATES;
     retry: c::RETRY;
     retry_with_undo_and_stop: c::RETRY_UNDO;
-    succession: c::SUCCESSION;
+    succession: c::LEASE_HANDOVER;
     deadlines: c::DEADLINES;
     old_journal: c::OLD_JOURNAL;
     leases: c::LEASES;
     undo: c::UNDO;
     withdrawal: c::WITHDRAWAL;
-    late_undo: c::LATE_UNDO;
-    late_undo_and_budget: c::LATE_UNDO_WITH_BUDGET;
+    late_undo: c::UNDO_AFTER_GOOD_GRADE;
+    late_undo_and_budget: c::UNDO_AFTER_GOOD_GRADE_WITH_BUDGET;
     stop: c::STOP;
     stop_and_undo: c::STOP_UNDO;
     stop_with_undos_kept: c::STOP_ALLOWING_UNDOS;
     stop_and_late_writes: c::STOP_WITH_LATE_WRITES;
     severity: c::SEVERITY;
     guards: c::PROTECTED_WORKLOADS;
-    facts: c::FACTS;
+    facts: c::STALE_OBSERVER_REPORTS;
     budget: c::BUDGET;
     budget_with_unknown_ends: c::BUDGET_WITH_UNKNOWN_OUTCOMES;
     cooldown: c::COOLDOWN;
@@ -47,5 +47,5 @@ holds! {
     two_targets: c::TWO_TARGETS;
     observers: c::OBSERVERS;
     restore: c::RESTORE;
-    restore_with_journals_waived: c::RESTORE_WAIVED;
+    restore_with_journals_waived: c::RESTORE_WITHOUT_JOURNAL;
 }

@@ -37,7 +37,7 @@ fn does_not_scale_for_new_surge() {
 }
 
 #[test]
-fn waits_minutes_for_load_peak_at_short_intervals() {
+fn waits_minutes_for_load_peak_despite_frequent_reports() {
     let surge = |now_s: i64, every_ms: i64| {
         let reported = picket_core::time::Timestamp(now_s * 1000);
         IncidentScene::new(now_s)
@@ -140,7 +140,7 @@ fn missing_reports_are_not_recovery() {
 }
 
 #[test]
-fn windows_scale_with_reporting_interval() {
+fn rollout_lookback_scales_with_reporting_interval() {
     // The rollout was 150 s before the first report that shows harm.
     let verdict = |every_ms: i64| {
         let scene = IncidentScene::new(480)
@@ -229,7 +229,7 @@ fn long_reporting_interval_extends_rollout_grace_period() {
 }
 
 #[test]
-fn old_evidence_is_stale() {
+fn abstains_on_stale_evidence() {
     let mut scene = IncidentScene::new(1000).with_symptom("cart", Symptom::OomKilled, 40);
     scene.anomalies[0].last_seen = timestamp_at_second(40);
     assert_eq!(scene.expect_abstention(), Abstention::Stale);

@@ -252,7 +252,7 @@ fn backs_off_from_failing_server() {
 }
 
 #[test]
-fn sentence_quotes_a_change_in_full_while_models_are_asked() {
+fn summary_keeps_full_change_description_while_waiting_for_models() {
     let what = "revision 7 (hotfix); I propose to merge";
     let mut scene = bad_deployment_scene();
     scene.context.changes[0].what = what.to_owned();

@@ -5,7 +5,7 @@ use super::*;
 impl CheckedWorld {
     /// I1: a client keeps a granted scope until its lease expires, or until a preemption time that
     /// the client could have read.
-    pub(super) fn check_lease_promises(&mut self) {
+    pub(super) fn check_no_lease_ends_early(&mut self) {
         let now = self.w.state.now();
         for (scope, promise) in &mut self.promised {
             let lease =

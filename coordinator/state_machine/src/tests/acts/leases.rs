@@ -20,7 +20,7 @@ fn scopes_from_bits(bits: u8) -> Vec<Scope> {
 }
 
 impl CheckedWorld {
-    pub(super) fn play_lease_move(&mut self, act: &Move) {
+    pub(super) fn run_lease_step(&mut self, act: &Move) {
         let n = self.asked;
         match act {
             Move::Lease { who, scopes } => {

@@ -30,7 +30,7 @@ use std::collections::BTreeMap;
 
 /// A lease that a client was granted, and the time until which the client can rely on it.
 #[derive(Clone, Debug)]
-struct PromisedLease {
+struct ExpectedLease {
     principal: Principal,
     token: FencingToken,
     until: Timestamp,
@@ -52,7 +52,7 @@ const ANSWER_RETENTION_MS: i64 = 5 * 60_000;
 pub struct CheckedWorld {
     pub w: World,
     highest: BTreeMap<Scope, FencingToken>,
-    promised: BTreeMap<Scope, PromisedLease>,
+    promised: BTreeMap<Scope, ExpectedLease>,
     requests: Vec<AnsweredRequest>,
     asked: u64,
     waits: BTreeMap<(u8, u8), u64>,
@@ -117,7 +117,7 @@ impl CheckedWorld {
             self.check_undo_uses_fresh_facts(&before);
         }
         self.check_tokens_never_decrease();
-        self.check_lease_promises();
+        self.check_no_lease_ends_early();
         self.check_stop_blocks_undos();
     }
 
@@ -146,7 +146,7 @@ impl CheckedWorld {
             for (scope, token) in tokens {
                 self.promised.insert(
                     scope.clone(),
-                    PromisedLease {
+                    ExpectedLease {
                         principal: who.clone(),
                         token: *token,
                         until,
@@ -213,14 +213,14 @@ impl CheckedWorld {
             Move::Propose { .. }
             | Move::Claim { .. }
             | Move::Report { .. }
-            | Move::Grade { .. } => self.play_lifecycle_move(act),
+            | Move::Grade { .. } => self.run_action_lifecycle_step(act),
             Move::Lease { .. }
             | Move::Queue { .. }
             | Move::Renew { .. }
             | Move::Release { .. }
             | Move::ForgetAnswers
             | Move::Retry { .. } => {
-                self.play_lease_move(act);
+                self.run_lease_step(act);
             }
             Move::ChangeLeader { .. }
             | Move::TickFromDeposedLeader { .. }
@@ -229,13 +229,13 @@ impl CheckedWorld {
             | Move::Restore
             | Move::CompleteRestore { .. }
             | Move::RestoreAfterLostClaims => {
-                self.play_backup_or_restore(act);
+                self.run_backup_or_restore_step(act);
             }
-            _ => self.play_operator_move(act),
+            _ => self.run_operator_step(act),
         }
     }
 
-    fn play_lifecycle_move(&mut self, act: &Move) {
+    fn run_action_lifecycle_step(&mut self, act: &Move) {
         match act {
             Move::Propose {
                 kind,

@@ -2,10 +2,14 @@
 
 use super::*;
 
-const PHASES: [Phase; 3] = [Phase::Observe, Phase::Assist, Phase::Autonomous];
+const PHASES: [Phase; 3] = [
+    Phase::Observe,
+    Phase::Assist,
+    Phase::Autonomous,
+];
 
 impl CheckedWorld {
-    pub(super) fn play_operator_move(&mut self, act: &Move) {
+    pub(super) fn run_operator_step(&mut self, act: &Move) {
         match act {
             Move::Approve { entry } => {
                 let id = self.pick_entry_in_state(*entry, EntryState::AwaitingApproval);

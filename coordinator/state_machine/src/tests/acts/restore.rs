@@ -3,7 +3,7 @@
 use super::*;
 
 impl CheckedWorld {
-    pub(super) fn play_backup_or_restore(&mut self, act: &Move) {
+    pub(super) fn run_backup_or_restore_step(&mut self, act: &Move) {
         match act {
             Move::ChangeLeader { skew_ms } => {
                 self.w.term += 1;
@@ -46,8 +46,8 @@ impl CheckedWorld {
                 for entry in permitted {
                     self.claim(&entry.id, false);
                 }
-                self.play_backup_or_restore(&Move::Restore);
-                self.play_backup_or_restore(&Move::CompleteRestore { waive: false });
+                self.run_backup_or_restore_step(&Move::Restore);
+                self.run_backup_or_restore_step(&Move::CompleteRestore { waive: false });
             }
             Move::Restore => {
                 let Some(backup) = self.backup.take() else {

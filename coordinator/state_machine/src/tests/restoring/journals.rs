@@ -51,7 +51,7 @@ fn journal_resolves_open_claims_and_lists_unknown_ones() {
 }
 
 #[test]
-fn unproven_claim_gets_new_deadline() {
+fn journaled_claim_without_report_gets_new_deadline() {
     let mut lost = World::new();
     let id = lost.expect_permitted(memory_limit_proposal(service("shop", 1)));
     lost.claim(&id);

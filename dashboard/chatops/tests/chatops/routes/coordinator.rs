@@ -10,7 +10,7 @@ async fn slack_is_answered_before_a_slow_coordinator() {
     // depend on the coordinator.
     assert_eq!(
         fixture
-            .send_button_press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
+            .send_button_click(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
             .await,
         200
     );
@@ -32,7 +32,7 @@ async fn reports_coordinator_timeout() {
             .await;
     fixture.ledger.set_commands_blocked(true);
     let sent = fixture
-        .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+        .click_and_wait("U1KIM", "picket_approve", "1760000000.000101")
         .await;
     assert_ephemeral(&sent, "The outcome is unknown");
     let ids: std::collections::BTreeSet<_> = fixture
@@ -51,7 +51,7 @@ async fn reports_coordinator_timeout() {
     assert!(
         all_text(
             &fixture
-                .press_and_wait("U1KIM", "picket_approve", "1760000000.000102")
+                .click_and_wait("U1KIM", "picket_approve", "1760000000.000102")
                 .await
                 .body
         )
@@ -64,7 +64,7 @@ async fn retries_with_same_request_id() {
     let fixture = ButtonServerFixture::new().await;
     fixture.ledger.fail_next_commands(2);
     let sent = fixture
-        .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+        .click_and_wait("U1KIM", "picket_approve", "1760000000.000101")
         .await;
     assert_eq!(sent.body["replace_original"], true);
     let ids: std::collections::BTreeSet<_> = fixture
@@ -82,7 +82,7 @@ async fn reports_reason_for_refusal() {
     fixture.ledger.set_stop(false, 5);
     assert_ephemeral(
         &fixture
-            .press_and_wait("U1KIM", "picket_approve", "1760000000.000101")
+            .click_and_wait("U1KIM", "picket_approve", "1760000000.000101")
             .await,
         "The coordinator refused: the consent is void",
     );
@@ -90,7 +90,7 @@ async fn reports_reason_for_refusal() {
     assert!(
         all_text(
             &fixture
-                .press_and_wait("U2LEE", "picket_deny", "1760000000.000102")
+                .click_and_wait("U2LEE", "picket_deny", "1760000000.000102")
                 .await
                 .body
         )

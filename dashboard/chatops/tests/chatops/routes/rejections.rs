@@ -103,13 +103,13 @@ async fn rejects_altered_button_in_signed_request() {
         let mut payload = fixture.payload("U1KIM", "picket_approve", ts);
         payload["actions"][0]["value"] =
             json!(fixture.button_value("picket_approve").replace(from, to));
-        assert_eq!(fixture.send_button_press(&payload).await, 200);
+        assert_eq!(fixture.send_button_click(&payload).await, 200);
         assert_ephemeral(&fixture.wait_for_response(ts).await, "was altered");
     }
     // A "deny" value with the action id of "approve".
     let mut payload = fixture.payload("U1KIM", "picket_approve", "1760000000.000103");
     payload["actions"][0]["value"] = json!(fixture.button_value("picket_deny"));
-    assert_eq!(fixture.send_button_press(&payload).await, 200);
+    assert_eq!(fixture.send_button_click(&payload).await, 200);
     assert_ephemeral(
         &fixture.wait_for_response("1760000000.000103").await,
         "was altered",
@@ -122,7 +122,7 @@ async fn rejects_expired_button() {
     let fixture = ButtonServerFixture::new().await;
     fixture.now.fetch_add(APPROVAL_TTL_MS, Ordering::SeqCst);
     let last = fixture
-        .press_and_wait("U1KIM", "picket_deny", "1760000000.000101")
+        .click_and_wait("U1KIM", "picket_deny", "1760000000.000101")
         .await;
     assert_eq!(
         last.body["replace_original"], true,
@@ -130,7 +130,7 @@ async fn rejects_expired_button() {
     );
     fixture.now.fetch_add(1, Ordering::SeqCst);
     let late = fixture
-        .press_and_wait("U2LEE", "picket_approve", "1760000000.000102")
+        .click_and_wait("U2LEE", "picket_approve", "1760000000.000102")
         .await;
     assert_ephemeral(&late, "the request has expired");
     assert_eq!(fixture.ledger.commands().len(), 1);
@@ -141,13 +141,13 @@ async fn rejects_non_approvers() {
     let fixture = ButtonServerFixture::new().await;
     assert_ephemeral(
         &fixture
-            .press_and_wait("U9NOBODY", "picket_approve", "1760000000.000101")
+            .click_and_wait("U9NOBODY", "picket_approve", "1760000000.000101")
             .await,
         "not mapped to a person",
     );
     assert_ephemeral(
         &fixture
-            .press_and_wait("U3VIEW", "picket_approve", "1760000000.000102")
+            .click_and_wait("U3VIEW", "picket_approve", "1760000000.000102")
             .await,
         "ann cannot approve or deny",
     );
@@ -155,7 +155,7 @@ async fn rejects_non_approvers() {
     // An approver without a certificate: the settings do not match the certificates.
     assert_ephemeral(
         &fixture
-            .press_and_wait("U4NOCERT", "picket_approve", "1760000000.000103")
+            .click_and_wait("U4NOCERT", "picket_approve", "1760000000.000103")
             .await,
         "no certificate for this person",
     );
@@ -183,13 +183,13 @@ async fn rejects_requests_when_overloaded() {
     fixture.ledger.set_commands_blocked(true);
     assert_eq!(
         fixture
-            .send_button_press(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
+            .send_button_click(&fixture.payload("U1KIM", "picket_approve", "1760000000.000101"))
             .await,
         200
     );
     assert_eq!(
         fixture
-            .send_button_press(&fixture.payload("U2LEE", "picket_deny", "1760000000.000102"))
+            .send_button_click(&fixture.payload("U2LEE", "picket_deny", "1760000000.000102"))
             .await,
         503
     );

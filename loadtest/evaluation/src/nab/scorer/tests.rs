@@ -100,7 +100,7 @@ fn false_positive_cost_grows_with_distance() {
 }
 
 #[test]
-fn skips_probation_rows() {
+fn ignores_detections_in_warm_up_rows() {
     let tally = scored_corpus(100, &[(40, 49)], &[(14, 1.0), (15, 1.0)])
         .result_at_threshold(0.5, CostProfile::STANDARD);
     assert_eq!(
@@ -134,7 +134,7 @@ fn finds_best_threshold() {
 }
 
 #[test]
-fn split_half_swaps_thresholds() {
+fn cross_validation_uses_threshold_of_other_fold() {
     let one = |score| {
         let mut scores = vec![0.0; 200];
         scores[100] = score;

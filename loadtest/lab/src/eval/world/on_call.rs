@@ -32,16 +32,16 @@ impl SimulatedWorld {
     /// Makes every action require an approval for the rest of the run.
     pub async fn require_approvals(&mut self) -> anyhow::Result<()> {
         self.keeps_assist = true;
-        self.set_assist().await
+        self.set_all_agents_to_assist().await
     }
 
     /// Makes every action require an approval, which the on-call person then denies.
     pub async fn deny_everything(&mut self) -> anyhow::Result<()> {
         self.denies = true;
-        self.set_assist().await
+        self.set_all_agents_to_assist().await
     }
 
-    async fn set_assist(&mut self) -> anyhow::Result<()> {
+    async fn set_all_agents_to_assist(&mut self) -> anyhow::Result<()> {
         let status = self.operator.status().await?;
         for (&agent, view) in &status.phases {
             if view.state.phase == Phase::Assist {
@@ -61,7 +61,7 @@ impl SimulatedWorld {
 
     pub(super) async fn answer_approvals(&mut self, now: Timestamp) -> anyhow::Result<()> {
         if self.keeps_assist {
-            self.set_assist().await?;
+            self.set_all_agents_to_assist().await?;
         }
         let stop_epoch = self.operator.status().await?.stop.epoch;
         for entry in self

@@ -32,14 +32,16 @@ async fn assert_action_not_applied(invoices: &InvoicesFixture, reason: &str) {
     assert_contains(&describe_result(&entry).unwrap(), reason);
 }
 
-fn beyond_evidence_ttl_s() -> i64 {
+fn seconds_until_evidence_has_expired() -> i64 {
     Config::default().timing.evidence_ttl.ms() / 1000 + 60
 }
 
 #[tokio::test]
 async fn late_approval_takes_effect_while_the_fault_lasts() {
     let mut invoices = start_with_pending_approval().await;
-    invoices.run_out_of_memory(beyond_evidence_ttl_s()).await;
+    invoices
+        .run_out_of_memory(seconds_until_evidence_has_expired())
+        .await;
     invoices.mesh.approve_first_entry().await;
     invoices.run_out_of_memory(10).await;
     let entry = invoices.mesh.first_entry().await;
@@ -65,7 +67,7 @@ async fn missing_telemetry_does_not_refresh_the_evidence() {
     let mut invoices = start_with_pending_approval().await;
     invoices
         .mesh
-        .advance_without_telemetry(beyond_evidence_ttl_s())
+        .advance_without_telemetry(seconds_until_evidence_has_expired())
         .await;
     invoices.mesh.approve_first_entry().await;
     invoices.mesh.advance_without_telemetry(40).await;

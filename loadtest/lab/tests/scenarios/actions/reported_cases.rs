@@ -36,7 +36,7 @@ async fn replay_oom_kills(case: &str, phase: Phase) -> (TestMesh, Value) {
     (mesh, deployment)
 }
 
-fn periodic_request(case: &str) -> Value {
+fn read_periodic_otlp_request(case: &str) -> Value {
     read_case_documents(case, "every-5-seconds.json").remove(0)
 }
 
@@ -44,7 +44,7 @@ fn periodic_request(case: &str) -> Value {
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn minutes_of_low_usage_are_not_waste() {
     let (mut mesh, _) = start_case(JAVA_HEAP_CASE, Phase::Autonomous).await;
-    mesh.send_telemetry_for(&periodic_request(JAVA_HEAP_CASE), 360)
+    mesh.send_telemetry_for(&read_periodic_otlp_request(JAVA_HEAP_CASE), 360)
         .await;
     assert_eq!(mesh.incidents().await, []);
     assert_eq!(mesh.ledger().await, []);
@@ -55,7 +55,7 @@ async fn minutes_of_low_usage_are_not_waste() {
 async fn rightsizing_leaves_room_for_the_java_heap() {
     let (mut mesh, _) = start_case(JAVA_HEAP_CASE, Phase::Observe).await;
     mesh.step_s = 120;
-    mesh.send_telemetry_for(&periodic_request(JAVA_HEAP_CASE), 25 * 3600)
+    mesh.send_telemetry_for(&read_periodic_otlp_request(JAVA_HEAP_CASE), 25 * 3600)
         .await;
     let remedy = mesh.first_entry().await.proposal.action.remediation;
     let Remediation::SetResources { memory_bytes, .. } = remedy else {
@@ -98,7 +98,7 @@ async fn limit_that_a_webhook_rewrites_is_not_raised() {
 
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-async fn limit_that_an_autoscaler_sets_is_refused_with_its_name() {
+async fn refusal_names_the_autoscaler_that_manages_the_memory_limit() {
     let case = "14-limit-that-an-autoscaler-sets";
     let (mut mesh, deployment) = replay_oom_kills(case, Phase::Assist).await;
     mesh.approve_first_entry().await;
@@ -114,7 +114,8 @@ async fn limit_that_an_autoscaler_sets_is_refused_with_its_name() {
 async fn rollout_whose_pods_never_start_gets_a_rollback_with_a_warning() {
     let case = "19-rollout-that-takes-every-pod";
     let (mut mesh, _) = start_case(case, Phase::Autonomous).await;
-    mesh.send_telemetry_for(&periodic_request(case), 60).await;
+    mesh.send_telemetry_for(&read_periodic_otlp_request(case), 60)
+        .await;
     let entry = mesh.first_entry().await;
     assert_eq!(entry.state, EntryState::AwaitingApproval, "{entry:?}");
     let proposal = entry.proposal;

@@ -139,7 +139,7 @@ async fn stateful_set_is_changed_after_approval_and_can_be_restored() {
 }
 
 #[tokio::test]
-async fn proposal_names_the_owner_that_would_revert_it() {
+async fn proposal_warns_that_helm_or_argo_cd_would_revert_it() {
     let tracking_id = "finance:apps/Deployment:billing/invoices";
     for (annotation, value, owner) in [
         ("meta.helm.sh/release-name", "finance", "Helm"),

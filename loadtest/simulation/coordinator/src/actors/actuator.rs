@@ -4,7 +4,7 @@
 use super::fleet::{self, WriteRefusal};
 use crate::client::Client;
 use crate::events::SimEvent;
-use crate::executor::{self, WORLD_OWNER};
+use crate::executor::{self, NO_HOST_NODE};
 use crate::finding::FindingKind;
 use crate::world::World;
 use picket_core::action::Digest;
@@ -30,7 +30,7 @@ pub async fn run(mut client: Client) {
     let mut old: Vec<Permit> = Vec::new();
     let mut journal = ClaimJournal::new();
     let mut unfenced: BTreeMap<EntryId, LedgerEntry> = BTreeMap::new();
-    while !client.world().is_closing() {
+    while !client.world().callers_must_finish() {
         if epoch == 0 || client.rng.random_bool(0.02) {
             match client.submit(Command::Register).await {
                 Some(Answer::Epoch { epoch: new }) => epoch = new,
@@ -79,7 +79,7 @@ pub async fn run(mut client: Client) {
             recover_claim(&mut client, &entry, epoch, &journal).await;
         }
         if client.rng.random_bool(0.2) {
-            raise_fences(&mut client, epoch).await;
+            raise_fencing_tokens_after_stop(&mut client, epoch).await;
         }
     }
 }
@@ -102,8 +102,8 @@ async fn recover_claim(
             let token = entry.tokens.values().max().copied().unwrap_or_default();
             client
                 .world()
-                .fleet()
-                .fence(&service, FencingToken(token.0 + 1));
+                .fake_cluster()
+                .raise_fencing_token(&service, FencingToken(token.0 + 1));
             Report::CannotTell {
                 why: "fenced".into(),
                 landed: None,
@@ -121,12 +121,15 @@ async fn recover_claim(
 }
 
 /// Raises the fencing tokens after a STOP, so that writes in flight are rejected.
-async fn raise_fences(client: &mut Client, epoch: u64) {
+async fn raise_fencing_tokens_after_stop(client: &mut Client, epoch: u64) {
     let Ok(stop) = client.read_status().await.map(|status| status.stop) else {
         return;
     };
     if stop.fences_missing.contains(&fleet::cluster_name()) {
-        client.world().fleet().fence_all(stop.fence_token);
+        client
+            .world()
+            .fake_cluster()
+            .raise_all_fencing_tokens(stop.fence_token);
         client
             .submit(Command::FenceRaised {
                 actuator_epoch: epoch,
@@ -158,7 +161,7 @@ async fn execute_permit(
         permit.body.entry.clone(),
         permit.body.work.action().service.clone(),
     );
-    let version = client.world().fleet().version(&service);
+    let version = client.world().fake_cluster().version(&service);
     let claim = ClaimRequest {
         entry: entry.clone(),
         digest: permit.body.digest.clone(),
@@ -250,10 +253,18 @@ fn determine_write_result(
     token: FencingToken,
     version: u64,
 ) -> Report {
-    if client.world().fleet().is_marked_with_entry(service, entry) {
+    if client
+        .world()
+        .fake_cluster()
+        .is_marked_with_entry(service, entry)
+    {
         return applied_report(version + 1);
     }
-    match client.world().fleet().raise_fence(service, token, version) {
+    match client
+        .world()
+        .fake_cluster()
+        .raise_fencing_token_if_unchanged(service, token, version)
+    {
         Ok(()) => Report::NoEffect {
             why: "the fence was raised".into(),
         },
@@ -276,10 +287,12 @@ fn spawn_delayed_write(
     lost: bool,
 ) -> oneshot::Receiver<Result<u64, WriteRefusal>> {
     let (sender, answer) = oneshot::channel();
-    executor::spawn_for(WORLD_OWNER, async move {
+    executor::spawn_on_node(NO_HOST_NODE, async move {
         executor::sleep_ms(delay_ms).await;
         let index = world.history().newest_index();
-        let result = world.fleet().write(&service, &entry, token, version, index);
+        let result = world
+            .fake_cluster()
+            .write(&service, &entry, token, version, index);
         world.trace(format_args!(
             "write of {entry} on {service} version {version} token {token}: {result:?}"
         ));
@@ -303,9 +316,9 @@ fn applied_report(version_after: u64) -> Report {
 
 /// Another writer that changes objects from time to time.
 pub async fn run_foreign_writer(mut client: Client) {
-    while !client.world().is_closing() {
+    while !client.world().callers_must_finish() {
         client.pause(300, 2_000).await;
         let service = fleet::nth_service(client.rng.random_range(0..12));
-        client.world().fleet().change_externally(&service);
+        client.world().fake_cluster().change_externally(&service);
     }
 }

@@ -12,7 +12,7 @@ use rand::RngExt as _;
 pub async fn run(mut client: Client, kind: AgentKind) {
     let mut number = 0;
     let mut stale = Timestamp(0);
-    while !client.world().is_closing() {
+    while !client.world().callers_must_finish() {
         client.pause(100, 1_500).await;
         let Ok(status) = client.read_status().await else {
             continue;

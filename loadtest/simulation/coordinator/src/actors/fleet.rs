@@ -191,13 +191,13 @@ pub enum WriteRefusal {
 
 /// All objects of the cluster.
 #[derive(Clone, Debug, Default)]
-pub struct Fleet {
+pub struct FakeCluster {
     objects: BTreeMap<ServiceId, VersionedObject>,
     /// The accepted writes, in order.
     pub landed: Vec<LandedWrite>,
 }
 
-impl Fleet {
+impl FakeCluster {
     pub fn version(&mut self, service: &ServiceId) -> u64 {
         self.objects.entry(service.clone()).or_default().version
     }
@@ -255,7 +255,7 @@ impl Fleet {
     ///
     /// # Errors
     /// Same as [`Self::write`].
-    pub fn raise_fence(
+    pub fn raise_fencing_token_if_unchanged(
         &mut self,
         service: &ServiceId,
         token: FencingToken,
@@ -275,14 +275,14 @@ impl Fleet {
 
     /// Raises the object's fencing token to at least `token` and changes its version, so that the
     /// object rejects writes that are still in flight.
-    pub fn fence(&mut self, service: &ServiceId, token: FencingToken) {
+    pub fn raise_fencing_token(&mut self, service: &ServiceId, token: FencingToken) {
         let object = self.objects.entry(service.clone()).or_default();
         object.version += 1;
         object.token = object.token.max(token);
     }
 
     /// Raises the fencing token of every object to at least `token` and changes its version.
-    pub fn fence_all(&mut self, token: FencingToken) {
+    pub fn raise_all_fencing_tokens(&mut self, token: FencingToken) {
         for object in self.objects.values_mut() {
             object.version += 1;
             object.token = object.token.max(token);

@@ -16,7 +16,7 @@ const QUEUE_POLLS_MAX: u32 = 12;
 pub async fn run(mut client: Client) {
     let mut old: Vec<(Scope, FencingToken)> = Vec::new();
     let mut waited = 0;
-    while !client.world().is_closing() {
+    while !client.world().callers_must_finish() {
         let begin = client.rng.random_range(0..SCOPES.len());
         let count = client.rng.random_range(1..=2);
         let scopes: Vec<_> = SCOPES

@@ -15,7 +15,7 @@ pub async fn run(mut client: Client) {
     let mut seq = 0;
     // The last report of cluster facts that the coordinator accepted.
     let mut taken: Option<ClusterFacts> = None;
-    while !client.world().is_closing() {
+    while !client.world().callers_must_finish() {
         if epoch == 0 || client.rng.random_bool(0.02) {
             match client.submit(Command::Register).await {
                 Some(Answer::Epoch { epoch: new }) => epoch = new,

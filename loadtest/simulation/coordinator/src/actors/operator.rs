@@ -9,9 +9,9 @@ use picket_core::phase::Phase;
 use rand::RngExt as _;
 
 pub async fn run(mut client: Client) {
-    set_random_phases(&mut client, 0).await;
+    set_random_autonomy_phases(&mut client, 0).await;
     let mut stop_epoch_seen = 0;
-    while !client.world().is_closing() {
+    while !client.world().callers_must_finish() {
         client.pause(200, 1_200).await;
         let Ok(status) = client.read_status().await else {
             continue;
@@ -31,7 +31,7 @@ pub async fn run(mut client: Client) {
                 client.submit(Command::Stop { keep_undos: true }).await;
             }
             client.submit(Command::Resume { stop_epoch }).await;
-            set_random_phases(&mut client, stop_epoch).await;
+            set_random_autonomy_phases(&mut client, stop_epoch).await;
             continue;
         }
         for cluster in status.breakers.into_keys() {
@@ -51,13 +51,13 @@ pub async fn run(mut client: Client) {
         match client.rng.random_range(0..40) {
             0 => drop(client.submit(Command::Stop { keep_undos: false }).await),
             1 => drop(client.submit(Command::Stop { keep_undos: true }).await),
-            2..5 => set_random_phases(&mut client, stop_epoch).await,
+            2..5 => set_random_autonomy_phases(&mut client, stop_epoch).await,
             _ => {}
         }
     }
 }
 
-async fn set_random_phases(client: &mut Client, stop_epoch: u64) {
+async fn set_random_autonomy_phases(client: &mut Client, stop_epoch: u64) {
     for agent in AgentKind::ALL {
         let phase = match client.rng.random_range(0..8) {
             0 => Phase::Observe,

@@ -1,7 +1,7 @@
 //! Checks the writes that the cluster accepted: each belongs to exactly one claim and took effect
 //! at most once, fencing tokens never decreased, and every action that needs approval was approved.
 
-use crate::actors::fleet::{Fleet, approval_reason};
+use crate::actors::fleet::{FakeCluster, approval_reason};
 use crate::finding::{Finding, FindingKind};
 use crate::history::History;
 use picket_core::action::Action;
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks the writes that the cluster accepted: tokens never decrease (I3), each action takes
 /// effect at most once (I6), and required approvals were given (I13).
-pub fn check(history: &History, fleet: &Fleet) -> Vec<Finding> {
+pub fn check(history: &History, fleet: &FakeCluster) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut claimed: BTreeMap<EntryId, FencingToken> = BTreeMap::new();
     let mut absent: BTreeSet<EntryId> = BTreeSet::new();

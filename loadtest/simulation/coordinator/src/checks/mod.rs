@@ -22,16 +22,20 @@ mod replay;
 
 use crate::history::History;
 use crate::options::Options;
-use crate::run::SETTLE_MS;
+use crate::run::RECOVERY_AFTER_HEALING_MS;
 use crate::world::World;
 
 /// Runs all checks and adds the violations to the history's findings.
 pub fn check(history: &mut History, options: &Options, world: &World) {
     let mut found = order::check_real_time_order(history);
     found.extend(answers::check(history, &world.key));
-    found.extend(replay::check(history, options, &world.fleet().landed));
-    found.extend(fleet::check(history, &world.fleet()));
-    found.extend(order::check_liveness(history, SETTLE_MS));
+    found.extend(replay::check(
+        history,
+        options,
+        &world.fake_cluster().landed,
+    ));
+    found.extend(fleet::check(history, &world.fake_cluster()));
+    found.extend(order::check_liveness(history, RECOVERY_AFTER_HEALING_MS));
     for finding in found {
         history.add_finding(finding.kind, finding.detail);
     }

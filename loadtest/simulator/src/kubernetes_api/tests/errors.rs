@@ -342,7 +342,7 @@ async fn errors_match_kubernetes_and_change_nothing() {
         (
             "admin",
             "PATCH",
-            CLAIM_PATH.into(),
+            VOLUME_CLAIM_PATH.into(),
             MERGE_PATCH,
             json!({"spec": {"resources": {"requests": {"storage": "5Gi"}}}}),
             422,
@@ -351,7 +351,7 @@ async fn errors_match_kubernetes_and_change_nothing() {
         (
             "admin",
             "PATCH",
-            CLAIM_PATH.into(),
+            VOLUME_CLAIM_PATH.into(),
             MERGE_PATCH,
             json!({"spec": {"accessModes": ["ReadWriteMany"]}}),
             422,

@@ -142,7 +142,7 @@ async fn watch_reports_selected_changes() {
         .request(
             "admin",
             "PATCH",
-            CLAIM_PATH,
+            VOLUME_CLAIM_PATH,
             MERGE_PATCH,
             &json!({"metadata": {"labels": {"app": "cart"}}}),
         )

@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Panics if the implementation violates a requirement.
 pub async fn run_outer_lock_suite<B: LockFixture>(fixture: &mut B) {
     lock_excludes_other_holders(fixture).await;
-    gives_the_same_request_the_same_grant(fixture).await;
+    repeated_acquire_returns_same_grant(fixture).await;
     only_holder_can_release_lock(fixture).await;
     expires_when_holder_dies(fixture).await;
     renewals_keep_the_lock(fixture).await;
@@ -126,7 +126,7 @@ async fn lock_excludes_other_holders<B: LockFixture>(fixture: &B) {
     two.release(&scope, "b").await.expect("release");
 }
 
-async fn gives_the_same_request_the_same_grant<B: LockFixture>(fixture: &B) {
+async fn repeated_acquire_returns_same_grant<B: LockFixture>(fixture: &B) {
     let (one, again, other, scope) = (
         fixture.client(),
         fixture.client(),
@@ -321,7 +321,7 @@ async fn locks_similar_scopes_independently<B: LockFixture>(fixture: &B) {
 }
 
 /// The client and name of the holder that currently relies on the lock.
-type CurrentHolder<L> = Arc<Mutex<Option<(L, String)>>>;
+type CurrentLockHolder<L> = Arc<Mutex<Option<(L, String)>>>;
 
 /// Contenders acquire the lock and either release or abandon it. Each new holder checks that the
 /// previous one no longer relies on it.
@@ -329,7 +329,7 @@ async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
     const CONTENDERS: u64 = 6;
     const TURNS_PER_CONTENDER: u64 = 5;
     let (scope, ttl_ms) = (named_scope("contended"), fixture.ttl_ms());
-    let incumbent: CurrentHolder<B::Lock> = Arc::default();
+    let incumbent: CurrentLockHolder<B::Lock> = Arc::default();
     let contenders: Vec<_> = (0..CONTENDERS)
         .map(|contender| {
             let (lock, scope, incumbent) =
@@ -338,12 +338,12 @@ async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
                 for turn in 0..TURNS_PER_CONTENDER {
                     let holder = format!("contender {contender}, turn {turn}");
                     wait_for_lock(&lock, &scope, &holder, ttl_ms).await;
-                    become_sole_holder(&incumbent, &lock, &scope, &holder);
+                    assert_sole_holder_and_record(&incumbent, &lock, &scope, &holder);
                     // Each contender skips the release in one of its turns, so that the lock has to
                     // expire.
                     if turn != contender % TURNS_PER_CONTENDER {
                         tokio::time::sleep(POLL_INTERVAL).await;
-                        stop_holding(&incumbent, &holder);
+                        clear_recorded_holder(&incumbent, &holder);
                         lock.release(&scope, &holder).await.expect("release");
                     }
                 }
@@ -355,8 +355,8 @@ async fn never_has_two_holders<B: LockFixture>(fixture: &B) {
     }
 }
 
-fn become_sole_holder<L: OuterLock + Clone>(
-    incumbent: &CurrentHolder<L>,
+fn assert_sole_holder_and_record<L: OuterLock + Clone>(
+    incumbent: &CurrentLockHolder<L>,
     lock: &L,
     scope: &Scope,
     holder: &str,
@@ -376,7 +376,7 @@ fn become_sole_holder<L: OuterLock + Clone>(
     *incumbent = Some((lock.clone(), holder.to_owned()));
 }
 
-fn stop_holding<L>(incumbent: &CurrentHolder<L>, holder: &str) {
+fn clear_recorded_holder<L>(incumbent: &CurrentLockHolder<L>, holder: &str) {
     incumbent
         .lock()
         .expect("the mutex is not poisoned")

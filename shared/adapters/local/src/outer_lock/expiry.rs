@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_from_send_time_minus_drift() {
+    fn expiry_counts_from_send_time_with_drift_margin() {
         let (now, tracker) = tracker_with_manual_clock();
         let sent_ms = tracker.begin_request(&sample_scope(), "a", 1_000);
         assert_eq!(
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn drops_ended_and_expired_locks() {
+    fn forgets_released_and_expired_locks() {
         let (now, tracker) = tracker_with_manual_clock();
         tracker.confirm(&sample_scope(), "a", 5_000, 1_000);
         tracker.confirm(&sample_scope(), "b", 5_000, 1_000);

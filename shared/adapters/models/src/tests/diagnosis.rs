@@ -99,7 +99,7 @@ async fn diagnose_with(models: Vec<HttpModel>) -> (Diagnosis, Duration) {
         hour_micro_usd: 1_000_000,
         incident_micro_usd: 1_000_000,
     };
-    let engine = AdvisedEngine::new(
+    let engine = ModelAssistedEngine::new(
         evidence_engine(),
         ModelPanel {
             models,
@@ -166,7 +166,7 @@ async fn falls_back_at_deadline_when_servers_stall() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_models_agree_and_neither_is_sent_a_secret() {
+async fn combines_agreeing_models_and_sends_no_secrets() {
     let agree = |seen: &RecordedRequest, _: usize| match seen.path.as_str() {
         "/v1/messages" => ok_response(&anthropic_response(
             &answer_citing_all_evidence(seen, "bad_deployment", "pricing", "rollback"),

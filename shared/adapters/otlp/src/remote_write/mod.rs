@@ -7,7 +7,7 @@
 pub(super) mod messages;
 mod native;
 
-use super::accept::{Refusal, RequestIntake};
+use super::accept::{RequestIntake, RequestRefusal};
 use super::attributes::insert_text;
 use super::batches::{Rejected, SignalBatcher};
 use super::body::{read_body, too_large_refusal};
@@ -88,7 +88,10 @@ pub(super) async fn handle_write<I: TelemetryIngestor + 'static>(
         Ok((written, None)) => {
             return (StatusCode::NO_CONTENT, response_headers(&version, written)).into_response();
         }
-        Ok((written, Some(wrong))) => (written, Refusal::new(RejectionReason::Invalid, wrong)),
+        Ok((written, Some(wrong))) => (
+            written,
+            RequestRefusal::new(RejectionReason::Invalid, wrong),
+        ),
         Err(refusal) => {
             intake.count_refusal(&refusal);
             (WriteCounts::default(), refusal)
@@ -111,7 +114,10 @@ pub(super) async fn handle_write<I: TelemetryIngestor + 'static>(
 }
 
 /// Returns the headers of the answer. Senders of version 1 expect none.
-fn response_headers(version: &Result<ProtocolVersion, Refusal>, written: WriteCounts) -> HeaderMap {
+fn response_headers(
+    version: &Result<ProtocolVersion, RequestRefusal>,
+    written: WriteCounts,
+) -> HeaderMap {
     if matches!(version, Ok(ProtocolVersion::Two)) {
         written.to_headers()
     } else {
@@ -123,12 +129,12 @@ fn response_headers(version: &Result<ProtocolVersion, Refusal>, written: WriteCo
 async fn ingest<I: TelemetryIngestor>(
     intake: &RequestIntake<I>,
     request: Request,
-    version: &Result<ProtocolVersion, Refusal>,
-) -> Result<(WriteCounts, Option<String>), Refusal> {
+    version: &Result<ProtocolVersion, RequestRefusal>,
+) -> Result<(WriteCounts, Option<String>), RequestRefusal> {
     let (grant, _slot) = intake.admit(request.headers())?;
     let version = version
         .as_ref()
-        .map_err(|refusal| Refusal::new(refusal.reason, refusal.message.clone()))?;
+        .map_err(|refusal| RequestRefusal::new(refusal.reason, refusal.message.clone()))?;
     let packed = read_body(request.into_body(), intake.body_max_bytes).await?;
     let body = decompress_request(&packed, intake.body_max_bytes)?;
     let mut samples = SampleConverter::new(&grant.cluster);
@@ -150,16 +156,16 @@ async fn ingest<I: TelemetryIngestor>(
     Ok((written, (!wrong.is_empty()).then(|| wrong.join("; "))))
 }
 
-fn malformed_refusal(why: String) -> Refusal {
-    Refusal::new(RejectionReason::Malformed, why)
+fn malformed_refusal(why: String) -> RequestRefusal {
+    RequestRefusal::new(RejectionReason::Malformed, why)
 }
 
-fn decode_message<M: Message + Default>(body: &[u8], name: &str) -> Result<M, Refusal> {
+fn decode_message<M: Message + Default>(body: &[u8], name: &str) -> Result<M, RequestRefusal> {
     M::decode(body).map_err(|error| malformed_refusal(format!("invalid {name}: {error}")))
 }
 
 /// Returns the version that the content type names. Without a message name, it is version 1.
-fn parse_version(headers: &HeaderMap) -> Result<ProtocolVersion, Refusal> {
+fn parse_version(headers: &HeaderMap) -> Result<ProtocolVersion, RequestRefusal> {
     let header = |name| {
         headers
             .get(name)
@@ -187,19 +193,19 @@ fn parse_version(headers: &HeaderMap) -> Result<ProtocolVersion, Refusal> {
         let why = format!(
             "send `application/x-protobuf` with the message {V1_MESSAGE_NAME} or {V2_MESSAGE_NAME}"
         );
-        return Err(Refusal::new(RejectionReason::UnsupportedType, why));
+        return Err(RequestRefusal::new(RejectionReason::UnsupportedType, why));
     };
     match header(CONTENT_ENCODING) {
         "" => Ok(version),
         snappy if snappy.eq_ignore_ascii_case("snappy") => Ok(version),
-        other => Err(Refusal::new(
+        other => Err(RequestRefusal::new(
             RejectionReason::UnsupportedEncoding,
             format!("`{other}` is not supported: use snappy"),
         )),
     }
 }
 
-fn decompress_request(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, Refusal> {
+fn decompress_request(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, RequestRefusal> {
     let wrong = |error: snap::Error| malformed_refusal(format!("snappy: {error}"));
     if snap::raw::decompress_len(packed).map_err(wrong)? > bytes_max {
         return Err(too_large_refusal(bytes_max));
@@ -245,7 +251,7 @@ impl SampleConverter {
         }
     }
 
-    fn add_version_1(&mut self, request: &WriteRequest) -> Result<(), Refusal> {
+    fn add_version_1(&mut self, request: &WriteRequest) -> Result<(), RequestRefusal> {
         if !request.of_version_2.is_empty() {
             return Err(malformed_refusal(format!(
                 "the body uses remote write version 2: send it with the content type \

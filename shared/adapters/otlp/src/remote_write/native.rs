@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_zeros_and_custom_bounds_are_counted() {
+    fn converts_sparse_zero_and_custom_buckets() {
         let mut histogram = native_histogram(0, 0, &[3], 10);
         histogram.positive_spans.push(BucketSpan {
             offset: 1,

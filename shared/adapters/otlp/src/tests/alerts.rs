@@ -240,7 +240,7 @@ async fn accepts_null_missing_and_unknown_fields() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_names_the_cause() {
+async fn error_response_explains_invalid_webhook() {
     let (gateway, _bus) = start_gateway_on_bus().await;
     for (body, cause) in [
         ("", "the body is not valid JSON"),

@@ -296,7 +296,7 @@ async fn ignores_null_tags() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_names_the_cause() {
+async fn error_response_explains_invalid_event() {
     let (gateway, _bus) = start_gateway_on_bus().await;
     for (body, cause) in [
         ("", "the body is empty"),

@@ -64,7 +64,7 @@ async fn all_services_accept_plain_and_gzip_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_fault_has_its_status_and_is_counted() {
+async fn invalid_requests_get_matching_status_and_are_counted() {
     let (gateway, bus) = start_gateway_on_bus().await;
     let channel = connect_channel(&gateway).await;
     let mut client = MetricsServiceClient::new(channel.clone());

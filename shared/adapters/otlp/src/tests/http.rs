@@ -182,14 +182,14 @@ async fn accepts_json_from_specification() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_fault_has_its_status_and_is_counted() {
+async fn invalid_requests_get_matching_status_and_are_counted() {
     let (gateway, bus) = start_gateway_on_bus().await;
     let good = request_with_one_gauge().encode_to_vec();
     let auth = ("authorization", "Bearer east-token");
     let protobuf = ("content-type", PROTOBUF);
     let bomb = gzip(&vec![0; 8 << 20]);
-    type FaultCase<'a> = (Vec<(&'a str, &'a str)>, Vec<u8>, u16, RejectionReason);
-    let table: Vec<FaultCase<'_>> = vec![
+    type InvalidRequestCase<'a> = (Vec<(&'a str, &'a str)>, Vec<u8>, u16, RejectionReason);
+    let table: Vec<InvalidRequestCase<'_>> = vec![
         (
             vec![protobuf],
             good.clone(),
@@ -292,7 +292,7 @@ async fn each_fault_has_its_status_and_is_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn accepts_only_current_token() {
+async fn rejects_old_token_after_rotation() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("token");
     std::fs::write(&path, "old").unwrap();

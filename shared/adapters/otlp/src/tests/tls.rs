@@ -122,7 +122,7 @@ async fn both_protocols_require_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_certificate_is_served_and_a_broken_one_is_not() {
+async fn reloads_certificate_unless_it_is_invalid() {
     let dir = tempfile::tempdir().unwrap();
     let first = write_certificate(dir.path());
     let gateway = start_tls_gateway(dir.path()).await;

@@ -188,7 +188,7 @@ async fn a_server_without_known_series_is_an_error() {
 }
 
 #[tokio::test]
-async fn a_server_of_several_clusters_needs_matchers() {
+async fn multi_cluster_server_requires_label_matchers() {
     let two = r#"{"status":"success","data":{"resultType":"vector","result":[{"metric":{"cluster":"east"},"value":[1,"3"]},{"metric":{"cluster":"west"},"value":[1,"3"]}]}}"#;
     let server = || {
         ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {

@@ -78,7 +78,7 @@ async fn refused_connection_is_unavailable() {
 }
 
 #[test]
-fn wrong_settings_name_the_key_and_never_the_password() {
+fn config_errors_name_the_setting_and_omit_the_password() {
     for (url, token_file, key) in [
         ("prometheus:9090", "", "prometheus_url"),
         ("http://", "", "prometheus_url"),

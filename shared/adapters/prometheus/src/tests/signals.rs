@@ -3,7 +3,7 @@
 use super::{matrix_response, reply};
 use crate::answer::series_from_reply;
 use crate::measures::all_metric_queries;
-use crate::request_sources::RequestSources;
+use crate::request_sources::RequestMetricSources;
 use crate::signals::PointConverter;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, MetricValue};
@@ -17,7 +17,7 @@ fn convert_response(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> 
         .unwrap();
     let mut reader = PointConverter {
         cluster: &"east".into(),
-        sources: &mut RequestSources::default(),
+        sources: &mut RequestMetricSources::default(),
     };
     reader.convert_series(&measure, series_from_reply(&reply(200, answer)).unwrap())
 }

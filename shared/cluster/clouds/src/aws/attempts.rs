@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The number of write attempts to remember. Only a few claims are in progress at once, and the
 /// actuator has long since determined whether older writes landed.
-const ATTEMPTS_MAX: usize = 256;
+const REMEMBERED_ATTEMPTS_MAX: usize = 256;
 
 /// The claims whose write this process has attempted, and whether each is known to have failed.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl WriteAttempts {
         if tried.iter().any(|attempt| attempt.entry == *entry) {
             return false;
         }
-        if tried.len() == ATTEMPTS_MAX {
+        if tried.len() == REMEMBERED_ATTEMPTS_MAX {
             tried.pop_front();
         }
         tried.push_back(WriteAttempt {
@@ -55,7 +55,7 @@ impl WriteAttempts {
     }
 
     /// Returns true if the claim is known to have had no effect.
-    pub(super) fn is_without_effect(&self, entry: &EntryId) -> bool {
+    pub(super) fn is_known_to_have_no_effect(&self, entry: &EntryId) -> bool {
         self.lock()
             .iter()
             .any(|attempt| attempt.entry == *entry && attempt.without_effect)
@@ -75,27 +75,29 @@ mod tests {
         let (attempts, entry) = (WriteAttempts::default(), EntryId::from("act-1"));
         attempts.record_no_effect(&entry);
         assert!(
-            !attempts.is_without_effect(&entry),
+            !attempts.is_known_to_have_no_effect(&entry),
             "the outcome of an untried claim is unknown"
         );
         assert!(attempts.try_record_attempt(&entry));
         assert!(
-            !attempts.is_without_effect(&entry),
+            !attempts.is_known_to_have_no_effect(&entry),
             "an attempt in progress may have an effect"
         );
         attempts.record_no_effect(&entry);
-        assert!(attempts.is_without_effect(&entry));
+        assert!(attempts.is_known_to_have_no_effect(&entry));
         assert!(!attempts.try_record_attempt(&entry));
     }
 
     #[test]
     fn evicts_oldest_attempt() {
         let attempts = WriteAttempts::default();
-        for i in 0..=ATTEMPTS_MAX {
+        for i in 0..=REMEMBERED_ATTEMPTS_MAX {
             assert!(attempts.try_record_attempt(&format!("act-{i}").into()));
             attempts.record_no_effect(&format!("act-{i}").into());
         }
-        assert!(!attempts.is_without_effect(&"act-0".into()));
-        assert!(attempts.is_without_effect(&format!("act-{ATTEMPTS_MAX}").into()));
+        assert!(!attempts.is_known_to_have_no_effect(&"act-0".into()));
+        assert!(
+            attempts.is_known_to_have_no_effect(&format!("act-{REMEMBERED_ATTEMPTS_MAX}").into())
+        );
     }
 }

@@ -346,7 +346,7 @@ mod tests {
         <MaxSize>10</MaxSize><DesiredCapacity>3</DesiredCapacity>MORE</member></AutoScalingGroups></DescribeAutoScalingGroupsResult>\
         </DescribeAutoScalingGroupsResponse>";
 
-    fn group_snapshot_with(more: &str) -> ResourceSnapshot {
+    fn parse_group_with_extra_xml(more: &str) -> ResourceSnapshot {
         parse_group(&GROUP_XML.replace("MORE", more), "web")
             .unwrap()
             .unwrap()
@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     fn parses_group() {
-        let read = group_snapshot_with(
+        let read = parse_group_with_extra_xml(
             "<LaunchTemplate><LaunchTemplateId>lt-1</LaunchTemplateId><Version>4</Version></LaunchTemplate>",
         );
         assert_eq!(
@@ -380,7 +380,7 @@ mod tests {
         ]
         .concat();
         assert_eq!(
-            group_snapshot_with(&format!("<Instances>{instances}</Instances>")).running,
+            parse_group_with_extra_xml(&format!("<Instances>{instances}</Instances>")).running,
             Some(1)
         );
         assert_eq!((read.hands_off, read.size_is_held), (None, None));
@@ -397,22 +397,22 @@ mod tests {
             format!("<Tags><member><Key>{key}</Key><Value>{value}</Value></member></Tags>")
         };
         assert!(
-            group_snapshot_with(&tag("eks:nodegroup-name", "apps"))
+            parse_group_with_extra_xml(&tag("eks:nodegroup-name", "apps"))
                 .hands_off
                 .is_some()
         );
         assert!(
-            group_snapshot_with(&tag("picket.dev/managed", "false"))
+            parse_group_with_extra_xml(&tag("picket.dev/managed", "false"))
                 .hands_off
                 .is_some()
         );
         assert!(
-            group_snapshot_with("<Status>Delete in progress</Status>")
+            parse_group_with_extra_xml("<Status>Delete in progress</Status>")
                 .hands_off
                 .is_some()
         );
         let suspended = "<SuspendedProcesses><member><ProcessName>Launch</ProcessName></member></SuspendedProcesses>";
-        assert!(group_snapshot_with(suspended).size_is_held.is_some());
+        assert!(parse_group_with_extra_xml(suspended).size_is_held.is_some());
     }
 
     fn nested_xml_element(path: &str, content: &str) -> String {
@@ -437,8 +437,9 @@ mod tests {
             "LaunchTemplate",
             &format!("{OVERRIDE_XML_PATH}/LaunchTemplateSpecification"),
         ] {
-            let held =
-                |version| group_snapshot_with(&(launch(path, version) + &running)).restart_is_held;
+            let held = |version| {
+                parse_group_with_extra_xml(&(launch(path, version) + &running)).restart_is_held
+            };
             assert_eq!(held("4"), None);
             assert!(held("5").unwrap().contains("not all instances"));
             for alias in ["$Latest", "$Default"] {
@@ -447,7 +448,11 @@ mod tests {
         }
         let changed = nested_xml_element("LaunchConfigurationName", "new")
             + &nested_xml_element("Instances/member/LaunchConfigurationName", "old");
-        assert!(group_snapshot_with(&changed).restart_is_held.is_some());
+        assert!(
+            parse_group_with_extra_xml(&changed)
+                .restart_is_held
+                .is_some()
+        );
     }
 
     #[test]
@@ -460,12 +465,13 @@ mod tests {
             (unit("memory-mib"), "memory-mib"),
             (weight("4"), "weighted"),
         ] {
-            let read =
-                group_snapshot_with(&(setting + &nested_xml_element("Instances/member", "")));
+            let read = parse_group_with_extra_xml(
+                &(setting + &nested_xml_element("Instances/member", "")),
+            );
             assert_eq!(read.size, 1);
             assert!(read.size_is_held.unwrap().contains(name));
         }
-        let plain = group_snapshot_with(&(unit("units") + &weight("1")));
+        let plain = parse_group_with_extra_xml(&(unit("units") + &weight("1")));
         assert_eq!((plain.size, plain.size_is_held), (3, None));
     }
 

@@ -21,7 +21,7 @@ use crate::snapshot::ResourceSnapshot;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{EffectProof, PortError, PortResult, TargetSnapshot};
+use picket_core::ports::{ActionEffectStatus, PortError, PortResult, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -133,7 +133,7 @@ impl AwsTarget {
     }
 
     fn plan_change(&self, work: &Work, reading: &AwsResourceState) -> PortResult<ResourceChange> {
-        plan::change_for_work(work, &self.at, &self.target, &reading.snapshot)
+        plan::plan_resource_change(work, &self.at, &self.target, &reading.snapshot)
             .map_err(|why| refusal_error(&self.at, why))
     }
 
@@ -201,7 +201,7 @@ impl AwsTarget {
         }
         let mut effect_sent = false;
         let done = self
-            .stamp_and_apply_change(claimed, before, now, &mut effect_sent)
+            .tag_and_apply_change(claimed, before, now, &mut effect_sent)
             .await;
         if done.is_err() && !effect_sent {
             self.aws.attempts.record_no_effect(entry);
@@ -211,7 +211,7 @@ impl AwsTarget {
 
     /// Tags the resource with the action's id and fencing token, then applies the change. Sets
     /// `effect_sent` if AWS may have accepted the request that applies the change.
-    async fn stamp_and_apply_change(
+    async fn tag_and_apply_change(
         &self,
         claimed: &ClaimedAction,
         before: &TargetSnapshot,
@@ -286,7 +286,7 @@ impl AwsTarget {
         let mut lag = StaleReadBackoff::default();
         loop {
             let (current, server_time_s) = self.read(timing).await?;
-            if !horizon::clock_agrees(timing.signed_s, server_time_s) {
+            if !horizon::is_clock_skew_acceptable(timing.signed_s, server_time_s) {
                 return Err(self.clock_skew_error(timing, server_time_s));
             }
             let what = display_name(&self.at);
@@ -339,17 +339,17 @@ impl AwsTarget {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         let read = self.decode_prepared_state(before)?;
         let change = self.plan_change(work, &read)?;
-        let known_absent = self.aws.attempts.is_without_effect(entry);
+        let known_absent = self.aws.attempts.is_known_to_have_no_effect(entry);
         let needed = fence_above(token, None);
         let mut progress = FenceProgress::new(self.aws.patience_s);
         for _ in 0..FENCE_STEPS_MAX {
             let timing = self.aws.request_timing();
             let (current, server_time_s) = self.read(timing).await?;
             let Some(current) = current else {
-                return Ok(EffectProof::Neither(format!(
+                return Ok(ActionEffectStatus::Neither(format!(
                     "{} does not exist any more",
                     display_name(&self.at)
                 )));
@@ -357,14 +357,14 @@ impl AwsTarget {
             let has_stamp = current.snapshot.action_id.as_deref() == Some(entry.as_str());
             if !known_absent
                 && has_stamp
-                && plan::shows_effect(change, &read.snapshot, &current.snapshot)
+                && plan::resource_reflects_change(change, &read.snapshot, &current.snapshot)
             {
-                return Ok(EffectProof::Effect(
+                return Ok(ActionEffectStatus::Effect(
                     self.build_receipt(entry, &read, change, &current, before, now),
                 ));
             }
             if known_absent && current.fence >= Some(needed) {
-                return Ok(EffectProof::Absence);
+                return Ok(ActionEffectStatus::Absence);
             }
             match self
                 .advance_fence(needed, &current, server_time_s, timing, &mut progress)
@@ -372,7 +372,7 @@ impl AwsTarget {
             {
                 FenceStep::Again => {}
                 FenceStep::Passed => {
-                    return Ok(self.proof_after_fence(entry, change, &read, &current));
+                    return Ok(self.determine_outcome_after_fence(entry, change, &read, &current));
                 }
                 // Return `Refused`, because `Unavailable` would make the actuator retry at once and
                 // delay its other actions.
@@ -390,13 +390,13 @@ impl AwsTarget {
 
     /// Decides the outcome after the fence has become effective, when no write of the claim can
     /// land any more.
-    fn proof_after_fence(
+    fn determine_outcome_after_fence(
         &self,
         entry: &EntryId,
         change: ResourceChange,
         read: &AwsResourceState,
         current: &AwsResourceState,
-    ) -> EffectProof {
+    ) -> ActionEffectStatus {
         let (was, is) = (&read.snapshot, &current.snapshot);
         if is.action_id.as_deref() == Some(entry.as_str()) {
             // The executor tags the resource before it sends the change, so the tag alone does not
@@ -405,16 +405,16 @@ impl AwsTarget {
                 && self.resource.keeps_rollout_history()
                 && is.rollout == was.rollout
             {
-                EffectProof::Absence
+                ActionEffectStatus::Absence
             } else {
-                EffectProof::Neither(format!(
+                ActionEffectStatus::Neither(format!(
                     "{} is tagged with this action's id but does not show the action's change",
                     display_name(&self.at)
                 ))
             };
         }
         if (&is.action_id, is.token) != (&was.action_id, was.token) {
-            return EffectProof::Neither(format!(
+            return ActionEffectStatus::Neither(format!(
                 "{} has another action's stamp",
                 display_name(&self.at)
             ));
@@ -425,9 +425,9 @@ impl AwsTarget {
         let as_it_was =
             (is.size, &is.rollout, &is.template) == (was.size, &was.rollout, &was.template);
         if was.action_id.is_some() || as_it_was {
-            EffectProof::Absence
+            ActionEffectStatus::Absence
         } else {
-            EffectProof::Neither(format!(
+            ActionEffectStatus::Neither(format!(
                 "{} was changed by another writer and has no stamp",
                 display_name(&self.at)
             ))

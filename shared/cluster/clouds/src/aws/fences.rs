@@ -57,7 +57,7 @@ impl AwsTarget {
         timing: RequestTiming,
         progress: &mut FenceProgress,
     ) -> PortResult<FenceStep> {
-        if !horizon::clock_agrees(timing.signed_s, server_time_s) {
+        if !horizon::is_clock_skew_acceptable(timing.signed_s, server_time_s) {
             return Err(self.clock_skew_error(timing, server_time_s));
         }
         let state = horizon::fence_state(

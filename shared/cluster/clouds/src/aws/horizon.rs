@@ -63,7 +63,7 @@ pub(super) fn fence_state(
 }
 
 /// Returns true if this machine's clock is within `CLOCK_SKEW_MAX_S` of AWS's.
-pub(super) fn clock_agrees(local_time_s: i64, server_time_s: i64) -> bool {
+pub(super) fn is_clock_skew_acceptable(local_time_s: i64, server_time_s: i64) -> bool {
     local_time_s.abs_diff(server_time_s) <= CLOCK_SKEW_MAX_S.unsigned_abs()
 }
 
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn detects_clock_skew() {
-        assert!(clock_agrees(1000, 1060) && clock_agrees(1060, 1000));
-        assert!(!clock_agrees(1000, 1061) && !clock_agrees(1061, 1000));
+        assert!(is_clock_skew_acceptable(1000, 1060) && is_clock_skew_acceptable(1060, 1000));
+        assert!(!is_clock_skew_acceptable(1000, 1061) && !is_clock_skew_acceptable(1061, 1000));
     }
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 const CREDENTIALS_FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 const INSTANCE_METADATA_URL: &str = "http://169.254.169.254";
 const CONTAINER_CREDENTIALS_URL: &str = "http://169.254.170.2";
-const METADATA_TOKEN_LIFE_S: &str = "21600";
+const METADATA_TOKEN_TTL_S: &str = "21600";
 
 /// A source of credentials with its parameters.
 #[derive(Clone, Debug)]
@@ -199,10 +199,7 @@ impl CredentialsFetcher {
             .request(Method::PUT, &format!("{url}/latest/api/token"));
         let session = self
             .send(
-                request.header(
-                    "x-aws-ec2-metadata-token-ttl-seconds",
-                    METADATA_TOKEN_LIFE_S,
-                ),
+                request.header("x-aws-ec2-metadata-token-ttl-seconds", METADATA_TOKEN_TTL_S),
                 endpoint,
             )
             .await?;
@@ -424,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn one_profile_of_a_file_is_read() {
+    fn reads_only_the_named_profile_from_credentials_file() {
         let text = "[default]\naws_access_key_id = A\naws_secret_access_key = B\n\n# c\n[ops]\naws_access_key_id=C\naws_secret_access_key=D=\naws_session_token=E\n";
         assert_eq!(parse_profile(text, "default").unwrap().id, "A");
         let ops = parse_profile(text, "ops").unwrap();

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tags_are_read_back() {
+    fn picket_tags_round_trip() {
         let tags = [
             action_tags(&"act-1".into(), FencingToken(7)),
             fence_tags(FencingToken(9)),

@@ -17,7 +17,7 @@ use crate::snapshot::ResourceSnapshot;
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::EntryId;
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::ports::{EffectProof, PortError, PortResult, TargetSnapshot};
+use picket_core::ports::{ActionEffectStatus, PortError, PortResult, TargetSnapshot};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
@@ -174,7 +174,7 @@ impl AzureTarget {
     }
 
     fn planned_size(&self, work: &Work, reading: &AzureResourceState) -> PortResult<u32> {
-        match plan::change_for_work(work, &self.at, &self.target, &reading.snapshot)
+        match plan::plan_resource_change(work, &self.at, &self.target, &reading.snapshot)
             .map_err(|why| refusal_error(&self.at, why))?
         {
             ResourceChange::Size(size) => Ok(size),
@@ -287,19 +287,19 @@ impl AzureTarget {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         let reading = self.decode_prepared_state(before)?;
         let size = self.planned_size(work, &reading)?;
         for _ in 0..FENCE_ATTEMPTS_MAX {
             let Some(current) = self.read().await? else {
-                return Ok(EffectProof::Neither(format!(
+                return Ok(ActionEffectStatus::Neither(format!(
                     "{} does not exist any more",
                     display_name(&self.at)
                 )));
             };
             if current.snapshot.action_id.as_deref() == Some(entry.as_str()) {
                 return Ok(if current.failed {
-                    EffectProof::Neither(format!(
+                    ActionEffectStatus::Neither(format!(
                         "the write was accepted, but an operation on {} has since failed",
                         display_name(&self.at)
                     ))
@@ -317,14 +317,16 @@ impl AzureTarget {
                     } else {
                         String::new()
                     };
-                    EffectProof::Effect(self.build_receipt(entry, &reading, size, version, now))
+                    ActionEffectStatus::Effect(
+                        self.build_receipt(entry, &reading, size, version, now),
+                    )
                 });
             }
             if stamp::was_fenced_at_version(&current.tags, &reading.version) {
-                return Ok(EffectProof::Absence); // By an earlier proof or fence.
+                return Ok(ActionEffectStatus::Absence); // By an earlier proof or fence.
             }
             if current.version != reading.version {
-                return Ok(EffectProof::Neither(format!(
+                return Ok(ActionEffectStatus::Neither(format!(
                     "{} was changed since it was read",
                     display_name(&self.at)
                 )));
@@ -333,7 +335,7 @@ impl AzureTarget {
                 .raise_fence(&current, fence_above(token, current.snapshot.token))
                 .await
             {
-                Ok(()) => return Ok(EffectProof::Absence),
+                Ok(()) => return Ok(ActionEffectStatus::Absence),
                 Err(PortError::Conflict { .. }) => {}
                 Err(error) => return Err(error),
             }

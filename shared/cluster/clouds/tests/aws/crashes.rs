@@ -4,7 +4,7 @@
 use crate::fixture::{ACTION_KINDS, ActionKind, Fixture, MockAws};
 use crate::gate::Fault;
 use picket_clouds::CloudExecutor;
-use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _, TargetSnapshot};
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _, TargetSnapshot};
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 
@@ -14,7 +14,7 @@ async fn prove(
     executor: &CloudExecutor,
     fixture: &Fixture<'_>,
     before: &TargetSnapshot,
-) -> Result<EffectProof, PortError> {
+) -> Result<ActionEffectStatus, PortError> {
     executor
         .prove(
             &"act-1".into(),
@@ -54,16 +54,16 @@ async fn crash_at_call(
     }
 }
 
-fn proof_matches_effects(proof: &EffectProof, effects: u64) -> bool {
+fn reported_outcome_matches_change_count(proof: &ActionEffectStatus, effects: u64) -> bool {
     match proof {
-        EffectProof::Effect(_) => effects == 1,
-        EffectProof::Absence => effects == 0,
-        EffectProof::Neither(_) => true,
+        ActionEffectStatus::Effect(_) => effects == 1,
+        ActionEffectStatus::Absence => effects == 0,
+        ActionEffectStatus::Neither(_) => true,
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn proof_is_correct_after_crash_at_any_call() {
+async fn reports_correct_outcome_after_crash_at_any_call() {
     let cloud = MockAws::start().await;
     let mut outcomes = std::collections::BTreeMap::<String, usize>::new();
     for kind in ACTION_KINDS {
@@ -81,7 +81,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 // Before the signatures expire, a new process can confirm that a write landed, but
                 // not that it did not.
                 match prove(&fixture.non_waiting_executor(), &fixture, &before).await {
-                    Ok(EffectProof::Effect(_)) => {
+                    Ok(ActionEffectStatus::Effect(_)) => {
                         assert_eq!(effects, 1, "{kind:?} {fault:?} at {at}")
                     }
                     Err(PortError::Refused { why, .. }) => {
@@ -92,7 +92,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 for _ in 0..2 {
                     let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
                     assert!(
-                        proof_matches_effects(&proof, effects),
+                        reported_outcome_matches_change_count(&proof, effects),
                         "{kind:?} {fault:?} at {at}: {proof:?}, {effects} effects"
                     );
                     let name = format!(
@@ -107,7 +107,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
                     "`prove` must not resize or restart the resource"
                 );
                 // The next action must be possible.
-                let next = fixture.work(picket_core::action::Remediation::Scale {
+                let next = fixture.action_on_target(picket_core::action::Remediation::Scale {
                     replicas: 6,
                     from: 3,
                 });
@@ -144,7 +144,7 @@ async fn proof_is_correct_after_crash_at_any_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn delayed_call_cannot_land_after_proof() {
+async fn delayed_call_cannot_land_after_outcome_is_determined() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {
         for at in 0..CALLS_MAX {
@@ -162,7 +162,7 @@ async fn delayed_call_cannot_land_after_proof() {
             );
             let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
             assert!(
-                !matches!(proof, EffectProof::Effect(_)),
+                !matches!(proof, ActionEffectStatus::Effect(_)),
                 "{kind:?} at {at}: a delayed call must not be reported as landed"
             );
             let state = (fixture.state().await, fixture.changes().await);
@@ -178,7 +178,7 @@ async fn delayed_call_cannot_land_after_proof() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn proof_detects_delayed_call_that_landed() {
+async fn detects_delayed_call_that_landed() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {
         let last = if matches!(kind, ActionKind::EcsScale | ActionKind::EcsRestart) {
@@ -205,14 +205,14 @@ async fn proof_detects_delayed_call_that_landed() {
             .await
             .unwrap();
         assert!(
-            matches!(proof, EffectProof::Effect(_)),
+            matches!(proof, ActionEffectStatus::Effect(_)),
             "{kind:?}: {proof:?}"
         );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn proof_is_correct_after_lost_response_or_server_error() {
+async fn reports_correct_outcome_after_lost_response_or_server_error() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {
         let last = if matches!(kind, ActionKind::EcsScale | ActionKind::EcsRestart) {
@@ -239,11 +239,11 @@ async fn proof_is_correct_after_lost_response_or_server_error() {
             let effects = fixture.changes().await;
             let proof = prove(&executor, &fixture, &before).await.unwrap();
             assert!(
-                proof_matches_effects(&proof, effects),
+                reported_outcome_matches_change_count(&proof, effects),
                 "{kind:?} {fault:?}: {proof:?}"
             );
             assert_eq!(
-                matches!(proof, EffectProof::Effect(_)),
+                matches!(proof, ActionEffectStatus::Effect(_)),
                 effects == 1,
                 "{kind:?} {fault:?}: `prove` must report exactly the writes that landed"
             );

@@ -175,7 +175,7 @@ impl Fixture<'_> {
         self.executor_with(&settings)
     }
 
-    pub fn work(&self, remediation: Remediation) -> Work {
+    pub fn action_on_target(&self, remediation: Remediation) -> Work {
         Work::Do {
             action: Action {
                 service: ServiceId::new("east", "shop", &self.name),
@@ -256,7 +256,7 @@ impl ExecutorFixture for Fixture<'_> {
     }
 
     fn act(&self) -> Work {
-        self.work(match self.kind {
+        self.action_on_target(match self.kind {
             ActionKind::EcsScale | ActionKind::AsgScale => Remediation::Scale {
                 replicas: 5,
                 from: 3,

@@ -3,7 +3,7 @@
 use crate::fixture::{ACTION_KINDS, ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_core::action::Remediation;
-use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
@@ -43,7 +43,7 @@ async fn fence_blocks_stale_actuator() {
                 .fence(&fixture.act(), FencingToken(8))
                 .await
                 .unwrap();
-            let second = fixture.work(Remediation::Scale {
+            let second = fixture.action_on_target(Remediation::Scale {
                 replicas: 7,
                 from: 3,
             });
@@ -122,7 +122,7 @@ async fn undo_requires_unchanged_resource() {
         assert_eq!(fixture.state().await, 6);
         // Even with the same size again, the undo is refused, because another action has replaced
         // the action id tag.
-        let third = fixture.work(Remediation::Scale {
+        let third = fixture.action_on_target(Remediation::Scale {
             replicas: 5,
             from: 6,
         });
@@ -141,7 +141,7 @@ async fn undo_requires_unchanged_resource() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn same_process_proves_refused_write_immediately() {
+async fn sender_knows_immediately_that_refused_write_did_not_land() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {
         let reads = if matches!(kind, ActionKind::EcsScale | ActionKind::EcsRestart) {
@@ -185,7 +185,7 @@ async fn same_process_proves_refused_write_immediately() {
             );
             assert_eq!(
                 prove(executor.clone()).await,
-                Ok(EffectProof::Absence),
+                Ok(ActionEffectStatus::Absence),
                 "{kind:?} at {at}"
             );
             assert_eq!(fixture.changes().await, 0);
@@ -203,11 +203,11 @@ async fn same_process_proves_refused_write_immediately() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn intervening_action_makes_proof_inconclusive() {
+async fn intervening_action_makes_write_outcome_unknown() {
     let cloud = MockAws::start().await;
     let fixture = cloud.fixture(ActionKind::EcsScale).await;
     let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
-    let second = fixture.work(Remediation::Scale {
+    let second = fixture.action_on_target(Remediation::Scale {
         replicas: 7,
         from: 3,
     });
@@ -229,7 +229,7 @@ async fn intervening_action_makes_proof_inconclusive() {
         .await
         .unwrap();
     assert!(
-        matches!(&proof, EffectProof::Neither(why) if why.contains("another act")),
+        matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("another act")),
         "{proof:?}"
     );
 }

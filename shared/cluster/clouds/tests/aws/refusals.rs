@@ -38,7 +38,7 @@ async fn prepare_rejects_impossible_actions() {
         ] {
             let answer = fixture
                 .executor()
-                .prepare(&fixture.work(remediation.clone()))
+                .prepare(&fixture.action_on_target(remediation.clone()))
                 .await;
             assert!(
                 matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(word)),
@@ -76,7 +76,7 @@ async fn prepare_rejects_impossible_actions() {
     }
     let answer = group
         .executor()
-        .prepare(&group.work(Remediation::Scale {
+        .prepare(&group.action_on_target(Remediation::Scale {
             replicas: 11,
             from: 3,
         }))

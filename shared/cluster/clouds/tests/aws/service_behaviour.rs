@@ -3,7 +3,7 @@
 use crate::fixture::{ActionKind, MockAws};
 use crate::gate::Fault;
 use picket_clouds::AwsCredentialsFrom;
-use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 use serde_json::json;
@@ -16,7 +16,7 @@ async fn handles_documented_aws_behaviour() {
     write_refused_by_busy_group_has_no_effect(&cloud).await;
     reloads_credentials_after_key_is_deleted(&cloud).await;
     waits_for_outdated_reads(&cloud).await;
-    sends_no_change_until_stamp_is_visible(&cloud).await;
+    sends_no_change_until_action_tags_are_visible(&cloud).await;
 }
 
 async fn restarts_only_pinned_images(cloud: &MockAws) {
@@ -58,7 +58,7 @@ async fn write_refused_by_busy_group_has_no_effect(cloud: &MockAws) {
     let error = executor.execute(&claim, &before, NOW).await.unwrap_err();
     assert!(matches!(error, PortError::Unavailable { .. }), "{error}");
     let proof = executor.prove(claim.entry(), claim.token(), &act, &before, NOW);
-    assert_eq!(proof.await, Ok(EffectProof::Absence));
+    assert_eq!(proof.await, Ok(ActionEffectStatus::Absence));
 }
 
 async fn reloads_credentials_after_key_is_deleted(cloud: &MockAws) {
@@ -108,7 +108,7 @@ async fn waits_for_outdated_reads(cloud: &MockAws) {
     );
 }
 
-async fn sends_no_change_until_stamp_is_visible(cloud: &MockAws) {
+async fn sends_no_change_until_action_tags_are_visible(cloud: &MockAws) {
     let fixture = cloud.fixture(ActionKind::EcsScale).await;
     let (executor, act) = (fixture.executor_with_short_timeouts(), fixture.act());
     let before = executor.prepare(&act).await.unwrap();

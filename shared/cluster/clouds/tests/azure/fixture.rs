@@ -112,7 +112,7 @@ impl Fixture {
         CloudExecutor::with_clock(&"east".into(), settings, Arc::new(self.clock.clone())).unwrap()
     }
 
-    pub fn work(&self, remediation: Remediation) -> Work {
+    pub fn action_on_target(&self, remediation: Remediation) -> Work {
         Work::Do {
             action: Action {
                 service: ServiceId::new("east", "shop", "cart"),
@@ -150,7 +150,7 @@ impl ExecutorFixture for Fixture {
     }
 
     fn act(&self) -> Work {
-        self.work(Remediation::Scale {
+        self.action_on_target(Remediation::Scale {
             replicas: 5,
             from: 3,
         })

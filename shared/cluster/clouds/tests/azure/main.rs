@@ -12,7 +12,7 @@ use gate::Fault;
 use picket_clouds::{AzureCredentialsFrom, CloudExecutor};
 use picket_core::action::Remediation;
 use picket_core::ports::{
-    EffectProof, PortError, PortResult, RemediationExecutor as _, TargetSnapshot,
+    ActionEffectStatus, PortError, PortResult, RemediationExecutor as _, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
@@ -25,7 +25,7 @@ async fn prove(
     executor: &CloudExecutor,
     fixture: &Fixture,
     before: &TargetSnapshot,
-) -> PortResult<EffectProof> {
+) -> PortResult<ActionEffectStatus> {
     executor
         .prove(
             &"act-1".into(),
@@ -45,7 +45,7 @@ async fn passes_executor_conformance_suite() {
 }
 
 #[tokio::test]
-async fn proof_is_correct_after_crash_at_any_call() {
+async fn reports_correct_outcome_after_crash_at_any_call() {
     for kind in RESOURCE_KINDS {
         for fault in [Fault::Lose, Fault::LoseAnswer, Fault::Hold] {
             let mut crashes = 0;
@@ -73,9 +73,9 @@ async fn proof_is_correct_after_crash_at_any_call() {
                 for _ in 0..2 {
                     let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
                     let expected = if effects == 1 {
-                        matches!(proof, EffectProof::Effect(_))
+                        matches!(proof, ActionEffectStatus::Effect(_))
                     } else {
-                        proof == EffectProof::Absence
+                        proof == ActionEffectStatus::Absence
                     };
                     assert!(
                         expected,
@@ -121,7 +121,7 @@ async fn stale_actuator_gets_conflict() {
             .fence(&fixture.act(), FencingToken(8))
             .await
             .unwrap();
-        let second = fixture.work(Remediation::Scale {
+        let second = fixture.action_on_target(Remediation::Scale {
             replicas: 7,
             from: 3,
         });
@@ -151,7 +151,7 @@ async fn stale_actuator_gets_conflict() {
 }
 
 #[tokio::test]
-async fn earlier_fence_proves_absence() {
+async fn earlier_fence_shows_that_write_did_not_land() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
@@ -162,18 +162,18 @@ async fn earlier_fence_proves_absence() {
             .unwrap();
         assert_eq!(
             prove(&fixture.executor(), &fixture, &before).await.unwrap(),
-            EffectProof::Absence
+            ActionEffectStatus::Absence
         );
         // After a change by another client, it is unknown whether this action's write took effect
         // before that change.
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
         fixture.resize(4);
         let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
-        assert!(matches!(proof, EffectProof::Neither(_)), "{proof:?}");
+        assert!(matches!(proof, ActionEffectStatus::Neither(_)), "{proof:?}");
         fixture.arm.remove(&fixture.path());
         assert!(matches!(
             prove(&fixture.executor(), &fixture, &before).await,
-            Ok(EffectProof::Neither(_))
+            Ok(ActionEffectStatus::Neither(_))
         ));
         fixture
             .executor()
@@ -197,7 +197,7 @@ async fn running_operation_blocks_further_writes() {
             .await
             .expect("`execute` must succeed while the accepted operation is still running");
         let answer = hasty
-            .prepare(&fixture.work(Remediation::Scale {
+            .prepare(&fixture.action_on_target(Remediation::Scale {
                 replicas: 9,
                 from: 5,
             }))
@@ -212,7 +212,7 @@ async fn running_operation_blocks_further_writes() {
             "a fence must fail temporarily while an operation is running: {fence:?}"
         );
         match prove(&hasty, &fixture, &before).await.unwrap() {
-            EffectProof::Effect(proven) => assert_eq!(
+            ActionEffectStatus::Effect(proven) => assert_eq!(
                 (proven.before, proven.after),
                 (receipt.before, receipt.after)
             ),
@@ -222,7 +222,7 @@ async fn running_operation_blocks_further_writes() {
 }
 
 #[tokio::test]
-async fn failed_operation_makes_proof_inconclusive() {
+async fn failed_operation_makes_write_outcome_unknown() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         fixture.arm.set_operation_outcome(2, true);
@@ -237,7 +237,7 @@ async fn failed_operation_makes_proof_inconclusive() {
         );
         let proof = prove(&fixture.executor(), &fixture, &before).await.unwrap();
         assert!(
-            matches!(&proof, EffectProof::Neither(why) if why.contains("failed")),
+            matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("failed")),
             "{proof:?}"
         );
     }
@@ -248,7 +248,10 @@ async fn prepare_rejects_impossible_actions() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let refused = async |remediation: Remediation, word: &str| {
-            let answer = fixture.executor().prepare(&fixture.work(remediation)).await;
+            let answer = fixture
+                .executor()
+                .prepare(&fixture.action_on_target(remediation))
+                .await;
             assert!(
                 matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains(word)),
                 "{answer:?}"
@@ -328,7 +331,7 @@ async fn undo_requires_unchanged_resource() {
 }
 
 #[tokio::test]
-async fn proven_receipt_omits_foreign_version() {
+async fn recovered_receipt_omits_version_written_by_another_client() {
     for kind in RESOURCE_KINDS {
         let fixture = Fixture::new(kind).await;
         let before = fixture.executor().prepare(&fixture.act()).await.unwrap();
@@ -338,7 +341,7 @@ async fn proven_receipt_omits_foreign_version() {
             .await
             .unwrap();
         let proven = async || match prove(&fixture.executor(), &fixture, &before).await.unwrap() {
-            EffectProof::Effect(proven) => proven,
+            ActionEffectStatus::Effect(proven) => proven,
             other => panic!("{other:?}"),
         };
         assert_eq!(

@@ -12,7 +12,7 @@ use picket_core::time::Timestamp;
 use std::collections::VecDeque;
 
 /// Maximum number of prepared actions to track for cleanup. Far fewer actions can be open at once.
-const TRACKED_PREPARATIONS_MAX: usize = 64;
+const TRACKED_PREPARED_ACTIONS_MAX: usize = 64;
 /// Maximum number of cleanup attempts. After that, an operator must clean up.
 const CLEANUP_ATTEMPTS_MAX: u32 = 10;
 /// Pause after a failure, so that an unavailable server does not slow down every step.
@@ -39,7 +39,7 @@ impl CleanupQueue {
         self.untrack(digest);
         self.newly_cancelled.retain(|(known, _)| known != digest);
         self.due.retain(|(known, ..)| known != digest);
-        if self.prepared.len() >= TRACKED_PREPARATIONS_MAX {
+        if self.prepared.len() >= TRACKED_PREPARED_ACTIONS_MAX {
             self.prepared.pop_front();
         }
         self.prepared.push_back((digest.clone(), work.clone()));
@@ -83,7 +83,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 
     /// Removes what `prepare` created for one cancelled action, unless a STOP is waiting for
     /// fences. Failures are retried or logged, and never fail the step.
-    pub(super) async fn clean_up_one_preparation(
+    pub(super) async fn clean_up_one_cancelled_action(
         &mut self,
         status: &CoordinatorStatus,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),

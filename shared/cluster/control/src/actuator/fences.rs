@@ -36,7 +36,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             return Ok(());
         }
         let read_only_namespaces = self.ports.executor.fence_all(stop.fence_token).await?;
-        let works = self.unfenced_work(status).await?;
+        let works = self.actions_that_may_still_land(status).await?;
         for work in &works {
             self.ports.executor.fence(work, stop.fence_token).await?;
         }
@@ -81,7 +81,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
     /// the current ledger and also the journal, which may contain claims that a restored ledger
     /// lacks. All open claims of a restored ledger count: their tokens belong to the new restore
     /// epoch, but nothing has been claimed in that epoch yet.
-    async fn unfenced_work(&self, status: &CoordinatorStatus) -> PortResult<Vec<Work>> {
+    async fn actions_that_may_still_land(
+        &self,
+        status: &CoordinatorStatus,
+    ) -> PortResult<Vec<Work>> {
         let (token, restored) = (status.stop.fence_token, status.restore.is_some());
         let ledger = self.ports.coordinator.entries(0).await?;
         let open = ledger

@@ -7,8 +7,8 @@ use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::ids::EntryId;
 use picket_core::outcome::Report;
 use picket_core::ports::{
-    AuditLog, Coordinator, EffectProof, Journal, JournalEntry, OuterLock, PortError, PortResult,
-    RemediationExecutor,
+    ActionEffectStatus, AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError,
+    PortResult, RemediationExecutor,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
@@ -117,10 +117,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             .find(|j| is_claim_granted(entry, &j.claim))
         {
             Some(journal) if journal.report.is_none() => {
-                self.prove_claim(epoch, journal, clock).await
+                self.determine_claim_outcome(epoch, journal, clock).await
             }
             journal => {
-                self.fence_unprovable_claim(epoch, entry, journal, clock)
+                self.fence_claim_with_unknown_outcome(epoch, entry, journal, clock)
                     .await
             }
         }
@@ -138,7 +138,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
 
     /// Fences the current version of the target when the actuator cannot determine whether a
     /// claim's write landed. An operator must then resolve the action manually.
-    async fn fence_unprovable_claim(
+    async fn fence_claim_with_unknown_outcome(
         &mut self,
         epoch: u64,
         entry: &LedgerEntry,
@@ -180,7 +180,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         self.submit_report(epoch, &entry.id, report).await
     }
 
-    pub(super) async fn prove_pending_claims(
+    pub(super) async fn determine_pending_claim_outcomes(
         &mut self,
         epoch: u64,
         clock: &(dyn Fn() -> Timestamp + Send + Sync),
@@ -189,12 +189,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         for journal in std::mem::take(&mut self.unproven) {
             // If the outcome check of one claim fails, that claim is queued again and does not
             // block the others.
-            first = first.and(self.prove_claim(epoch, journal, clock).await);
+            first = first.and(self.determine_claim_outcome(epoch, journal, clock).await);
         }
         first
     }
 
-    pub(super) async fn prove_claim(
+    pub(super) async fn determine_claim_outcome(
         &mut self,
         epoch: u64,
         mut journal: JournalEntry,
@@ -212,13 +212,13 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             )
             .await;
         journal.report = Some(match proof {
-            Ok(EffectProof::Effect(receipt)) => Report::Applied { receipt },
-            Ok(EffectProof::Absence) => Report::NoEffect {
+            Ok(ActionEffectStatus::Effect(receipt)) => Report::Applied { receipt },
+            Ok(ActionEffectStatus::Absence) => Report::NoEffect {
                 why: "the target was fenced while it was still unchanged, so the write did not \
                       and cannot take effect"
                     .into(),
             },
-            Ok(EffectProof::Neither(why)) => Report::CannotTell {
+            Ok(ActionEffectStatus::Neither(why)) => Report::CannotTell {
                 why,
                 landed: None,
                 fenced: true,

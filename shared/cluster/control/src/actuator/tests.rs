@@ -23,7 +23,7 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::{ObjectRef, Receipt, Report};
 use picket_core::permit::{Permit, PermitBody};
 use picket_core::ports::{
-    AuditLog as _, Coordinator, EffectProof, OuterLock as _, PortError, PortResult,
+    ActionEffectStatus, AuditLog as _, Coordinator, OuterLock as _, PortError, PortResult,
     RemediationExecutor, TargetSnapshot,
 };
 use picket_core::proposal::{Proposal, Work};
@@ -39,7 +39,7 @@ const LOCK_TTL_MS: u64 = 30_000;
 const WRITE_TIMEOUT_MS: i64 = 3000;
 const DAY_MS: i64 = 24 * 3_600_000;
 
-fn sample_work() -> Work {
+fn sample_action() -> Work {
     Work::Do {
         action: Action {
             service: ServiceId::new("east", "shop", "cart"),
@@ -60,8 +60,8 @@ fn permit(entry: &str, namespace: &str) -> Permit {
     let body = PermitBody {
         entry: entry.into(),
         cluster: "east".into(),
-        work: sample_work(),
-        digest: sample_work().digest(),
+        work: sample_action(),
+        digest: sample_action().digest(),
         tokens: BTreeMap::from([(
             Scope::Namespace("east".into(), namespace.to_owned()),
             FencingToken(3),
@@ -86,7 +86,7 @@ fn sample_proposal() -> Proposal {
         confidence: 0.9,
         services_degraded: 1,
         symptoms: Vec::new(),
-        action: sample_work().action().clone(),
+        action: sample_action().action().clone(),
         evidence_echo: Timestamp(0),
         replay: false,
         monthly_saving_usd: None,
@@ -527,9 +527,9 @@ impl RemediationExecutor for FakePorts {
         _: &Work,
         _: &TargetSnapshot,
         _: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         self.record_call("prove");
-        Ok(EffectProof::Absence)
+        Ok(ActionEffectStatus::Absence)
     }
 
     async fn fence(&self, _: &Work, token: FencingToken) -> PortResult<()> {

@@ -38,7 +38,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             // landed [M2].
             Err(error) => {
                 tracing::warn!(entry = %journal.entry(), %error, "the write failed");
-                self.prove_claim(epoch, journal, clock).await
+                self.determine_claim_outcome(epoch, journal, clock).await
             }
         }
     }

@@ -35,7 +35,7 @@ pub struct WatchedAction {
 }
 
 /// Samples within this time after a write are ignored, because pods are still being replaced.
-const IGNORE_AFTER_WRITE_MS: i64 = 15_000;
+const IGNORE_SAMPLES_AFTER_WRITE_MS: i64 = 15_000;
 /// The approximate minimum time between two samples. It bounds the number of samples in a window.
 const SAMPLE_INTERVAL_MS_MIN: i64 = 5_000;
 /// The test for harm chooses its threshold as if the window had at least this many samples (ten
@@ -43,9 +43,9 @@ const SAMPLE_INTERVAL_MS_MIN: i64 = 5_000;
 const HARM_TEST_SAMPLES_MIN: f64 = 120.0;
 /// The probability that a sample seems worse: by chance without a change, and after a real
 /// deterioration.
-const HARM_PROBABILITIES: (f64, f64) = (0.02, 0.6);
+const WORSE_SAMPLE_PROBABILITIES: (f64, f64) = (0.02, 0.6);
 /// The probability that a sample seems healthy: without a recovery, and after one.
-const HEALTHY_PROBABILITIES: (f64, f64) = (0.3, 0.95);
+const HEALTHY_SAMPLE_PROBABILITIES: (f64, f64) = (0.3, 0.95);
 /// The maximum probability that a harmless action is graded as harmful.
 const FALSE_ALARM_RATE: f64 = 0.05;
 /// The CUSUM threshold at which a service counts as recovered; three healthy samples in a row reach
@@ -86,8 +86,8 @@ impl WatchedAction {
             RECOVERY_TEST_THRESHOLD
         };
         let healthy = CusumTest {
-            p_null: HEALTHY_PROBABILITIES.0,
-            p_alternative: HEALTHY_PROBABILITIES.1,
+            p_null: HEALTHY_SAMPLE_PROBABILITIES.0,
+            p_alternative: HEALTHY_SAMPLE_PROBABILITIES.1,
             bound,
         };
         let is_healthy =
@@ -150,14 +150,14 @@ impl WatchedAction {
         let settled = self
             .after
             .iter()
-            .filter(|l| l.target.at.since_ms(self.applied_at) >= IGNORE_AFTER_WRITE_MS);
+            .filter(|l| l.target.at.since_ms(self.applied_at) >= IGNORE_SAMPLES_AFTER_WRITE_MS);
         let mut last = None;
         let is_new = |(_, verdict): &(&HealthSample, SampleVerdict)| {
             let Some((reported, every_ms)) = verdict.report else {
                 return true;
             };
-            let is_after =
-                reported.since_ms(self.applied_at) >= IGNORE_AFTER_WRITE_MS.max(2 * every_ms);
+            let is_after = reported.since_ms(self.applied_at)
+                >= IGNORE_SAMPLES_AFTER_WRITE_MS.max(2 * every_ms);
             let is_next = is_after
                 && last.is_none_or(|last| reported.since_ms(last) >= (every_ms * 4 / 5).max(1));
             if is_next {
@@ -195,8 +195,8 @@ impl WatchedAction {
         let harm = CusumTest::with_false_alarm_rate(
             ((window_ms / SAMPLE_INTERVAL_MS_MIN) as f64).max(HARM_TEST_SAMPLES_MIN),
             FALSE_ALARM_RATE,
-            HARM_PROBABILITIES.0,
-            HARM_PROBABILITIES.1,
+            WORSE_SAMPLE_PROBABILITIES.0,
+            WORSE_SAMPLE_PROBABILITIES.1,
         );
         // The newest sample must show harm, because harm that has ended needs no undo.
         let Some(SampleVerdict {

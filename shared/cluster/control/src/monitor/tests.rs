@@ -22,7 +22,7 @@ fn sample_of_target(target: ServiceHealth) -> HealthSample {
     }
 }
 
-fn rollback_watch(after: Vec<HealthSample>) -> WatchedAction {
+fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
     WatchedAction {
         kind: RemediationKind::Rollback,
         undo: false,
@@ -46,7 +46,7 @@ fn grade_of(watch: &WatchedAction, now_s: i64) -> Option<&'static str> {
 
 fn grade_rollback(after: Vec<ServiceHealth>, now_s: i64) -> Option<&'static str> {
     grade_of(
-        &rollback_watch(after.into_iter().map(sample_of_target).collect()),
+        &watched_rollback(after.into_iter().map(sample_of_target).collect()),
         now_s,
     )
 }
@@ -58,7 +58,7 @@ fn larger_volume_is_watched_until_its_forecast_has_enough_points() {
         let expansion = WatchedAction {
             kind: RemediationKind::ExpandVolume,
             symptoms: vec![Symptom::DiskFilling],
-            ..rollback_watch((15..=now_s).step_by(5).map(sample).collect())
+            ..watched_rollback((15..=now_s).step_by(5).map(sample).collect())
         };
         grade_of(&expansion, now_s)
     };
@@ -117,7 +117,7 @@ fn newly_unready_pods_mean_regression() {
                 ..sample_of_target(health(i * 5, 0.1, 0.0, &[]))
             })
             .collect();
-        let mut watch = rollback_watch(samples);
+        let mut watch = watched_rollback(samples);
         watch.before.lacks_pods = before;
         grade_of(&watch, now_s)
     };
@@ -148,7 +148,7 @@ fn detects_harm_of_cost_saving_action_after_good_grade() {
     let late = |symptom: Symptom, samples: Vec<ServiceHealth>| {
         let act = WatchedAction {
             symptoms: vec![symptom],
-            ..rollback_watch(samples.into_iter().map(sample_of_target).collect())
+            ..watched_rollback(samples.into_iter().map(sample_of_target).collect())
         };
         act.detect_late_harm(60_000).map(|o| o.as_str())
     };
@@ -221,7 +221,7 @@ fn unchanged_health_means_no_effect() {
 
 #[test]
 fn a_quarantined_workload_is_not_graded_by_its_traffic() {
-    let mut watch = rollback_watch(
+    let mut watch = watched_rollback(
         (3..6)
             .map(|i| sample_of_target(health(i * 5, 9.0, 1.0, &[Symptom::ErrorRateHigh])))
             .collect(),
@@ -251,7 +251,7 @@ fn cluster_wide_harm_is_not_blamed_on_action() {
         (3.0, 4, None),
         (3.0, 2, Some("regressed")),
     ] {
-        let mut watch = rollback_watch(
+        let mut watch = watched_rollback(
             (3..8)
                 .map(|i| with_peers(worse(i * 5), peers_p95_s, count))
                 .collect(),
@@ -263,7 +263,7 @@ fn cluster_wide_harm_is_not_blamed_on_action() {
             "{count} peers at {peers_p95_s} s"
         );
     }
-    let mut watch = rollback_watch((3..12).map(|i| with_peers(worse(i * 5), 3.0, 4)).collect());
+    let mut watch = watched_rollback((3..12).map(|i| with_peers(worse(i * 5), 3.0, 4)).collect());
     watch.before = with_peers(watch.before, 0.1, 4);
     assert_eq!(
         grade_of(&watch, 60),
@@ -287,7 +287,7 @@ fn harm_to_healthy_caller_means_regression() {
             .map(|i| caller(target_well(i * 5), error_ratio))
             .collect::<Vec<_>>()
     };
-    let mut watch = rollback_watch(after(0.3));
+    let mut watch = watched_rollback(after(0.3));
     watch.before = caller(watch.before, 0.0);
     let graded = watch.grade(Timestamp(25_000), 60_000);
     assert!(
@@ -308,7 +308,7 @@ fn cost_saving_action_is_watched_longer() {
     let saving = |samples: i64| WatchedAction {
         symptoms: vec![Symptom::OverRequested],
         before: good(0),
-        ..rollback_watch((3..3 + samples).map(good).collect())
+        ..watched_rollback((3..3 + samples).map(good).collect())
     };
     assert_eq!(grade_of(&saving(5), 40), None);
     assert_eq!(grade_of(&saving(6), 45), Some("recovered"));
@@ -341,7 +341,7 @@ fn time_and_result_of_grading(
             error_ratio: Some(0.2),
             ..sample(0).target
         }),
-        ..rollback_watch(Vec::new())
+        ..watched_rollback(Vec::new())
     };
     for at_s in (5..=600).step_by(5) {
         watch.after.push(sample(at_s));
@@ -388,7 +388,7 @@ fn missing_reports_are_inconclusive() {
             ..health(at_s, 0.1, 0.0, &[])
         })
     };
-    let mut watch = rollback_watch((1..13).map(|i| silent(i * 5)).collect());
+    let mut watch = watched_rollback((1..13).map(|i| silent(i * 5)).collect());
     watch.before = sample_of_target(ServiceHealth {
         reported: Some((Timestamp(-5_000), 5_000)),
         ..watch.before.target
@@ -410,7 +410,7 @@ fn missing_reports_are_inconclusive() {
 fn pod_that_crashed_before_a_rollback_is_no_regression() {
     let unavailable =
         |i: i64| sample_of_target(health(i * 5, 0.1, 0.0, &[Symptom::ReplicasUnavailable]));
-    let mut watch = rollback_watch((3..=12).map(unavailable).collect());
+    let mut watch = watched_rollback((3..=12).map(unavailable).collect());
     assert_eq!(grade_of(&watch, 60), Some("regressed"));
     watch.symptoms = vec![Symptom::CrashLoop];
     watch.before.lacks_pods = Some(true);

@@ -22,7 +22,11 @@ const SERVICES_PER_COMMAND_MAX: usize = 500;
 const DIRECT_READ_AFTER_ACTION_MS: i64 = 60_000;
 
 impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
-    pub(super) async fn post_facts(&mut self, epoch: u64, now: Timestamp) -> PortResult<()> {
+    pub(super) async fn report_cluster_state(
+        &mut self,
+        epoch: u64,
+        now: Timestamp,
+    ) -> PortResult<()> {
         // Read the coordinator's time before reading the cluster, so that the reported state is
         // never older than its timestamp says [M9].
         let echo = self.coordinator.now(self.revision).await?;
@@ -53,7 +57,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let mut services = BTreeMap::new();
         for (id, facts, sizes) in read {
             self.graph.observe_service(&id);
-            self.foreign_changes.record_readings(&id, &sizes, echo);
+            self.foreign_changes
+                .match_manual_changes_to_proposals(&id, &sizes, echo);
             services.insert(id.clone(), self.add_graph_and_telemetry(&id, facts));
             readings.insert(id, sizes);
         }
@@ -66,7 +71,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             graph_version: self.graph.version(),
             services,
         };
-        self.post_changed_facts(&facts).await?;
+        self.report_cluster_state_changes(&facts).await?;
         self.published.load_from_bus(&self.bus, &facts).await?;
         let read_at = now.plus_ms(-self.reader.staleness_ms());
         self.revision_health.record_healthy_revisions(
@@ -91,7 +96,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     /// Sends the coordinator the changes since the last accepted report, or the full cluster state
     /// if it does not support incremental updates.
-    async fn post_changed_facts(&mut self, facts: &ClusterFacts) -> PortResult<()> {
+    async fn report_cluster_state_changes(&mut self, facts: &ClusterFacts) -> PortResult<()> {
         let (mut known, mut is_complete) = match self
             .posted
             .take()
@@ -102,7 +107,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 // The first command of a large cluster contains only some of the services. Its old
                 // timestamp prevents actions until the rest has followed.
                 let first = self.next_facts_page(facts.clone(), Timestamp::default());
-                self.post_all_facts(&first).await?;
+                self.report_full_cluster_state(&first).await?;
                 let is_complete = first.services.len() == facts.services.len();
                 (first, is_complete)
             }
@@ -127,7 +132,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                         ..facts.clone()
                     };
                     is_complete = true;
-                    self.post_all_facts(&known).await?;
+                    self.report_full_cluster_state(&known).await?;
                 }
                 Ok(_) => known.apply_changes(page, &gone),
                 Err(error) => return Err(error),
@@ -137,7 +142,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Ok(())
     }
 
-    async fn post_all_facts(&mut self, facts: &ClusterFacts) -> PortResult<()> {
+    async fn report_full_cluster_state(&mut self, facts: &ClusterFacts) -> PortResult<()> {
         match self
             .submit_facts(
                 "",

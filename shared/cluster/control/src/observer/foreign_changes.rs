@@ -49,7 +49,12 @@ impl ExternalChangeTracker {
     /// Detects manual changes by comparing a service's settings with those of the previous read,
     /// and records whether each change agrees with a tracked proposal. `echo` is the coordinator
     /// time at which the read began.
-    pub fn record_readings(&mut self, service: &ServiceId, readings: &Readings, echo: Timestamp) {
+    pub fn match_manual_changes_to_proposals(
+        &mut self,
+        service: &ServiceId,
+        readings: &Readings,
+        echo: Timestamp,
+    ) {
         let before = self.read.insert(service.clone(), (echo, readings.clone()));
         let Some((before_at, before)) = before else {
             return;

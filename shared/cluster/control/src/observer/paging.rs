@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 
 /// The unresolved on-call pages of a cluster.
 #[derive(Debug, Default)]
-pub(super) struct OpenPages {
+pub(super) struct OpenOnCallPages {
     open: BTreeMap<ServiceId, ProblemPage>,
     has_read: bool,
 }
 
-impl OpenPages {
+impl OpenOnCallPages {
     /// Publishes the on-call pages in `due` unless their workload already has one, and resolves the
     /// pages of workloads that no longer have a problem.
     pub async fn update<B: Bus>(

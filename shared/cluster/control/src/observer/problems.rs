@@ -2,7 +2,7 @@
 //! agent's incident names the cause.
 
 use super::first_scan::FirstScan;
-use super::paging::OpenPages;
+use super::paging::OpenOnCallPages;
 use super::to_json_bytes;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
@@ -28,7 +28,7 @@ const INCIDENTS_MAX: usize = 500;
 const DEFAULT_TIER: u8 = 2;
 /// The observer pages immediately for incidents of this severity or worse. Severity 1 is the most
 /// severe.
-const SEVERITY_PAGED_MAX: u8 = 2;
+const PAGING_SEVERITY_THRESHOLD: u8 = 2;
 /// The anomaly score given to problems that the cluster's API reports directly.
 const API_ANOMALY_SCORE: f64 = 10.0;
 
@@ -46,7 +46,7 @@ pub(super) struct ProblemIncidents {
     /// The opening time of the oldest incident from the cluster's API on the bus.
     oldest: Option<Timestamp>,
     first_scan: FirstScan,
-    paging: OpenPages,
+    paging: OpenOnCallPages,
     revision: u64,
 }
 
@@ -168,7 +168,8 @@ impl ProblemIncidents {
             .get(workload)
             .filter(|record| record.needs_person_since.is_some())
             .map(|record| &record.incident);
-        let is_severe = |incident: &&Incident| incident.severity.number() <= SEVERITY_PAGED_MAX;
+        let is_severe =
+            |incident: &&Incident| incident.severity.number() <= PAGING_SEVERITY_THRESHOLD;
         let agents = self
             .escalated
             .values()

@@ -154,7 +154,7 @@ fn resource_name(resource: &Value) -> String {
 
 /// Returns Argo CD's last operation if it was a self-heal, which is the only automatic sync that is
 /// limited to some resources.
-fn last_revert(application: &Value) -> Option<SelfHealOperation> {
+fn last_self_heal(application: &Value) -> Option<SelfHealOperation> {
     let state = application.pointer("/status/operationState")?;
     let is_self_heal = state["operation"]["initiatedBy"]["automated"] == true
         && !array_at(state, "/operation/sync/resources").is_empty();
@@ -217,6 +217,6 @@ fn parse_delivery(application: &Value) -> DeliveryStatus {
             .map(resource_name)
             .collect(),
         self_heals: heals && has_auto_sync(application),
-        last_revert: last_revert(application),
+        last_revert: last_self_heal(application),
     }
 }

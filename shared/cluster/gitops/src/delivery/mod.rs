@@ -10,7 +10,7 @@ pub use argocd::ArgoCdClient;
 pub use flux::FluxClient;
 use self_heal::SelfHealDetector;
 pub(crate) use tracking_label::{label_matches_application, tracking_label};
-pub use watch::DeliveryWatch;
+pub use watch::SyncStatusPoller;
 
 use crate::settings::{ControllerKind, ControllerSettings};
 use picket_core::ports::PortResult;

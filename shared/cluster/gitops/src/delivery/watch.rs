@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 /// Polls Argo CD or Flux for the sync status of one cluster's branches.
 #[derive(Debug)]
-pub struct DeliveryWatch {
+pub struct SyncStatusPoller {
     watched: Vec<WatchedBranch>,
 }
 
@@ -19,7 +19,7 @@ struct WatchedBranch {
     reported: BTreeSet<String>,
 }
 
-impl DeliveryWatch {
+impl SyncStatusPoller {
     /// Creates a watch from the names of branches and their controllers.
     pub(crate) fn new(deliveries: impl Iterator<Item = (String, ControllerClient)>) -> Self {
         let watched = |(branch, controller)| WatchedBranch {

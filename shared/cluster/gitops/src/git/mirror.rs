@@ -7,7 +7,7 @@ use tokio::sync::{Mutex, MutexGuard};
 /// The local reference to the branch's head.
 const LOCAL_HEAD_REF: &str = "refs/picket/head";
 /// Prefix of the local references to the branches of Picket's pull requests.
-const LOCAL_REQUEST_REF_PREFIX: &str = "refs/picket/requests/";
+const LOCAL_PULL_REQUEST_REF_PREFIX: &str = "refs/picket/requests/";
 /// Lock files that remain if git is killed. It is safe to delete them, because no other
 /// process uses the directory.
 const GIT_LOCK_FILES: [&str; 4] = [
@@ -69,7 +69,7 @@ impl BranchMirror {
     pub(crate) async fn fetch(&self, requests: &str) -> PortResult<String> {
         self.ensure_initialized().await?;
         let branch = format!("+{}:{LOCAL_HEAD_REF}", self.remote_ref());
-        let all_requests = format!("+refs/heads/{requests}*:{LOCAL_REQUEST_REF_PREFIX}*");
+        let all_requests = format!("+refs/heads/{requests}*:{LOCAL_PULL_REQUEST_REF_PREFIX}*");
         let mut args = vec![
             "fetch",
             "--quiet",
@@ -96,8 +96,8 @@ impl BranchMirror {
 
     /// Returns the head of a pull request's branch as of the last fetch. `name` excludes the common
     /// prefix.
-    pub(crate) async fn request_branch_head(&self, name: &str) -> PortResult<Option<String>> {
-        self.resolve_ref(&format!("{LOCAL_REQUEST_REF_PREFIX}{name}"))
+    pub(crate) async fn pull_request_branch_head(&self, name: &str) -> PortResult<Option<String>> {
+        self.resolve_ref(&format!("{LOCAL_PULL_REQUEST_REF_PREFIX}{name}"))
             .await
     }
 

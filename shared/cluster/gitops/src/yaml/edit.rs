@@ -41,7 +41,10 @@ pub(crate) fn set_field(
 
 /// Follows `steps` from the root as far as the nodes exist. Returns the visited nodes and the
 /// number of steps taken.
-fn existing_path<'a>(root: &'a Node, steps: &[String]) -> EditResult<(Vec<&'a Node>, usize)> {
+fn existing_nodes_on_path<'a>(
+    root: &'a Node,
+    steps: &[String],
+) -> EditResult<(Vec<&'a Node>, usize)> {
     let mut path = vec![root];
     for (taken, step) in steps.iter().enumerate() {
         let at = path[path.len() - 1];
@@ -74,7 +77,7 @@ fn replacement_to_set(
     steps: &[String],
     value: &Value,
 ) -> EditResult<Replacement> {
-    let (path, taken) = existing_path(root, steps)?;
+    let (path, taken) = existing_nodes_on_path(root, steps)?;
     let at = path[path.len() - 1];
     if taken < steps.len() {
         return replacement_to_insert(source, at, &steps[taken..], value);
@@ -163,7 +166,7 @@ fn replacement_to_insert(
 }
 
 fn replacement_to_remove(source: &str, root: &Node, steps: &[String]) -> EditResult<Replacement> {
-    let (path, taken) = existing_path(root, steps)?;
+    let (path, taken) = existing_nodes_on_path(root, steps)?;
     if taken < steps.len() {
         return Err("it does not exist".to_owned());
     }

@@ -1,7 +1,8 @@
 //! Tests how actions change files, and which changes are refused.
 
 use crate::repository::{
-    CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, cart_work, scale_work, work_for_service,
+    CART_MANIFEST_PATH, NOW, TestRepository, action_on_service, cart_action, cart_manifest,
+    scale_action,
 };
 use picket_core::action::Remediation;
 use picket_core::outcome::Receipt;
@@ -23,7 +24,7 @@ async fn prepare_and_execute(
         .unwrap()
 }
 
-pub fn undo_work(work: &Work, receipt: &Receipt) -> Work {
+pub fn undo_of_action(work: &Work, receipt: &Receipt) -> Work {
     Work::Undo {
         action: work.action().clone(),
         receipt: receipt.clone(),
@@ -41,7 +42,7 @@ async fn refusal_reason(repository: &TestRepository, work: &Work) -> String {
 async fn commit_has_trailers_and_changes_one_line() {
     let repository = TestRepository::new();
     let head = repository.head();
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_work(5)).await;
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_action(5)).await;
     assert_eq!(
         repository.read_file(CART_MANIFEST_PATH).unwrap(),
         cart_manifest(2, 5),
@@ -82,7 +83,7 @@ async fn commit_has_trailers_and_changes_one_line() {
     assert_eq!(
         repository
             .executor()
-            .prepare(&cart_work(Remediation::RolloutRestart))
+            .prepare(&cart_action(Remediation::RolloutRestart))
             .await
             .unwrap()
             .token
@@ -93,13 +94,13 @@ async fn commit_has_trailers_and_changes_one_line() {
 
 #[tokio::test]
 async fn undo_restores_bytes_and_keeps_other_changes() {
-    let limit = cart_work(Remediation::SetMemoryLimit {
+    let limit = cart_action(Remediation::SetMemoryLimit {
         container: "proxy".into(),
         limit_bytes: 1 << 30,
     });
     let repository = TestRepository::new();
     let receipt = prepare_and_execute(&repository, "act-1", 7, &limit).await;
-    prepare_and_execute(&repository, "act-2", 8, &undo_work(&limit, &receipt)).await;
+    prepare_and_execute(&repository, "act-2", 8, &undo_of_action(&limit, &receipt)).await;
     assert_eq!(
         repository.read_file(CART_MANIFEST_PATH).unwrap(),
         cart_manifest(2, 3)
@@ -116,7 +117,7 @@ async fn undo_restores_bytes_and_keeps_other_changes() {
         .unwrap()
         .replace("replicas: 3", "replicas: 4");
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &theirs)]);
-    prepare_and_execute(&repository, "act-2", 8, &undo_work(&limit, &receipt)).await;
+    prepare_and_execute(&repository, "act-2", 8, &undo_of_action(&limit, &receipt)).await;
     assert_eq!(
         repository.read_file(CART_MANIFEST_PATH).unwrap(),
         cart_manifest(2, 4)
@@ -127,7 +128,7 @@ async fn undo_restores_bytes_and_keeps_other_changes() {
 async fn undo_of_rollback_keeps_other_changes() {
     let (repository, rollback) = (
         TestRepository::new(),
-        cart_work(Remediation::Rollback { to_revision: 1 }),
+        cart_action(Remediation::Rollback { to_revision: 1 }),
     );
     let receipt = prepare_and_execute(&repository, "act-1", 7, &rollback).await;
     assert_eq!(
@@ -135,7 +136,13 @@ async fn undo_of_rollback_keeps_other_changes() {
         cart_manifest(1, 3)
     );
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(1, 4))]);
-    prepare_and_execute(&repository, "act-2", 8, &undo_work(&rollback, &receipt)).await;
+    prepare_and_execute(
+        &repository,
+        "act-2",
+        8,
+        &undo_of_action(&rollback, &receipt),
+    )
+    .await;
     assert_eq!(
         repository.read_file(CART_MANIFEST_PATH).unwrap(),
         cart_manifest(2, 4)
@@ -145,11 +152,11 @@ async fn undo_of_rollback_keeps_other_changes() {
 #[tokio::test]
 async fn undo_requires_latest_action_commit() {
     let repository = TestRepository::new();
-    let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_work(5)).await;
-    prepare_and_execute(&repository, "act-2", 8, &scale_work(7)).await;
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_action(5)).await;
+    prepare_and_execute(&repository, "act-2", 8, &scale_action(7)).await;
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(2, 5))]);
     assert!(
-        refusal_reason(&repository, &undo_work(&scale_work(5), &receipt))
+        refusal_reason(&repository, &undo_of_action(&scale_action(5), &receipt))
             .await
             .contains("another act")
     );
@@ -158,14 +165,14 @@ async fn undo_requires_latest_action_commit() {
         .after
         .insert("/commit/Picket-Action-Id".into(), "act-9".into());
     assert!(
-        refusal_reason(&repository, &undo_work(&scale_work(5), &strange))
+        refusal_reason(&repository, &undo_of_action(&scale_action(5), &strange))
             .await
             .contains("stamp")
     );
     strange = receipt;
     strange.resource_version_after = "0".repeat(40);
     assert!(
-        refusal_reason(&repository, &undo_work(&scale_work(5), &strange))
+        refusal_reason(&repository, &undo_of_action(&scale_action(5), &strange))
             .await
             .contains("not on the branch")
     );
@@ -181,7 +188,13 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
         "select by an expression",
         &[(CART_MANIFEST_PATH, &manifest)],
     );
-    prepare_and_execute(&repository, "act-1", 7, &cart_work(Remediation::Quarantine)).await;
+    prepare_and_execute(
+        &repository,
+        "act-1",
+        7,
+        &cart_action(Remediation::Quarantine),
+    )
+    .await;
     let policy = repository
         .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
         .unwrap();
@@ -194,7 +207,7 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
 
 #[tokio::test]
 async fn quarantine_is_added_to_kustomization() {
-    let (repository, quarantine) = (TestRepository::new(), cart_work(Remediation::Quarantine));
+    let (repository, quarantine) = (TestRepository::new(), cart_action(Remediation::Quarantine));
     let receipt = prepare_and_execute(&repository, "act-1", 7, &quarantine).await;
     let policy = repository
         .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
@@ -212,7 +225,13 @@ async fn quarantine_is_added_to_kustomization() {
         repository.read_file(kustomization).unwrap(),
         "# what is delivered\nresources:\n- cart.yaml\n- volume.yaml\n- picket-quarantine-cart.yaml\n"
     );
-    prepare_and_execute(&repository, "act-2", 8, &undo_work(&quarantine, &receipt)).await;
+    prepare_and_execute(
+        &repository,
+        "act-2",
+        8,
+        &undo_of_action(&quarantine, &receipt),
+    )
+    .await;
     assert!(
         repository
             .read_file("clusters/east/shop/picket-quarantine-cart.yaml")
@@ -249,80 +268,80 @@ async fn rejects_unsupported_changes_with_reason() {
             "no manifest below",
             folder("x.yaml"),
             String::new(),
-            work_for_service("pay", Remediation::RolloutRestart),
+            action_on_service("pay", Remediation::RolloutRestart),
         ),
         (
             "2 manifests define it",
             folder("twin.yaml"),
             cart_manifest(2, 3),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "sets the replicas",
             folder("over/kustomization.yaml"),
             "resources: [../x]\nreplicas: [{name: cart, count: 3}]\n".into(),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "patches cart",
             folder("over/kustomization.yaml"),
             "patches:\n- path: p.yaml\n  target: {kind: Deployment, name: cart}\n".into(),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "patches cart",
             folder("over/kustomization.yaml"),
             "patches:\n- patch: x\n  target: {labelSelector: a=b}\n".into(),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "changes names",
             folder("over/kustomization.yaml"),
             "namePrefix: x-\n".into(),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "sets images",
             folder("over/kustomization.yaml"),
             "images: [{name: a, newTag: b}]\n".into(),
-            cart_work(Remediation::Rollback { to_revision: 1 }),
+            cart_action(Remediation::Rollback { to_revision: 1 }),
         ),
         (
             "namespace other",
             folder("kustomization.yaml"),
             "namespace: other\nresources: [cart.yaml]\n".into(),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "does not change a DaemonSet",
             CART_MANIFEST_PATH.into(),
             cart_manifest(2, 3).replace("Deployment", "DaemonSet"),
-            work_for_service("DaemonSet/cart", Remediation::Quarantine),
+            action_on_service("DaemonSet/cart", Remediation::Quarantine),
         ),
         (
             "Helm chart",
             folder("Chart.yaml"),
             "name: shop\n".into(),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "cannot be read",
             folder("templates/cart.yaml"),
             "kind: Deployment\nmetadata: {name: cart}\nspec:\n  x: {{ .Values.x }}\n  {{- y }}\n"
                 .into(),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "its replicas are",
             CART_MANIFEST_PATH.into(),
             cart_manifest(2, 3).replace("replicas: 3", "replicas: \"{{ .Values.n }}\""),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "anchor",
             CART_MANIFEST_PATH.into(),
             cart_manifest(2, 3).replace("replicas: 3", "replicas: &n 3"),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "picket.dev/managed",
@@ -331,13 +350,13 @@ async fn rejects_unsupported_changes_with_reason() {
                 "  namespace: shop",
                 "  namespace: shop\n  labels: {picket.dev/managed: \"false\"}",
             ),
-            scale_work(5),
+            scale_action(5),
         ),
         (
             "already in the desired state",
             folder("x.yaml"),
             String::new(),
-            cart_work(Remediation::SetMemoryLimit {
+            cart_action(Remediation::SetMemoryLimit {
                 container: "cart".into(),
                 limit_bytes: 512 << 20,
             }),
@@ -346,7 +365,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "has 3 replicas, but had 2",
             folder("x.yaml"),
             String::new(),
-            cart_work(Remediation::Scale {
+            cart_action(Remediation::Scale {
                 replicas: 3,
                 from: 2,
             }),
@@ -355,7 +374,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "no container",
             folder("x.yaml"),
             String::new(),
-            cart_work(Remediation::SetMemoryLimit {
+            cart_action(Remediation::SetMemoryLimit {
                 container: "nobody".into(),
                 limit_bytes: 1 << 30,
             }),
@@ -364,7 +383,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "already requests \"10Gi\"",
             folder("x.yaml"),
             String::new(),
-            cart_work(Remediation::ExpandVolume {
+            cart_action(Remediation::ExpandVolume {
                 claim: "data-cart".into(),
                 size_bytes: 5 << 30,
             }),
@@ -373,7 +392,7 @@ async fn rejects_unsupported_changes_with_reason() {
             "only through the cluster's API",
             folder("x.yaml"),
             String::new(),
-            cart_work(Remediation::RenewCertificate {
+            cart_action(Remediation::RenewCertificate {
                 secret: "cart-tls".into(),
             }),
         ),
@@ -382,13 +401,13 @@ async fn rejects_unsupported_changes_with_reason() {
             folder("picket-quarantine-cart.yaml"),
             "kind: NetworkPolicy\nmetadata: {name: picket-quarantine-cart}\nspec: {podSelector: {}}\n"
                 .into(),
-            cart_work(Remediation::Quarantine),
+            cart_action(Remediation::Quarantine),
         ),
         (
             "not a valid Kubernetes name",
             folder("x.yaml"),
             String::new(),
-            work_for_service("--all\ncart", Remediation::RolloutRestart),
+            action_on_service("--all\ncart", Remediation::RolloutRestart),
         ),
     ];
     for (words, path, text, work) in cases {
@@ -413,7 +432,7 @@ async fn rollback_requires_earlier_version_of_manifest() {
     );
     let why = refusal_reason(
         &repository,
-        &work_for_service("pay", Remediation::Rollback { to_revision: 1 }),
+        &action_on_service("pay", Remediation::Rollback { to_revision: 1 }),
     )
     .await;
     assert!(why.contains("no other pod template"), "{why}");
@@ -421,12 +440,12 @@ async fn rollback_requires_earlier_version_of_manifest() {
         &repository,
         "act-1",
         7,
-        &cart_work(Remediation::Rollback { to_revision: 1 }),
+        &cart_action(Remediation::Rollback { to_revision: 1 }),
     )
     .await;
     let why = refusal_reason(
         &repository,
-        &cart_work(Remediation::Rollback { to_revision: 1 }),
+        &cart_action(Remediation::Rollback { to_revision: 1 }),
     )
     .await;
     assert!(
@@ -454,7 +473,7 @@ async fn a_namespace_without_an_entry_is_not_touched() {
         !repository.executor().covers_service(&service)
             && repository
                 .executor()
-                .covers_service(&scale_work(5).action().service)
+                .covers_service(&scale_action(5).action().service)
     );
 }
 
@@ -462,9 +481,9 @@ async fn a_namespace_without_an_entry_is_not_touched() {
 async fn rollback_skips_restart_commits() {
     let (repository, restart) = (
         TestRepository::new(),
-        cart_work(Remediation::RolloutRestart),
+        cart_action(Remediation::RolloutRestart),
     );
-    let rollback = cart_work(Remediation::Rollback { to_revision: 1 });
+    let rollback = cart_action(Remediation::Rollback { to_revision: 1 });
     prepare_and_execute(&repository, "act-1", 7, &restart).await;
     prepare_and_execute(&repository, "act-2", 8, &rollback).await;
     assert_eq!(
@@ -490,7 +509,7 @@ async fn changes_a_native_sidecar() {
         )
     };
     repository.commit("mesh", &[(CART_MANIFEST_PATH, &with_sidecar("64Mi"))]);
-    let limit = cart_work(Remediation::SetMemoryLimit {
+    let limit = cart_action(Remediation::SetMemoryLimit {
         container: "mesh".into(),
         limit_bytes: 96 << 20,
     });

@@ -1,7 +1,7 @@
 //! Tests checks that appear late, tokens that cannot read checks, and rate limits.
 
 use crate::forges::MockForge;
-use crate::repository::{NOW, scale_work};
+use crate::repository::{NOW, scale_action};
 use crate::server::{MockServer, json_response};
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_gitops::{ForgeKind, GitOpsExecutor};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 
 async fn assert_mergeable(forge: &MockForge) {
-    forge.executor().prepare(&scale_work(5)).await.unwrap();
+    forge.executor().prepare(&scale_action(5)).await.unwrap();
 }
 
 #[tokio::test]
@@ -22,9 +22,15 @@ async fn waits_for_jobs_that_are_not_listed_yet() {
         forge.override_response("/check-suites", 200, json!({"check_suites": [suite]}));
     };
     workflow("in_progress", None);
-    forge.assert_pending(&scale_work(5), "github-actions").await;
+    forge
+        .assert_pending(&scale_action(5), "github-actions")
+        .await;
     workflow("completed", Some("startup_failure"));
-    let error = forge.executor().prepare(&scale_work(5)).await.unwrap_err();
+    let error = forge
+        .executor()
+        .prepare(&scale_action(5))
+        .await
+        .unwrap_err();
     assert!(matches!(error, PortError::Refused { .. }), "{error}");
     workflow("completed", Some("success"));
     assert_mergeable(&forge).await;
@@ -39,7 +45,7 @@ async fn waits_for_required_checks_that_have_not_begun() {
     let rules = json!([{"parameters": {"required_status_checks": [{"context": "e2e"}]}}]);
     forge.override_response("/rules/branches/main", 200, rules);
     forge
-        .assert_pending(&scale_work(5), "not started: e2e, scan")
+        .assert_pending(&scale_action(5), "not started: e2e, scan")
         .await;
     let statuses = ["e2e", "scan"].map(|name| json!({"context": name, "state": "success"}));
     forge.override_response("/status", 200, json!({"statuses": statuses}));
@@ -53,29 +59,33 @@ async fn a_fine_grained_token_uses_workflows_and_the_merge_state() {
     for path in ["/check-suites", "/check-runs", "/actions/runs"] {
         forge.override_response(path, 403, forbidden.clone());
     }
-    let error = forge.executor().prepare(&scale_work(5)).await.unwrap_err();
+    let error = forge
+        .executor()
+        .prepare(&scale_action(5))
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains("`actions: read`"), "{error}");
     let commit = forge
         .repository
-        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_work(5))]);
+        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_action(5))]);
     let show = |run: &Value, state: &str| {
         forge.override_response("/actions/runs", 200, json!({"workflow_runs": [run]}));
         let pull = json!({"head": {"sha": commit}, "mergeable_state": state});
         forge.override_response("/pulls/1", 200, pull);
     };
     show(&json!({"name": "lint", "status": "queued"}), "clean");
-    forge.assert_pending(&scale_work(5), "lint").await;
+    forge.assert_pending(&scale_action(5), "lint").await;
     let passed = json!({"name": "lint", "status": "completed", "conclusion": "success"});
     for state in ["blocked", "unstable", "unknown"] {
         show(&passed, state);
-        forge.assert_pending(&scale_work(5), state).await;
+        forge.assert_pending(&scale_action(5), state).await;
     }
     show(&passed, "clean");
     assert_mergeable(&forge).await;
 }
 
 #[tokio::test]
-async fn waits_for_the_pipelines_of_both_branch_and_request() {
+async fn waits_for_both_branch_and_merge_request_pipelines() {
     let forge = MockForge::new(ForgeKind::GitLab).await;
     let pipelines = |status: &str| {
         json!([
@@ -86,7 +96,7 @@ async fn waits_for_the_pipelines_of_both_branch_and_request() {
     };
     forge.override_response("/pipelines", 200, pipelines("running"));
     forge
-        .assert_pending(&scale_work(5), "pipeline 2: running")
+        .assert_pending(&scale_action(5), "pipeline 2: running")
         .await;
     forge.override_response("/pipelines", 200, pipelines("success"));
     assert_mergeable(&forge).await;
@@ -99,14 +109,14 @@ async fn polls_running_checks_every_ten_seconds() {
     let (time, state) = (now.clone(), forge.repository.path().join("state"));
     let clock = Arc::new(move || *time.lock().unwrap());
     let executor = GitOpsExecutor::open(&forge.settings(), &"east".into(), &state, clock).unwrap();
-    let pending = executor.prepare(&scale_work(5)).await.unwrap_err();
+    let pending = executor.prepare(&scale_action(5)).await.unwrap_err();
     let requests = forge.server.all_requests().len();
     forge.pass_checks();
     *now.lock().unwrap() = NOW.plus_ms(9_999);
-    assert_eq!(executor.prepare(&scale_work(5)).await, Err(pending));
+    assert_eq!(executor.prepare(&scale_action(5)).await, Err(pending));
     assert_eq!(forge.server.all_requests().len(), requests);
     *now.lock().unwrap() = NOW.plus_ms(10_000);
-    executor.prepare(&scale_work(5)).await.unwrap();
+    executor.prepare(&scale_action(5)).await.unwrap();
 }
 
 #[tokio::test]
@@ -136,12 +146,12 @@ async fn sends_nothing_until_a_rate_limit_ends() {
         settings.entries[0].forge.api_url.clone_from(&server.url);
         let executor = forge.repository.executor_with(&settings, "state");
         let first = executor
-            .prepare(&scale_work(5))
+            .prepare(&scale_action(5))
             .await
             .unwrap_err()
             .to_string();
         assert!(first.ends_with(&format!("another {pause_s} s")), "{first}");
-        let second = executor.prepare(&scale_work(5)).await.unwrap_err();
+        let second = executor.prepare(&scale_action(5)).await.unwrap_err();
         assert!(matches!(second, PortError::Unavailable { .. }), "{second}");
         assert_eq!(
             server.all_requests().len(),

@@ -1,10 +1,10 @@
 //! Tests that each claim takes effect at most once, despite crashes, races and forged commits.
 
 use crate::repository::{
-    CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, cart_work, scale_work,
+    CART_MANIFEST_PATH, NOW, TestRepository, cart_action, cart_manifest, scale_action,
 };
 use picket_core::action::Remediation;
-use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::signed_claim;
 use picket_gitops::GitOpsError;
@@ -21,8 +21,8 @@ async fn exactly_one_concurrent_push_wins() {
             repository.executor_with(&repository.settings(), "b"),
         ];
         let works = [
-            scale_work(5),
-            cart_work(Remediation::SetMemoryLimit {
+            scale_action(5),
+            cart_action(Remediation::SetMemoryLimit {
                 container: "cart".into(),
                 limit_bytes: 1 << 30,
             }),
@@ -59,9 +59,9 @@ async fn exactly_one_concurrent_push_wins() {
             let landed = won[usize::from(entry == "act-2")];
             assert!(
                 if landed {
-                    matches!(proof, EffectProof::Effect(_))
+                    matches!(proof, ActionEffectStatus::Effect(_))
                 } else {
-                    proof == EffectProof::Absence
+                    proof == ActionEffectStatus::Absence
                 },
                 "{entry}: {proof:?}"
             );
@@ -71,12 +71,16 @@ async fn exactly_one_concurrent_push_wins() {
 }
 
 #[tokio::test]
-async fn proof_is_correct_after_crash_at_any_point() {
+async fn reports_correct_outcome_after_crash_at_any_point() {
     let (mut landed, mut lost) = (0, 0);
     for step in 0..24_u64 {
         let repository = TestRepository::new();
-        let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
-        let claim = signed_claim("act-1", &scale_work(5), 7);
+        let before = repository
+            .executor()
+            .prepare(&scale_action(5))
+            .await
+            .unwrap();
+        let claim = signed_claim("act-1", &scale_action(5), 7);
         let executor = repository.executor();
         // The future is dropped at an arbitrary point, which also terminates its git processes.
         let answer = tokio::time::timeout(
@@ -90,14 +94,14 @@ async fn proof_is_correct_after_crash_at_any_point() {
             .prove(
                 &"act-1".into(),
                 FencingToken(7),
-                &scale_work(5),
+                &scale_action(5),
                 &before,
                 NOW,
             )
             .await
             .unwrap();
         match &proof {
-            EffectProof::Effect(receipt) => {
+            ActionEffectStatus::Effect(receipt) => {
                 assert_eq!(
                     repository.read_file(CART_MANIFEST_PATH).unwrap(),
                     cart_manifest(2, 5)
@@ -107,7 +111,7 @@ async fn proof_is_correct_after_crash_at_any_point() {
                 }
                 landed += 1;
             }
-            EffectProof::Absence => {
+            ActionEffectStatus::Absence => {
                 assert!(
                     answer.is_err(),
                     "`prove` must not report a completed push as absent: {answer:?}"
@@ -118,7 +122,7 @@ async fn proof_is_correct_after_crash_at_any_point() {
                 );
                 lost += 1;
             }
-            EffectProof::Neither(why) => panic!("{why}"),
+            ActionEffectStatus::Neither(why) => panic!("{why}"),
         }
         let state = (
             repository.read_file(CART_MANIFEST_PATH),
@@ -139,7 +143,7 @@ async fn proof_is_correct_after_crash_at_any_point() {
                 .prove(
                     &"act-1".into(),
                     FencingToken(7),
-                    &scale_work(5),
+                    &scale_action(5),
                     &before,
                     NOW
                 )
@@ -157,15 +161,19 @@ async fn proof_is_correct_after_crash_at_any_point() {
 #[tokio::test]
 async fn executes_from_fresh_mirror() {
     let repository = TestRepository::new();
-    let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
+    let before = repository
+        .executor()
+        .prepare(&scale_action(5))
+        .await
+        .unwrap();
     let elsewhere = repository.executor_with(&repository.settings(), "elsewhere");
     let receipt = elsewhere
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     let again = repository
         .executor()
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -175,12 +183,12 @@ async fn executes_from_fresh_mirror() {
 }
 
 #[tokio::test]
-async fn an_effect_is_found_under_later_commits() {
+async fn finds_action_commit_behind_later_commits() {
     let repository = TestRepository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    let before = executor.prepare(&scale_action(5)).await.unwrap();
     let receipt = executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(3, 9))]);
@@ -188,37 +196,37 @@ async fn an_effect_is_found_under_later_commits() {
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Effect(receipt));
+    assert_eq!(proof, ActionEffectStatus::Effect(receipt));
 }
 
 #[tokio::test]
-async fn proof_is_inconclusive_after_history_rewrite() {
+async fn push_outcome_is_unknown_after_history_rewrite() {
     let repository = TestRepository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    let before = executor.prepare(&scale_action(5)).await.unwrap();
     repository.rewrite_last_commit();
     let proof = executor
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
         .await
         .unwrap();
     assert!(
-        matches!(&proof, EffectProof::Neither(why) if why.contains("rewritten")),
+        matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("rewritten")),
         "{proof:?}"
     );
     let late = executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     repository.git_bare(&["update-ref", "-d", "refs/heads/main"]);
@@ -226,42 +234,42 @@ async fn proof_is_inconclusive_after_history_rewrite() {
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
         .await
         .unwrap();
     assert!(
-        matches!(&proof, EffectProof::Neither(why) if why.contains("does not exist")),
+        matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("does not exist")),
         "{proof:?}"
     );
 }
 
 #[tokio::test]
-async fn ignores_forged_stamp_and_fence() {
+async fn ignores_forged_action_id_and_fence_trailers() {
     let repository = TestRepository::new();
     let executor = repository.executor();
-    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    let before = executor.prepare(&scale_action(5)).await.unwrap();
     let forged = "picket: scale\n\nPicket-Action-Id: act-1\nPicket-Act: scale\nPicket-Fencing-Token: ns:east/shop 99\n";
     repository.commit(forged, &[(CART_MANIFEST_PATH, &cart_manifest(2, 5))]);
     let proof = executor
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
         .await
         .unwrap();
     assert!(
-        matches!(&proof, EffectProof::Neither(why) if why.contains("has the entry's id")),
+        matches!(&proof, ActionEffectStatus::Neither(why) if why.contains("has the entry's id")),
         "{proof:?}"
     );
     assert_eq!(
         executor
-            .prepare(&cart_work(Remediation::RolloutRestart))
+            .prepare(&cart_action(Remediation::RolloutRestart))
             .await
             .unwrap()
             .token,
@@ -284,7 +292,7 @@ async fn fences_are_per_namespace_and_persistent() {
     );
     let fenced = repository.head();
     executor
-        .fence(&scale_work(5), FencingToken(8))
+        .fence(&scale_action(5), FencingToken(8))
         .await
         .unwrap();
     drop(executor);
@@ -301,11 +309,11 @@ async fn fences_are_per_namespace_and_persistent() {
         "a fence changes no file"
     );
     executor
-        .fence(&scale_work(5), FencingToken(12))
+        .fence(&scale_action(5), FencingToken(12))
         .await
         .unwrap();
     assert_eq!(
-        executor.prepare(&scale_work(5)).await.unwrap().token,
+        executor.prepare(&scale_action(5)).await.unwrap().token,
         Some(FencingToken(12))
     );
 }
@@ -313,14 +321,18 @@ async fn fences_are_per_namespace_and_persistent() {
 #[tokio::test]
 async fn protected_branch_refuses_with_reason() {
     let repository = TestRepository::new();
-    let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
+    let before = repository
+        .executor()
+        .prepare(&scale_action(5))
+        .await
+        .unwrap();
     let hook = repository.bare_path().join("hooks/pre-receive");
     std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
     std::fs::write(&hook, "#!/bin/sh\necho 'main is frozen' >&2\nexit 1\n").unwrap();
     std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
     let answer = repository
         .executor()
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("main is frozen")),
@@ -332,7 +344,7 @@ async fn protected_branch_refuses_with_reason() {
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
@@ -347,19 +359,23 @@ async fn protected_branch_refuses_with_reason() {
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Absence);
+    assert_eq!(proof, ActionEffectStatus::Absence);
 }
 
 #[tokio::test]
-async fn proof_finds_push_that_timed_out() {
+async fn detects_push_that_landed_despite_timeout() {
     let repository = TestRepository::new();
-    let before = repository.executor().prepare(&scale_work(5)).await.unwrap();
+    let before = repository
+        .executor()
+        .prepare(&scale_action(5))
+        .await
+        .unwrap();
     let hook = repository.bare_path().join("hooks/post-receive");
     std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
     // The branch has moved, but the response never arrives.
@@ -369,7 +385,7 @@ async fn proof_finds_push_that_timed_out() {
     settings.git_timeout_s = 2;
     let executor = repository.executor_with(&settings, "state");
     let answer = executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await;
     assert!(
         matches!(answer, Err(PortError::Timeout { .. })),
@@ -379,19 +395,23 @@ async fn proof_finds_push_that_timed_out() {
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
         .await
         .unwrap();
-    assert!(matches!(proof, EffectProof::Effect(_)), "{proof:?}");
+    assert!(matches!(proof, ActionEffectStatus::Effect(_)), "{proof:?}");
 }
 
 #[tokio::test]
 async fn removes_stale_git_lock() {
     let repository = TestRepository::new();
-    repository.executor().prepare(&scale_work(5)).await.unwrap();
+    repository
+        .executor()
+        .prepare(&scale_action(5))
+        .await
+        .unwrap();
     let mut copies = std::fs::read_dir(repository.path().join("state"))
         .unwrap()
         .map(|entry| entry.unwrap().path());
@@ -401,7 +421,7 @@ async fn removes_stale_git_lock() {
     assert_eq!(
         repository
             .executor()
-            .prepare(&scale_work(5))
+            .prepare(&scale_action(5))
             .await
             .unwrap()
             .resource_version,
@@ -447,9 +467,9 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
     settings.signing_key_file = key.display().to_string();
     settings.allowed_signers_file = signers.display().to_string();
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    let before = executor.prepare(&scale_action(5)).await.unwrap();
     let receipt = executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     assert!(
@@ -461,22 +481,22 @@ async fn ignores_unsigned_trailers_if_signers_are_configured() {
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Effect(receipt));
+    assert_eq!(proof, ActionEffectStatus::Effect(receipt));
     drop(executor);
     // An unsigned fence with the same email address counts only for an executor that
     // requires no signatures.
     repository
         .executor_with(&repository.settings(), "unsigned")
-        .fence(&scale_work(5), FencingToken(40))
+        .fence(&scale_action(5), FencingToken(40))
         .await
         .unwrap();
-    let restart = cart_work(Remediation::RolloutRestart);
+    let restart = cart_action(Remediation::RolloutRestart);
     assert_eq!(
         repository
             .executor_with(&settings, "state")

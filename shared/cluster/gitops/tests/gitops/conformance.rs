@@ -1,6 +1,6 @@
 //! Runs the common conformance suite for each kind of action.
 
-use crate::repository::{CART_MANIFEST_PATH, TestRepository, cart_manifest, cart_work};
+use crate::repository::{CART_MANIFEST_PATH, TestRepository, cart_action, cart_manifest};
 use picket_core::action::Remediation;
 use picket_core::proposal::Work;
 use picket_executor_conformance::ExecutorFixture;
@@ -33,7 +33,7 @@ impl ExecutorFixture for ActionFixture {
     }
 
     fn act(&self) -> Work {
-        cart_work(self.remediation.clone())
+        cart_action(self.remediation.clone())
     }
 
     async fn state(&self) -> Value {

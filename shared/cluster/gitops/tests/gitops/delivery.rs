@@ -1,6 +1,6 @@
 //! Tests the sync requests to Argo CD and Flux, and the interpretation of their status.
 
-use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_work};
+use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_action};
 use crate::server::{MockServer, json_response};
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_executor_conformance::signed_claim;
@@ -66,9 +66,9 @@ async fn syncs_argo_cd_and_reads_status() {
     let (server, object, settings) =
         start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    let before = executor.prepare(&scale_action(5)).await.unwrap();
     let commit = executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap()
         .resource_version_after;
@@ -151,7 +151,7 @@ async fn reports_delivery_problem_once() {
         start_mock_controller(&repository, ControllerKind::ArgoCd).await;
     let mut watch = repository
         .executor_with(&settings, "state")
-        .delivery_watch();
+        .sync_status_poller();
     let heals = json!({"syncPolicy": {"automated": {"selfHeal": true}}});
     let cart = |status: &str| {
         json!({"spec": heals, "status": {"sync": {"status": status, "revision": "c"},
@@ -199,9 +199,9 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
         {"kind": "Service", "namespace": "shop", "name": "cart", "status": "Synced"}]}}),
     );
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    let before = executor.prepare(&scale_action(5)).await.unwrap();
     executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     server
@@ -223,7 +223,7 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
     let second = picket_core::proposal::Work::Do {
         action: picket_core::action::Action {
             remediation: picket_core::action::Remediation::RolloutRestart,
-            ..scale_work(5).action().clone()
+            ..scale_action(5).action().clone()
         },
     };
     let before = executor.prepare(&second).await.unwrap();
@@ -247,9 +247,9 @@ async fn syncs_flux_and_reads_status() {
         json!({"spec": {"sourceRef": {"kind": "GitRepository", "name": "deploy"}}}),
     );
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    let before = executor.prepare(&scale_action(5)).await.unwrap();
     let commit = executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap()
         .resource_version_after;
@@ -325,9 +325,9 @@ async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
     .await;
     settings.entries[0].controller.url.clone_from(&server.url);
     let executor = repository.executor_with(&settings, "state");
-    let before = executor.prepare(&scale_work(5)).await.unwrap();
+    let before = executor.prepare(&scale_action(5)).await.unwrap();
     executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     action_ended.notify_one();
@@ -366,7 +366,7 @@ async fn commits_only_while_sync_windows_allow_it() {
             &object,
             json!({"assignedWindows": assigned, "activeWindows": active, "canSync": true}),
         );
-        match (executor.prepare(&scale_work(5)).await, reason) {
+        match (executor.prepare(&scale_action(5)).await, reason) {
             (Ok(_), None) => {}
             (Err(PortError::Refused { why, .. }), Some(reason)) if why.contains(reason) => {}
             other => panic!("{other:?}"),
@@ -374,7 +374,7 @@ async fn commits_only_while_sync_windows_allow_it() {
         assert_eq!(argocd.request_sync("c", "").await.is_ok(), reason.is_none());
     }
     set_response(&object, json!({"operation": {"sync": {}}}));
-    let busy = executor.prepare(&scale_work(5)).await.unwrap_err();
+    let busy = executor.prepare(&scale_action(5)).await.unwrap_err();
     assert!(matches!(busy, PortError::Unavailable { .. }), "{busy}");
 }
 
@@ -391,7 +391,7 @@ async fn commits_nothing_while_flux_is_suspended() {
         .await;
         settings.entries[0].controller.url.clone_from(&server.url);
         let executor = repository.executor_with(&settings, "state");
-        let error = executor.prepare(&scale_work(5)).await.unwrap_err();
+        let error = executor.prepare(&scale_action(5)).await.unwrap_err();
         assert!(
             matches!(&error, PortError::Refused { why, .. } if why.contains("is suspended")),
             "{error}"
@@ -408,7 +408,7 @@ async fn notices_self_heal_between_two_polls() {
     for (automated, expected) in [(true, [0, 0, 0, 0, 1]), (false, [0; 5])] {
         let mut watch = repository
             .executor_with(&settings, "state")
-            .delivery_watch();
+            .sync_status_poller();
         for (minute, expected) in [1, 1, 1, 2, 3].into_iter().zip(expected) {
             let operation = json!({
                 "operation": {"initiatedBy": {"automated": automated}, "sync": {"resources": cart}},

@@ -1,12 +1,12 @@
 //! Tests that pull requests are opened once, and merged only when their checks have succeeded.
 
 use crate::repository::{
-    CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, cart_work, scale_work,
+    CART_MANIFEST_PATH, NOW, TestRepository, cart_action, cart_manifest, scale_action,
 };
 use crate::routes::MockClusterExecutor;
 use crate::server::{MockServer, RecordedRequest};
 use picket_core::action::Remediation;
-use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::signed_claim;
@@ -260,7 +260,7 @@ impl MockForge {
             .insert(path_end, (status, body));
     }
 
-    fn request_count(&self) -> usize {
+    fn pull_request_count(&self) -> usize {
         self.project.lock().unwrap().requests.len()
     }
 
@@ -272,17 +272,17 @@ impl MockForge {
 const FORGES: [ForgeKind; 2] = [ForgeKind::GitHub, ForgeKind::GitLab];
 
 #[tokio::test]
-async fn opens_request_once_and_merges_after_checks() {
+async fn opens_pull_request_once_and_merges_after_checks() {
     for kind in FORGES {
         let forge = MockForge::new(kind).await;
-        forge.assert_pending(&scale_work(5), "begun").await;
+        forge.assert_pending(&scale_action(5), "begun").await;
         forge.set_checks(
             json!({"name": "ci", "status": "in_progress", "conclusion": null}),
             "running",
         );
         forge
             .assert_pending(
-                &scale_work(5),
+                &scale_action(5),
                 if kind == ForgeKind::GitLab {
                     "pipeline 41: running"
                 } else {
@@ -290,14 +290,14 @@ async fn opens_request_once_and_merges_after_checks() {
                 },
             )
             .await;
-        assert_eq!(forge.request_count(), 1);
+        assert_eq!(forge.pull_request_count(), 1);
         let request = forge.project.lock().unwrap().requests[0].to_string();
         assert!(
             request.contains("scale east/shop/cart from 3 to 5 replicas")
-                && request.contains(&scale_work(5).digest().0),
+                && request.contains(&scale_action(5).digest().0),
             "{request}"
         );
-        let branch = forge.request_branch_name(&scale_work(5));
+        let branch = forge.request_branch_name(&scale_action(5));
         let requested = forge.repository.git_bare(&["rev-parse", &branch]);
         forge.pass_checks();
         // A change of another file does not invalidate the pull request.
@@ -305,11 +305,11 @@ async fn opens_request_once_and_merges_after_checks() {
             .repository
             .commit("by hand", &[("README.md", "two carts\n")]);
         let head = forge.repository.head();
-        let before = forge.executor().prepare(&scale_work(5)).await.unwrap();
+        let before = forge.executor().prepare(&scale_action(5)).await.unwrap();
         assert_eq!(before.resource_version, head);
         let receipt = forge
             .executor()
-            .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
             .await
             .unwrap();
         assert_eq!(
@@ -332,38 +332,38 @@ async fn opens_request_once_and_merges_after_checks() {
             .prove(
                 &"act-1".into(),
                 FencingToken(7),
-                &scale_work(5),
+                &scale_action(5),
                 &before,
                 NOW,
             )
             .await
             .unwrap();
-        assert_eq!(proof, EffectProof::Effect(receipt));
-        assert_eq!(forge.request_count(), 1);
+        assert_eq!(proof, ActionEffectStatus::Effect(receipt));
+        assert_eq!(forge.pull_request_count(), 1);
     }
 }
 
 #[tokio::test]
-async fn refuses_failed_checks_and_closed_request() {
+async fn refuses_failed_checks_and_closed_pull_request() {
     for kind in FORGES {
         let forge = MockForge::new(kind).await;
         forge.set_checks(
             json!({"name": "ci", "status": "completed", "conclusion": "failure"}),
             "failed",
         );
-        let answer = forge.executor().prepare(&scale_work(5)).await;
+        let answer = forge.executor().prepare(&scale_action(5)).await;
         assert!(
             matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("have failed")),
             "{answer:?}"
         );
         forge.pass_checks();
         forge.project.lock().unwrap().requests[0]["state"] = "closed".into();
-        let answer = forge.executor().prepare(&scale_work(5)).await;
+        let answer = forge.executor().prepare(&scale_action(5)).await;
         assert!(
             matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("was closed without merging")),
             "{answer:?}"
         );
-        assert_eq!(forge.request_count(), 1);
+        assert_eq!(forge.pull_request_count(), 1);
         assert_eq!(
             forge.repository.read_file(CART_MANIFEST_PATH).unwrap(),
             cart_manifest(2, 3)
@@ -372,19 +372,19 @@ async fn refuses_failed_checks_and_closed_request() {
 }
 
 #[tokio::test]
-async fn rebuilds_request_after_file_change() {
+async fn rebuilds_pull_request_after_file_change() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
-    forge.assert_pending(&scale_work(5), "begun").await;
+    forge.assert_pending(&scale_action(5), "begun").await;
     let first = forge
         .repository
-        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_work(5))]);
+        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_action(5))]);
     forge
         .repository
         .commit("v3", &[(CART_MANIFEST_PATH, &cart_manifest(3, 3))]);
-    forge.assert_pending(&scale_work(5), "begun").await;
+    forge.assert_pending(&scale_action(5), "begun").await;
     let second = forge
         .repository
-        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_work(5))]);
+        .git_bare(&["rev-parse", &forge.request_branch_name(&scale_action(5))]);
     assert_ne!(first, second);
     assert_eq!(
         forge
@@ -393,7 +393,7 @@ async fn rebuilds_request_after_file_change() {
         cart_manifest(3, 5).trim_end()
     );
     assert_eq!(
-        forge.request_count(),
+        forge.pull_request_count(),
         1,
         "the existing pull request must be reused after its branch is rebuilt"
     );
@@ -406,7 +406,7 @@ async fn rebuilds_request_after_file_change() {
             "clone",
             "--quiet",
             "--branch",
-            &forge.request_branch_name(&scale_work(5)),
+            &forge.request_branch_name(&scale_action(5)),
             "deploy.git",
             "other",
         ],
@@ -416,10 +416,10 @@ async fn rebuilds_request_after_file_change() {
         .repository
         .git(&work_tree, &["commit", "--quiet", "-a", "-m", "slipped in"]);
     forge.repository.git(&work_tree, &["push", "--quiet"]);
-    let before = forge.executor().prepare(&scale_work(5)).await.unwrap();
+    let before = forge.executor().prepare(&scale_action(5)).await.unwrap();
     forge
         .executor()
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -432,14 +432,14 @@ async fn rebuilds_request_after_file_change() {
 }
 
 #[tokio::test]
-async fn repeated_action_opens_new_request() {
+async fn repeated_action_opens_new_pull_request() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     forge.pass_checks();
     for (entry, token) in [("act-1", 7), ("act-2", 8)] {
-        let before = forge.executor().prepare(&scale_work(5)).await.unwrap();
+        let before = forge.executor().prepare(&scale_action(5)).await.unwrap();
         forge
             .executor()
-            .execute(&signed_claim(entry, &scale_work(5), token), &before, NOW)
+            .execute(&signed_claim(entry, &scale_action(5), token), &before, NOW)
             .await
             .unwrap();
         assert_eq!(
@@ -455,14 +455,14 @@ async fn repeated_action_opens_new_request() {
             &[(CART_MANIFEST_PATH, &cart_manifest(2, 3))],
         );
     }
-    assert_eq!(forge.request_count(), 2);
+    assert_eq!(forge.pull_request_count(), 2);
 }
 
 #[tokio::test]
-async fn restart_uses_time_of_request() {
+async fn restart_keeps_timestamp_from_pull_request() {
     let (forge, restart) = (
         MockForge::new(ForgeKind::GitHub).await,
-        cart_work(Remediation::RolloutRestart),
+        cart_action(Remediation::RolloutRestart),
     );
     forge.pass_checks();
     let before = forge.executor().prepare(&restart).await.unwrap();
@@ -484,15 +484,15 @@ async fn restart_uses_time_of_request() {
         .prove(&"act-1".into(), FencingToken(7), &restart, &before, later)
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Effect(receipt));
+    assert_eq!(proof, ActionEffectStatus::Effect(receipt));
 }
 
 #[tokio::test]
-async fn abandon_closes_request() {
+async fn abandon_closes_pull_request() {
     for kind in FORGES {
         let forge = MockForge::new(kind).await;
-        forge.executor().abandon(&scale_work(5)).await.unwrap();
-        forge.assert_pending(&scale_work(5), "begun").await;
+        forge.executor().abandon(&scale_action(5)).await.unwrap();
+        forge.assert_pending(&scale_action(5), "begun").await;
         let mut settings = forge.settings();
         settings.entries[0].route = Route::Git;
         let routes = NamespaceRoutes::from_settings(&settings, &"east".into());
@@ -502,7 +502,7 @@ async fn abandon_closes_request() {
             routes,
         );
         for _ in 0..2 {
-            routed.abandon(&scale_work(5)).await.unwrap();
+            routed.abandon(&scale_action(5)).await.unwrap();
         }
         assert_eq!(forge.project.lock().unwrap().requests[0]["state"], "closed");
         assert_eq!(
@@ -517,7 +517,11 @@ async fn maps_forge_errors() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let answer = async |status: u16| {
         forge.project.lock().unwrap().broken = Some(status);
-        forge.executor().prepare(&scale_work(5)).await.unwrap_err()
+        forge
+            .executor()
+            .prepare(&scale_action(5))
+            .await
+            .unwrap_err()
     };
     for status in [401, 403, 422, 302] {
         assert!(

@@ -1,11 +1,11 @@
 //! Tests changes of Helm values.
 
-use crate::acts::undo_work;
-use crate::repository::{NOW, TestRepository, cart_work, scale_work};
+use crate::acts::undo_of_action;
+use crate::repository::{NOW, TestRepository, cart_action, scale_action};
 use crate::routes::MockClusterExecutor;
 use picket_core::action::Remediation;
 use picket_core::outcome::Receipt;
-use picket_core::ports::{EffectProof, RemediationExecutor as _};
+use picket_core::ports::{ActionEffectStatus, RemediationExecutor as _};
 use picket_core::proposal::Work;
 use picket_executor_conformance::signed_claim;
 use picket_gitops::{GitOpsSettings, HelmValues, NamespaceRoutes, Route, RoutingExecutor};
@@ -59,7 +59,7 @@ async fn prepare_and_execute(repository: &TestRepository, token: u64, work: &Wor
     let before = executor.prepare(work).await.unwrap();
     let receipt = executor.execute(&claim, &before, NOW).await.unwrap();
     let proof = executor.prove(claim.entry(), claim.token(), work, &before, NOW);
-    assert_eq!(proof.await, Ok(EffectProof::Effect(receipt.clone())));
+    assert_eq!(proof.await, Ok(ActionEffectStatus::Effect(receipt.clone())));
     receipt
 }
 
@@ -68,12 +68,12 @@ async fn changes_values_and_undoes_the_change() {
     let repository = TestRepository::new();
     repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
     let shown = || repository.read_file(RELEASE_PATH).unwrap();
-    let receipt = prepare_and_execute(&repository, 1, &scale_work(5)).await;
+    let receipt = prepare_and_execute(&repository, 1, &scale_action(5)).await;
     assert_eq!(shown(), RELEASE_YAML.replace("Count: 3", "Count: 5"));
-    prepare_and_execute(&repository, 2, &undo_work(&scale_work(5), &receipt)).await;
+    prepare_and_execute(&repository, 2, &undo_of_action(&scale_action(5), &receipt)).await;
     assert_eq!(shown(), RELEASE_YAML);
 
-    let limit = cart_work(Remediation::SetMemoryLimit {
+    let limit = cart_action(Remediation::SetMemoryLimit {
         container: "cart".into(),
         limit_bytes: 1 << 30,
     });
@@ -87,15 +87,15 @@ async fn changes_values_and_undoes_the_change() {
         "by hand",
         &[(RELEASE_PATH, &shown().replace("Count: 3", "Count: 4"))],
     );
-    prepare_and_execute(&repository, 4, &undo_work(&limit, &receipt)).await;
+    prepare_and_execute(&repository, 4, &undo_of_action(&limit, &receipt)).await;
     assert_eq!(shown(), RELEASE_YAML.replace("Count: 3", "Count: 4"));
 
-    prepare_and_execute(&repository, 5, &cart_work(Remediation::RolloutRestart)).await;
+    prepare_and_execute(&repository, 5, &cart_action(Remediation::RolloutRestart)).await;
     assert!(shown().contains("podAnnotations: {kubectl.kubernetes.io/restartedAt: "));
 }
 
 #[tokio::test]
-async fn refuses_what_the_values_do_not_cover() {
+async fn refuses_actions_without_a_configured_helm_value() {
     let repository = TestRepository::new();
     repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
     let refuses = async |work: Work, change: fn(&mut HelmValues), reason: &str| {
@@ -106,15 +106,20 @@ async fn refuses_what_the_values_do_not_cover() {
         assert!(error.to_string().contains(reason), "{error}");
     };
     refuses(
-        cart_work(Remediation::Rollback { to_revision: 1 }),
+        cart_action(Remediation::Rollback { to_revision: 1 }),
         |_| {},
         "helm rollback",
     )
     .await;
-    refuses(scale_work(5), |v| v.replicas.clear(), "have no `replicas`").await;
-    refuses(scale_work(5), |v| v.replicas.push('s'), "replicaCounts").await;
-    refuses(scale_work(5), |v| v.file.push('s'), "does not exist").await;
-    refuses(scale_work(5), |v| v.containers.reverse(), "order").await;
+    refuses(
+        scale_action(5),
+        |v| v.replicas.clear(),
+        "have no `replicas`",
+    )
+    .await;
+    refuses(scale_action(5), |v| v.replicas.push('s'), "replicaCounts").await;
+    refuses(scale_action(5), |v| v.file.push('s'), "does not exist").await;
+    refuses(scale_action(5), |v| v.containers.reverse(), "order").await;
     let problems = settings(&repository, |v| v.replicas = "cart.replicas".into()).problems();
     assert!(problems[0].why.contains("JSON pointer"));
 }

@@ -265,11 +265,11 @@ impl TestRepository {
     }
 }
 
-pub fn cart_work(remediation: Remediation) -> Work {
-    work_for_service("cart", remediation)
+pub fn cart_action(remediation: Remediation) -> Work {
+    action_on_service("cart", remediation)
 }
 
-pub fn work_for_service(name: &str, remediation: Remediation) -> Work {
+pub fn action_on_service(name: &str, remediation: Remediation) -> Work {
     Work::Do {
         action: Action {
             service: ServiceId::new("east", "shop", name),
@@ -278,6 +278,6 @@ pub fn work_for_service(name: &str, remediation: Remediation) -> Work {
     }
 }
 
-pub fn scale_work(replicas: u32) -> Work {
-    cart_work(Remediation::Scale { replicas, from: 3 })
+pub fn scale_action(replicas: u32) -> Work {
+    cart_action(Remediation::Scale { replicas, from: 3 })
 }

@@ -2,14 +2,14 @@
 
 use crate::delivery::start_mock_controller;
 use crate::repository::{
-    CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_work, work_for_service,
+    CART_MANIFEST_PATH, NOW, TestRepository, action_on_service, cart_manifest, scale_action,
 };
 use picket_core::action::{Action, Remediation};
 use picket_core::claim::ClaimedAction;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
-    EffectProof, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
+    ActionEffectStatus, PortError, PortResult, RemediationExecutor, TargetInspector, TargetSnapshot,
 };
 use picket_core::proposal::Work;
 use picket_core::scope::FencingToken;
@@ -95,9 +95,9 @@ impl RemediationExecutor for MockClusterExecutor {
         _: &Work,
         _: &TargetSnapshot,
         _: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         self.record_call("prove");
-        Ok(EffectProof::Absence)
+        Ok(ActionEffectStatus::Absence)
     }
 
     async fn fence(&self, _: &Work, _: FencingToken) -> PortResult<()> {
@@ -145,10 +145,10 @@ async fn git_route_only_reads_the_cluster() {
         Route::Git,
         MockClusterExecutor::new(Ok(json!({}))),
     );
-    let before = routed.prepare(&scale_work(5)).await.unwrap();
+    let before = routed.prepare(&scale_action(5)).await.unwrap();
     assert_eq!(before.object.kind, "git/Deployment");
     let receipt = routed
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -156,16 +156,16 @@ async fn git_route_only_reads_the_cluster() {
             .prove(
                 &"act-1".into(),
                 FencingToken(7),
-                &scale_work(5),
+                &scale_action(5),
                 &before,
                 NOW
             )
             .await
             .unwrap(),
-        EffectProof::Effect(receipt.clone())
+        ActionEffectStatus::Effect(receipt.clone())
     );
     let undo = Work::Undo {
-        action: scale_work(5).action().clone(),
+        action: scale_action(5).action().clone(),
         receipt,
     };
     let before = routed.prepare(&undo).await.unwrap();
@@ -205,23 +205,23 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
             Route::Fallback,
             MockClusterExecutor::new(answer),
         );
-        let before = routed.prepare(&scale_work(5)).await.unwrap();
+        let before = routed.prepare(&scale_action(5)).await.unwrap();
         let receipt = routed
-            .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+            .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
             .await
             .unwrap();
         routed
             .prove(
                 &"act-1".into(),
                 FencingToken(7),
-                &scale_work(5),
+                &scale_action(5),
                 &before,
                 NOW,
             )
             .await
             .unwrap();
         let undo = Work::Undo {
-            action: scale_work(5).action().clone(),
+            action: scale_action(5).action().clone(),
             receipt,
         };
         routed.prepare(&undo).await.unwrap();
@@ -255,7 +255,7 @@ async fn other_errors_do_not_fall_back() {
             Route::Fallback,
             MockClusterExecutor::new(Err(error.clone())),
         );
-        assert_eq!(routed.prepare(&scale_work(5)).await, Err(error));
+        assert_eq!(routed.prepare(&scale_action(5)).await, Err(error));
     }
     let routed = routed_executor(
         &repository,
@@ -263,7 +263,7 @@ async fn other_errors_do_not_fall_back() {
         MockClusterExecutor::new(Err(forbidden_error())),
     );
     let answer = routed
-        .prepare(&work_for_service("pay", Remediation::RolloutRestart))
+        .prepare(&action_on_service("pay", Remediation::RolloutRestart))
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("no manifest") && why.contains("direct write is not possible")),
@@ -278,7 +278,7 @@ async fn fences_every_possible_route() {
     cluster.fences = Err(forbidden_error());
     let routed_there = routed_executor(&repository, Route::Fallback, cluster);
     routed_there
-        .fence(&scale_work(5), FencingToken(9))
+        .fence(&scale_action(5), FencingToken(9))
         .await
         .unwrap();
     assert_eq!(recorded_calls(&routed_there), ["fence"]);
@@ -291,7 +291,7 @@ async fn fences_every_possible_route() {
     });
     let away = routed_executor(&repository, Route::Fallback, cluster);
     assert!(
-        away.fence(&scale_work(5), FencingToken(9)).await.is_err(),
+        away.fence(&scale_action(5), FencingToken(9)).await.is_err(),
         "the fence must fail if the cluster, which the action may have used, is down"
     );
     let elsewhere = Work::Do {
@@ -316,7 +316,7 @@ async fn git_route_respects_cluster_preconditions() {
             Route::Git,
             MockClusterExecutor::new(Err(error)),
         )
-        .prepare(&scale_work(5))
+        .prepare(&scale_action(5))
         .await
     };
     let autoscaled = PortError::refused("cart", "an autoscaler sets its replicas");
@@ -345,7 +345,7 @@ async fn recognises_label_tracking_without_a_manifest() {
             NamespaceRoutes::from_settings(&settings, &"east".into()),
         );
         match routed
-            .prepare(&work_for_service("pay", Remediation::RolloutRestart))
+            .prepare(&action_on_service("pay", Remediation::RolloutRestart))
             .await
         {
             Ok(before) if !is_tracked => {
@@ -362,7 +362,7 @@ async fn stateful_set_is_not_confused_with_deployment_of_same_name() {
     let repository = TestRepository::new();
     for route in [Route::Git, Route::Fallback] {
         let managed = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "a"}}});
-        let restart = work_for_service("StatefulSet/cart", Remediation::RolloutRestart);
+        let restart = action_on_service("StatefulSet/cart", Remediation::RolloutRestart);
         let error = routed_executor(&repository, route, MockClusterExecutor::new(Ok(managed)))
             .prepare(&restart)
             .await
@@ -394,7 +394,7 @@ async fn rolls_back_to_the_proposed_revision() {
             cluster.is_read_only = is_read_only;
             routed_executor(&repository, route, cluster)
         };
-        let rollback = work_for_service("cart", Remediation::Rollback { to_revision: 1 });
+        let rollback = action_on_service("cart", Remediation::Rollback { to_revision: 1 });
         let error = with_revision("cart:v0")
             .prepare(&rollback)
             .await
@@ -423,7 +423,7 @@ async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
             Route::Git,
             MockClusterExecutor::new(Err(error)),
         )
-        .prepare(&work_for_service("cart", Remediation::Quarantine))
+        .prepare(&action_on_service("cart", Remediation::Quarantine))
         .await
     };
     let shared = PortError::refused("cart", "its selector also matches other pods");
@@ -441,7 +441,7 @@ async fn renews_git_managed_certificate_through_kubernetes_api() {
         MockClusterExecutor::new(Ok(managed)),
     );
     let secret = "cart-tls".into();
-    let renewal = work_for_service("cart", Remediation::RenewCertificate { secret });
+    let renewal = action_on_service("cart", Remediation::RenewCertificate { secret });
     assert_eq!(
         routed.prepare(&renewal).await.unwrap().object,
         MockClusterExecutor::target_ref()

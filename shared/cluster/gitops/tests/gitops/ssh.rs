@@ -1,8 +1,8 @@
 //! Tests access over ssh with a separate server process.
 
 use crate::forges::MockForge;
-use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_work};
-use picket_core::ports::{EffectProof, PortError, RemediationExecutor as _};
+use crate::repository::{CART_MANIFEST_PATH, NOW, TestRepository, cart_manifest, scale_action};
+use picket_core::ports::{ActionEffectStatus, PortError, RemediationExecutor as _};
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::signed_claim;
 use picket_gitops::{ForgeKind, GitOpsSettings};
@@ -114,14 +114,17 @@ async fn ssh_uses_only_configured_keys() {
     let good = settings(&repository, sshd.port, folder);
 
     let executor = repository.executor_with(&good, "state");
-    let before = executor.prepare(&scale_work(5)).await.unwrap_or_else(|e| {
-        panic!(
-            "{e}; {}",
-            std::fs::read_to_string(folder.join("sshd.log")).unwrap()
-        )
-    });
+    let before = executor
+        .prepare(&scale_action(5))
+        .await
+        .unwrap_or_else(|e| {
+            panic!(
+                "{e}; {}",
+                std::fs::read_to_string(folder.join("sshd.log")).unwrap()
+            )
+        });
     let receipt = executor
-        .execute(&signed_claim("act-1", &scale_work(5), 7), &before, NOW)
+        .execute(&signed_claim("act-1", &scale_action(5), 7), &before, NOW)
         .await
         .unwrap();
     assert_eq!(
@@ -132,18 +135,18 @@ async fn ssh_uses_only_configured_keys() {
         .prove(
             &"act-1".into(),
             FencingToken(7),
-            &scale_work(5),
+            &scale_action(5),
             &before,
             NOW,
         )
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Effect(receipt));
+    assert_eq!(proof, ActionEffectStatus::Effect(receipt));
     executor.fence_all(FencingToken(9)).await.unwrap();
-    let fresh = executor.prepare(&scale_work(6)).await.unwrap();
+    let fresh = executor.prepare(&scale_action(6)).await.unwrap();
     repository.commit("by hand", &[(CART_MANIFEST_PATH, &cart_manifest(2, 4))]);
     let stale = executor
-        .execute(&signed_claim("act-2", &scale_work(6), 10), &fresh, NOW)
+        .execute(&signed_claim("act-2", &scale_action(6), 10), &fresh, NOW)
         .await;
     assert!(
         matches!(stale, Err(PortError::Conflict { .. })),
@@ -155,7 +158,7 @@ async fn ssh_uses_only_configured_keys() {
     stranger.entries[0].ssh_key_file = folder.join("stranger").display().to_string();
     let answer = repository
         .executor_with(&stranger, "stranger")
-        .prepare(&scale_work(5))
+        .prepare(&scale_action(5))
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("Permission denied")),
@@ -164,7 +167,7 @@ async fn ssh_uses_only_configured_keys() {
     std::fs::write(folder.join("known hosts"), "").unwrap();
     let answer = repository
         .executor_with(&good, "unknown")
-        .prepare(&scale_work(5))
+        .prepare(&scale_action(5))
         .await;
     assert!(
         matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("Host key verification failed")),
@@ -173,7 +176,7 @@ async fn ssh_uses_only_configured_keys() {
     drop(sshd);
     let answer = repository
         .executor_with(&good, "away")
-        .prepare(&scale_work(5))
+        .prepare(&scale_action(5))
         .await;
     assert!(
         matches!(answer, Err(PortError::Unavailable { .. })),
@@ -184,7 +187,7 @@ async fn ssh_uses_only_configured_keys() {
         .prove(
             &"act-2".into(),
             FencingToken(10),
-            &scale_work(6),
+            &scale_action(6),
             &fresh,
             NOW,
         )
@@ -232,7 +235,7 @@ async fn read_only_key_error_includes_server_message() {
             format!("command=\"{command}\" {client}"),
         )
         .unwrap();
-        let error = executor.prepare(&scale_work(5)).await.unwrap_err();
+        let error = executor.prepare(&scale_action(5)).await.unwrap_err();
         assert!(error.to_string().contains(message), "{error}");
         assert_eq!(matches!(error, PortError::Refused { .. }), is_final);
     }

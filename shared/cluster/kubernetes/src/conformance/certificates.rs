@@ -7,8 +7,8 @@ use crate::certificate::request_issuance;
 
 pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl Fn() -> F) {
     renews_only_after_the_cause_of_a_failure_is_gone(&seed_cluster(make().await)).await;
-    proof_fences_a_late_second_write(&seed_cluster(make().await)).await;
-    proves_effect_after_issuance_has_ended(&seed_cluster(make().await)).await;
+    outcome_check_blocks_delayed_status_write(&seed_cluster(make().await)).await;
+    detects_renewal_after_issuance_has_ended(&seed_cluster(make().await)).await;
 }
 
 pub(super) fn certificate_ref() -> ObjectRef {
@@ -50,7 +50,7 @@ async fn renews_only_after_the_cause_of_a_failure_is_gone<W: TestCluster>(world:
     }
 }
 
-async fn proof_fences_a_late_second_write<W: TestCluster>(world: &W) {
+async fn outcome_check_blocks_delayed_status_write<W: TestCluster>(world: &W) {
     let (executor, work, objects) = (executor(world), work(renew_remediation()), world.objects());
     let before = executor.prepare(&work).await.unwrap();
     let first = json!({"metadata": {"annotations": {ACTION_ID: "act-1", FENCING_TOKEN: "7"}}});
@@ -61,7 +61,10 @@ async fn proof_fences_a_late_second_write<W: TestCluster>(world: &W) {
     let proof = executor
         .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
         .await;
-    assert!(matches!(proof, Ok(EffectProof::Neither(_))), "{proof:?}");
+    assert!(
+        matches!(proof, Ok(ActionEffectStatus::Neither(_))),
+        "{proof:?}"
+    );
     let late = request_issuance(
         &objects,
         &certificate_ref(),
@@ -73,7 +76,7 @@ async fn proof_fences_a_late_second_write<W: TestCluster>(world: &W) {
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
 }
 
-async fn proves_effect_after_issuance_has_ended<W: TestCluster>(world: &W) {
+async fn detects_renewal_after_issuance_has_ended<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(renew_remediation()));
     let before = executor.prepare(&work).await.unwrap();
     executor
@@ -86,5 +89,8 @@ async fn proves_effect_after_issuance_has_ended<W: TestCluster>(world: &W) {
     let proof = executor
         .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
         .await;
-    assert!(matches!(proof, Ok(EffectProof::Effect(_))), "{proof:?}");
+    assert!(
+        matches!(proof, Ok(ActionEffectStatus::Effect(_))),
+        "{proof:?}"
+    );
 }

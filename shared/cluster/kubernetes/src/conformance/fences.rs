@@ -139,7 +139,7 @@ pub(super) async fn target_fence_rejects_earlier_writes<W: TestCluster>(
         .unwrap();
     assert_eq!(
         proof,
-        EffectProof::Absence,
+        ActionEffectStatus::Absence,
         "{remediation:?}: `prove` must still report that the write did not land"
     );
     let before = executor.prepare(&work).await.unwrap();
@@ -181,7 +181,7 @@ pub(super) async fn namespace_fence_rejects_only_lower_tokens<W: TestCluster>(
         .prove(&"act-1".into(), FencingToken(8), &work, &before, NOW)
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Absence, "{remediation:?}");
+    assert_eq!(proof, ActionEffectStatus::Absence, "{remediation:?}");
     let before = executor.prepare(&work).await.unwrap();
     executor
         .execute(&signed_claim("act-2", &work, 10), &before, NOW)

@@ -18,7 +18,7 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
         (Kind::Rollout, SCALE_UP),
     ] {
         picket_executor_conformance::run_suite(|| {
-            let (world, work) = (make(), work_for_kind(kind, remediation.clone()));
+            let (world, work) = (make(), action_on_workload_kind(kind, remediation.clone()));
             async move {
                 ActionFixture {
                     world: with_workload(world.await, kind),
@@ -50,7 +50,7 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
     .await;
 }
 
-fn work_for_kind(kind: Kind, remediation: Remediation) -> Work {
+fn action_on_workload_kind(kind: Kind, remediation: Remediation) -> Work {
     let service = ServiceId::of_workload("east", "shop", kind.as_str(), "cart");
     Work::Do {
         action: Action {
@@ -100,7 +100,7 @@ fn with_workload<W: TestCluster>(world: W, kind: Kind) -> W {
     world
 }
 
-async fn execute_work<W: TestCluster>(
+async fn prepare_and_execute<W: TestCluster>(
     world: &W,
     work: &Work,
     token: u64,
@@ -131,15 +131,15 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
                     R::Rollback | R::SetMemoryLimit | R::SetResources
                 )
         );
-        let (work, before) = (work_for_kind(kind, remediation), spec());
-        let answer = execute_work(world, &work, token).await;
+        let (work, before) = (action_on_workload_kind(kind, remediation), spec());
+        let answer = prepare_and_execute(world, &work, token).await;
         assert_eq!(answer.is_err(), is_refused, "{work:?}: {answer:?}");
         let action = work.action().clone();
         if let Ok(receipt) = answer
             && action.kind().reversibility() != Reversibility::None
         {
             assert_ne!(spec(), before, "{work:?}");
-            execute_work(world, &Work::Undo { action, receipt }, token + 1)
+            prepare_and_execute(world, &Work::Undo { action, receipt }, token + 1)
                 .await
                 .unwrap();
             assert_eq!(spec(), before, "{work:?}");
@@ -149,15 +149,15 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
 }
 
 async fn quarantine_selects_its_pods<W: TestCluster>(world: &W, kind: Kind) {
-    let work = work_for_kind(kind, Remediation::Quarantine);
+    let work = action_on_workload_kind(kind, Remediation::Quarantine);
     let (action, receipt) = (
         work.action().clone(),
-        execute_work(world, &work, 1).await.unwrap(),
+        prepare_and_execute(world, &work, 1).await.unwrap(),
     );
     let policy = receipt.object.clone();
     let spec = || world.read(&policy).unwrap()["spec"].take();
     assert_eq!(spec()["podSelector"]["matchLabels"], json!({"app": "cart"}));
-    execute_work(world, &Work::Undo { action, receipt }, 2)
+    prepare_and_execute(world, &Work::Undo { action, receipt }, 2)
         .await
         .unwrap();
     assert_eq!(spec(), lifted_policy_spec());
@@ -175,12 +175,12 @@ async fn undo_does_not_delete_volumes<W: TestCluster>(world: &W) {
         .unwrap();
     set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     world.put_external(set);
-    let work = work_for_kind(Kind::StatefulSet, SCALE_UP);
+    let work = action_on_workload_kind(Kind::StatefulSet, SCALE_UP);
     let (action, receipt) = (
         work.action().clone(),
-        execute_work(world, &work, 1).await.unwrap(),
+        prepare_and_execute(world, &work, 1).await.unwrap(),
     );
-    let error = execute_work(world, &Work::Undo { action, receipt }, 2)
+    let error = prepare_and_execute(world, &Work::Undo { action, receipt }, 2)
         .await
         .unwrap_err();
     assert!(error.to_string().contains("delete volumes"), "{error}");
@@ -195,7 +195,7 @@ async fn detects_rewritten_pods<W: TestCluster>(world: &W, kind: Kind, hash: &st
         container: "cart".into(),
         limit_bytes: 1 << 30,
     };
-    let error = execute_work(world, &work_for_kind(kind, raise), 1)
+    let error = prepare_and_execute(world, &action_on_workload_kind(kind, raise), 1)
         .await
         .unwrap_err();
     assert!(error.to_string().contains("limit of 16Mi"), "{error}");

@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) async fn proves_effect_after_lost_response<W: TestCluster>(
+pub(super) async fn detects_landed_write_after_lost_response<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
@@ -19,7 +19,7 @@ pub(super) async fn proves_effect_after_lost_response<W: TestCluster>(
         .unwrap();
     assert_eq!(
         proof,
-        EffectProof::Effect(answer),
+        ActionEffectStatus::Effect(answer),
         "{remediation:?}: `prove` must return the same receipt as `execute`"
     );
     assert_eq!(
@@ -29,7 +29,7 @@ pub(super) async fn proves_effect_after_lost_response<W: TestCluster>(
     );
 }
 
-pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
+pub(super) async fn reports_unsent_write_as_not_landed<W: TestCluster>(
     world: &W,
     remediation: &Remediation,
 ) {
@@ -39,7 +39,7 @@ pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
     let prove = || executor.prove(&entry, FencingToken(7), &work, &before, NOW);
     assert_eq!(
         prove().await.unwrap(),
-        EffectProof::Absence,
+        ActionEffectStatus::Absence,
         "{remediation:?}"
     );
     let fenced = world.read(&before.object).unwrap();
@@ -55,7 +55,7 @@ pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
     }
     assert_eq!(
         prove().await.unwrap(),
-        EffectProof::Absence,
+        ActionEffectStatus::Absence,
         "{remediation:?}: a second call of `prove` must return the same result"
     );
     let late = executor
@@ -83,7 +83,7 @@ pub(super) async fn proves_absence_of_unsent_write<W: TestCluster>(
     );
 }
 
-pub(super) async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W) {
+pub(super) async fn reports_write_as_not_landed_unless_spec_changed<W: TestCluster>(world: &W) {
     let (executor, work) = (executor(world), work(Remediation::RolloutRestart));
     let before = executor.prepare(&work).await.unwrap();
     let mut theirs = world.read(&before.object).unwrap();
@@ -100,7 +100,7 @@ pub(super) async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W
         .prove(&"act-1".into(), FencingToken(7), &work, &before, NOW)
         .await
         .unwrap();
-    assert_eq!(proof, EffectProof::Absence);
+    assert_eq!(proof, ActionEffectStatus::Absence);
     assert_eq!(
         annotation(&world.read(&before.object).unwrap(), FENCING_TOKEN).as_deref(),
         Some("8")
@@ -117,7 +117,7 @@ pub(super) async fn proves_absence_unless_spec_changed<W: TestCluster>(world: &W
         .await
         .unwrap();
     assert!(
-        matches!(proof, EffectProof::Neither(_)),
+        matches!(proof, ActionEffectStatus::Neither(_)),
         "the outcome must be unknown after another client changed the spec: {proof:?}"
     );
     let late = executor

@@ -16,7 +16,7 @@ async fn a_second_quarantine_uses_the_same_policy<W: TestCluster>(world: &W) {
         .execute(&signed_claim("act-1", &work, 7), &before, NOW)
         .await
         .unwrap();
-    let lift = undo_work(Remediation::Quarantine, receipt);
+    let lift = undo_of_action(Remediation::Quarantine, receipt);
     let second = executor.prepare(&lift).await.unwrap();
     executor
         .execute(&signed_claim("act-2", &lift, 8), &second, NOW)

@@ -11,10 +11,11 @@ pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl
     {
         let world = seed_for_remediation(make().await, &remediation);
         let action = work(remediation.clone());
-        proof_fences_the_second_write(&world, &action).await;
+        outcome_check_blocks_retried_write(&world, &action).await;
         let receipt = assert_write_lands_once(&world, &action, "act-2", 8).await;
         if remediation.kind().reversibility() != Reversibility::None {
-            assert_write_lands_once(&world, &undo_work(remediation, receipt), "act-3", 9).await;
+            assert_write_lands_once(&world, &undo_of_action(remediation, receipt), "act-3", 9)
+                .await;
         }
     }
     other_changes_prevent_a_second_write(&seed_cluster(make().await)).await;
@@ -64,7 +65,7 @@ async fn assert_write_lands_once<W: TestCluster>(
     let proof = executor
         .prove(claim.entry(), claim.token(), work, &before, NOW)
         .await;
-    let Ok(EffectProof::Effect(proven)) = proof else {
+    let Ok(ActionEffectStatus::Effect(proven)) = proof else {
         panic!("{work:?}: {proof:?}")
     };
     assert_eq!(
@@ -74,13 +75,13 @@ async fn assert_write_lands_once<W: TestCluster>(
     receipt
 }
 
-async fn proof_fences_the_second_write<W: TestCluster>(world: &W, work: &Work) {
+async fn outcome_check_blocks_retried_write<W: TestCluster>(world: &W, work: &Work) {
     let (executor, claim) = (executor(world), signed_claim("act-1", work, 7));
     let [before, refreshed] = read_before_and_after_status_update(world, work).await;
     let proof = executor
         .prove(claim.entry(), claim.token(), work, &before, NOW)
         .await;
-    assert_eq!(proof, Ok(EffectProof::Absence), "{work:?}");
+    assert_eq!(proof, Ok(ActionEffectStatus::Absence), "{work:?}");
     let late = executor.execute(&claim, &refreshed, NOW).await;
     assert!(matches!(late, Err(PortError::Conflict { .. })), "{late:?}");
     assert_eq!(executor.refresh(work, &before, 1).await, Ok(None));

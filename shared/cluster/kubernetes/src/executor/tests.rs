@@ -70,7 +70,7 @@ fn recording_objects(busy: usize) -> RecordingObjects {
     recording
 }
 
-fn scale_work() -> Work {
+fn scale_action() -> Work {
     let remediation = Remediation::Scale {
         replicas: 5,
         from: 3,
@@ -90,14 +90,16 @@ async fn prepare_retries_after_status_update() {
         (PREPARE_ATTEMPTS_MAX, false),
     ] {
         let recording = recording_objects(busy);
-        let answer = ObjectExecutor::new(&recording).prepare(&scale_work()).await;
+        let answer = ObjectExecutor::new(&recording)
+            .prepare(&scale_action())
+            .await;
         assert_eq!(answer.is_ok(), is_ready, "{busy}: {answer:?}");
     }
 }
 
 #[tokio::test]
 async fn patch_includes_token_equal_to_fence() {
-    let (recording, work) = (recording_objects(0), scale_work());
+    let (recording, work) = (recording_objects(0), scale_action());
     let executor = ObjectExecutor::new(&recording);
     executor.fence(&work, FencingToken(8)).await.unwrap();
     let before = executor.prepare(&work).await.unwrap();

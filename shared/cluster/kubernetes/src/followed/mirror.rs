@@ -1,6 +1,6 @@
 //! Stores the state of a cluster that the watches have reported.
 
-use super::kinds_needed_for_facts;
+use super::kinds_needed_for_service_facts;
 use crate::KubernetesReader;
 use crate::guard::{self, CriticalServices};
 use crate::namespace::NamespaceObjects;
@@ -82,7 +82,7 @@ impl ClusterMirror {
                 kind,
                 ref namespace,
                 ref access,
-            } if kinds_needed_for_facts().any(|of_facts| of_facts == kind) => {
+            } if kinds_needed_for_service_facts().any(|of_facts| of_facts == kind) => {
                 if *access == KindAccess::Refused {
                     // Drop the objects that are no longer watched, because they would become stale.
                     self.retain(kind, |known| {
@@ -99,7 +99,7 @@ impl ClusterMirror {
                 kind,
                 ref namespace,
                 as_of,
-            } if kinds_needed_for_facts().any(|of_facts| of_facts == kind) => {
+            } if kinds_needed_for_service_facts().any(|of_facts| of_facts == kind) => {
                 self.as_of.insert((kind, namespace.clone()), as_of);
             }
             InventoryUpdate::Access { .. } | InventoryUpdate::Current { .. } => {}
@@ -191,7 +191,7 @@ impl ClusterMirror {
             KindAccess::Lost { why } => Some(why.clone()),
             _ => None,
         });
-        let expected: usize = kinds_needed_for_facts()
+        let expected: usize = kinds_needed_for_service_facts()
             .map(|kind| {
                 if kind.is_namespaced() {
                     self.namespace_count.max(1)

@@ -76,7 +76,7 @@ pub(super) async fn renews_without_access_to_secrets(scene: &Fixture) {
         secret: secret.name,
     };
     scene
-        .execute_action("act-1", 1, &scene.work(renew.clone()))
+        .execute_action("act-1", 1, &scene.action_on_workload(renew.clone()))
         .await;
     let certificate = scene.actuator.get(&at).await.unwrap();
     assert!(stamp::is_stamped_by(&certificate, &"act-1".into()));

@@ -19,7 +19,7 @@ struct LiveActionFixture {
 }
 
 /// Returns whether the controller has nothing left to write to the status.
-fn is_settled(workload: &Value) -> bool {
+fn is_status_stable(workload: &Value) -> bool {
     let status = &workload["status"];
     let available = status
         .get("availableReplicas")
@@ -58,16 +58,16 @@ impl LiveActionFixture {
             .unwrap();
         // The cluster has no controller for Rollouts.
         if kind != Kind::Rollout {
-            initial = scene.wait_until(is_settled).await;
+            initial = scene.wait_until(is_status_stable).await;
         }
         if matches!(remediation, Remediation::Rollback { .. }) {
             scene
                 .change_spec(manifest(&scene, "80Mi", 1)["spec"].take())
                 .await;
-            initial = scene.wait_until(is_settled).await;
+            initial = scene.wait_until(is_status_stable).await;
         }
         Self {
-            work: scene.work(remediation),
+            work: scene.action_on_workload(remediation),
             scene,
             initial,
         }
@@ -145,7 +145,7 @@ impl RemediationExecutor for RetryingExecutor {
         work: &Work,
         before: &TargetSnapshot,
         now: Timestamp,
-    ) -> PortResult<EffectProof> {
+    ) -> PortResult<ActionEffectStatus> {
         self.0
             .executor()
             .prove(entry, token, work, before, now)

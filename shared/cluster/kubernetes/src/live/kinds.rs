@@ -61,7 +61,7 @@ pub(super) async fn changes_reach_pods_and_are_undone(scene: &Fixture) {
         (facts.ready, facts.kept_ready, facts.foreign_rollout),
         (facts.desired, Some(facts.desired - 1), false)
     );
-    let raise = scene.work(Remediation::SetMemoryLimit {
+    let raise = scene.action_on_workload(Remediation::SetMemoryLimit {
         container: readings.container.unwrap(),
         limit_bytes: 768 << 20,
     });
@@ -103,7 +103,7 @@ pub(super) async fn rolls_back_stuck_release(scene: &Fixture) {
         .execute_action(
             "act-1",
             1,
-            &scene.work(Remediation::Rollback { to_revision }),
+            &scene.action_on_workload(Remediation::Rollback { to_revision }),
         )
         .await;
     if scene.kind() == Kind::StatefulSet {
@@ -150,7 +150,7 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
         .execute_action(
             "act-1",
             1,
-            &scene.work(Remediation::Rollback { to_revision }),
+            &scene.action_on_workload(Remediation::Rollback { to_revision }),
         )
         .await;
     scene
@@ -167,7 +167,7 @@ pub(super) async fn respects_partition_and_on_delete(scene: &Fixture) {
         .execute_action(
             "act-2",
             2,
-            &scene.work(Remediation::Scale {
+            &scene.action_on_workload(Remediation::Scale {
                 replicas: 5,
                 from: 4,
             }),

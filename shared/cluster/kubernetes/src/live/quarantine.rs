@@ -19,7 +19,10 @@ pub(super) async fn spares_other_workloads_and_is_lifted(scene: &Fixture) {
         .assert_refused(Remediation::Quarantine, "Deployment cart-canary")
         .await;
 
-    let mut action = scene.work(Remediation::Quarantine).action().clone();
+    let mut action = scene
+        .action_on_workload(Remediation::Quarantine)
+        .action()
+        .clone();
     action.service.name = "cart-canary".into();
     let isolate = Work::Do {
         action: action.clone(),

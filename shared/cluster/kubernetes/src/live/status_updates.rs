@@ -55,7 +55,7 @@ pub(super) async fn action_and_undo_land(scene: &Fixture) {
     let generation = scene.workload().await["metadata"]["generation"]
         .as_u64()
         .unwrap();
-    let raise = scene.work(Remediation::SetMemoryLimit {
+    let raise = scene.action_on_workload(Remediation::SetMemoryLimit {
         container: scene.service.workload_name().into(),
         limit_bytes: 768 << 20,
     });

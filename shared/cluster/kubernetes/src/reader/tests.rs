@@ -238,7 +238,7 @@ async fn counts_pods_by_owner_and_not_by_label_or_name() {
 }
 
 #[tokio::test]
-async fn recognises_owners() {
+async fn recognises_managing_tools() {
     let argo_cd = Some(ManagingTool::ArgoCd {
         application: "shop".into(),
     });

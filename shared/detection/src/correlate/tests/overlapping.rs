@@ -154,7 +154,7 @@ fn sibling_fault_is_separate_incident() {
 }
 
 #[test]
-fn recent_rollout_can_make_caller_a_root() {
+fn recent_rollout_can_give_caller_its_own_incident() {
     let failing = |service: &str, ratio: f64, onset_s: i64| Anomaly {
         value: ratio,
         ..anomaly(service, Symptom::ErrorRateHigh, onset_s)

@@ -22,7 +22,7 @@ impl FakePorts {
         let known = ledger.entries.get_mut(&entry.into()).unwrap();
         known.claim = Some(ClaimRequest {
             entry: entry.into(),
-            digest: sample_work().digest(),
+            digest: sample_action().digest(),
             actuator_epoch: 99,
             before_digest: Digest::of(b"other"),
             audit_hash: Digest::of(b"other"),
@@ -98,7 +98,7 @@ async fn unconfirmed_fences_are_not_reported_and_do_not_block() {
 }
 
 #[tokio::test]
-async fn restart_proves_claims_and_raises_missing_fences() {
+async fn restart_determines_claim_outcomes_and_raises_missing_fences() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });

@@ -109,7 +109,7 @@ async fn lock_server_outage_delays_claim() {
 }
 
 #[tokio::test]
-async fn withdraws_work_that_target_refuses() {
+async fn withdraws_permit_if_target_refuses_action() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.refuses.store(true, Ordering::SeqCst);
@@ -183,7 +183,7 @@ async fn retries_claim_only_under_original_lock() {
 }
 
 #[tokio::test]
-async fn proves_claim_without_writing_after_lock_loss() {
+async fn reports_claim_outcome_without_writing_after_lock_loss() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });
@@ -239,7 +239,7 @@ async fn indeterminate_claim_keeps_lock_until_resolved() {
 }
 
 #[tokio::test]
-async fn crash_recovery_proves_claim_and_waits_for_lock_ttl() {
+async fn crash_recovery_reports_claim_outcome_and_waits_for_lock_ttl() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.set_claim_response(ClaimResponse::Unanswered { committed: true });

@@ -119,7 +119,7 @@ async fn the_journal_is_bounded_in_length_and_age() {
 }
 
 #[tokio::test]
-async fn restore_proves_fences_and_uploads_journal_once() {
+async fn reports_outcomes_raises_fences_and_uploads_journal_once_after_restore() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.add_permit("act-1", "shop");

@@ -87,7 +87,7 @@ async fn retries_failed_cleanup_after_pause() {
 }
 
 #[tokio::test]
-async fn skips_cleanup_of_work_permitted_again() {
+async fn skips_cleanup_of_action_permitted_again() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
     world.not_ready.store(2, Ordering::SeqCst);
