@@ -166,12 +166,13 @@ impl TokenVectors {
     }
 }
 
-/// Returns the dot product. It cannot overflow: each of a few hundred products is at most 127².
+/// Returns the dot product. It cannot overflow: each of a few hundred products is at most 127². The
+/// wrapping addition lets the compiler vectorise the loop in builds with overflow checks.
 fn dot_product(a: &[i8], b: &[i8]) -> i32 {
     a.iter()
         .zip(b)
         .map(|(x, y)| i32::from(*x) * i32::from(*y))
-        .sum()
+        .fold(0, i32::wrapping_add)
 }
 
 #[cfg(test)]
