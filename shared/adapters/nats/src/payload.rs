@@ -14,9 +14,10 @@ pub(super) const GZIP: &str = "gzip";
 const DECOMPRESSED_BYTES_MAX: u64 = 4 << 20;
 
 pub(super) fn encode(batch: &SignalBatch) -> Result<Vec<u8>, String> {
+    // The encoder clears its output buffer on every write, so it gets the JSON in one piece.
+    let json = serde_json::to_vec(batch).map_err(|error| error.to_string())?;
     let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
-    serde_json::to_writer(&mut gzip, batch).map_err(|error| error.to_string())?;
-    gzip.flush()
+    gzip.write_all(&json)
         .and_then(|()| gzip.finish())
         .map_err(|error| error.to_string())
 }
