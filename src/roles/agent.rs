@@ -48,38 +48,38 @@ pub fn agent_profile(kind: AgentKind) -> AgentProfile {
 /// # Errors
 /// Returns an error if the model is missing.
 pub fn load_shared_retriever() -> anyhow::Result<Arc<Retriever>> {
-    load_retriever().map(Arc::new)
+    load_retriever_from(&model::locate()?).map(Arc::new)
 }
 
-/// Same as [`load_shared_retriever`], but returns an owned value that the caller can extend.
-///
-/// # Errors
-/// Returns an error if the model is missing.
-pub fn load_retriever() -> anyhow::Result<Retriever> {
-    let embedder = load_embedder()?;
+fn load_retriever_from(model_folder: &Path) -> anyhow::Result<Retriever> {
+    let embedder = load_embedder_from(model_folder)?;
     let retriever = Retriever::new(built_in_documents(), Some(embedder.clone()))?;
     embedder.stop_writing();
     Ok(retriever)
 }
 
-/// Loads the local embedding model. New embeddings are cached until the caller calls `seal`.
+/// Loads the local embedding model. It caches new embeddings on disk until the caller calls
+/// [`CachedEmbedder::stop_writing`].
 ///
 /// # Errors
 /// Returns an error if the model is missing.
 pub fn load_embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
-    let folder = model::locate()?;
-    let vectors = folder
+    load_embedder_from(&model::locate()?)
+}
+
+fn load_embedder_from(model_folder: &Path) -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
+    let vectors = model_folder
         .parent()
-        .unwrap_or(&folder)
+        .unwrap_or(model_folder)
         .join("vectors-all-MiniLM-L6-v2");
     Ok(Arc::new(CachedEmbedder::new(
-        MiniLm::load(&folder)?,
+        MiniLm::load(model_folder)?,
         vectors,
     )))
 }
 
-/// Same as [`load_retriever`], but falls back to keyword search if no model is installed. Fails if
-/// a configured model cannot be loaded.
+/// Returns the search index over the built-in runbooks. Falls back to keyword search if no model is
+/// installed, and fails if a configured model cannot be loaded.
 pub fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
     match model::locate() {
         Err(missing @ PortError::NotFound { .. })
@@ -88,7 +88,7 @@ pub fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
             tracing::warn!("runbook search uses keywords only: {missing}");
             Ok(Retriever::new(built_in_documents(), None)?)
         }
-        _ => load_retriever(),
+        model_folder => load_retriever_from(&model_folder?),
     }
 }
 
