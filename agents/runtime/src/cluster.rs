@@ -41,8 +41,10 @@ pub(super) struct ClusterView {
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
-    /// When the telemetry first became current after this process started.
-    live_since: Option<Timestamp>,
+    /// How long the telemetry has been current since this process started, without outages.
+    live_ms: i64,
+    /// The time of the previous step, if the telemetry was current then.
+    last_live_step: Option<Timestamp>,
     /// Whether the incidents from before the restart have been handled.
     took_over: bool,
 }
@@ -83,7 +85,8 @@ impl ClusterView {
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
-            live_since: None,
+            live_ms: 0,
+            last_live_step: None,
             took_over: false,
         }
     }
@@ -91,10 +94,10 @@ impl ClusterView {
     /// Returns true once telemetry has been current for long enough after a restart that every
     /// ongoing problem has been detected again. Returns false after
     /// [`Self::mark_old_incidents_resolved`].
-    pub(super) fn can_resolve_old_incidents(&mut self, now: Timestamp) -> bool {
+    pub(super) fn can_resolve_old_incidents(&self) -> bool {
         let seen_after_ms =
             REDETECTION_WAIT_MS.max(REDETECTION_WAIT_REPORTS * self.report_interval_ms());
-        !self.took_over && now.since_ms(*self.live_since.get_or_insert(now)) >= seen_after_ms
+        !self.took_over && self.live_ms >= seen_after_ms
     }
 
     /// Returns the usual time in ms between two reports of a service about its requests.
@@ -193,6 +196,11 @@ impl ClusterView {
         if let Some(at) = backlog.and_then(|backlog| backlog.last_tick()) {
             self.last_tick = Some(BaselineUpdateTime { at, newest: at });
         }
+        let live_step = self.is_telemetry_current(now).then_some(now);
+        if let (Some(before), Some(_)) = (self.last_live_step, live_step) {
+            self.live_ms += now.since_ms(before);
+        }
+        self.last_live_step = live_step;
         let Some(newest) = self.intake.newest_event_time() else {
             return Ok(Vec::new());
         };

@@ -10,7 +10,7 @@ use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
-use picket_detection::{Detector, LearnedServiceState, UnattributedSignals};
+use picket_detection::{Detector, IncidentEvent, LearnedServiceState, UnattributedSignals};
 use std::collections::BTreeMap;
 
 /// Number of finished ledger entries to fetch when the agent has fallen too far behind to watch for
@@ -179,11 +179,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         for (cluster, view) in &mut self.clusters {
             let bus = &self.agents[0].ports.bus;
             view.refresh(bus).await?;
-            let events = view.detect_incidents(bus, &self.settings, now).await?;
-            if !view.is_telemetry_current(now) {
-                continue;
-            }
-            // The correlator reports each event once, so an error must not drop the remaining ones.
+            let mut events = view.detect_incidents(bus, &self.settings, now).await?;
+            let is_current = view.is_telemetry_current(now);
+            // Old telemetry must not start a diagnosis. The correlator reports an incident again
+            // if it is still open later, but it reports the end only once.
+            events.retain(|event| is_current || matches!(event, IncidentEvent::Resolved(_)));
+            // An error must not drop the remaining events.
             let mut result = Ok(());
             for event in events {
                 let kind = event.incident().agent;
@@ -196,7 +197,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 }
             }
             result?;
-            if !self.settings.replay && view.can_resolve_old_incidents(now) {
+            if is_current && !self.settings.replay && view.can_resolve_old_incidents() {
                 for agent in &self.agents {
                     resolve_incidents_from_before_restart(
                         &agent.ports.bus,
@@ -215,89 +216,4 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::AgentPolicyCheck;
-    use picket_adapters::in_memory::InMemoryBus;
-    use picket_core::coordination::{Answer, Command, CoordinatorStatus, WatchPage};
-    use picket_core::diagnosis::Diagnosis;
-    use picket_core::ids::{AgentKind, RequestId};
-    use picket_core::incident::Incident;
-    use picket_core::limits::LimitRules;
-    use picket_core::ports::DiagnosisContext;
-    use std::sync::atomic::{AtomicU32, Ordering};
-
-    /// Test ports for agents without incidents. They count calls of `watch` and panic on any other
-    /// call.
-    #[derive(Default)]
-    struct IdlePorts {
-        watches: AtomicU32,
-    }
-
-    impl Coordinator for &IdlePorts {
-        async fn submit(&self, _: RequestId, command: Command) -> PortResult<Answer> {
-            panic!("unexpected command {command:?}")
-        }
-
-        async fn status(&self) -> PortResult<CoordinatorStatus> {
-            panic!("unexpected read of the status")
-        }
-
-        async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
-            panic!("unexpected read of the ledger")
-        }
-
-        async fn watch(&self, revision: u64, _: u64) -> PortResult<WatchPage> {
-            self.watches.fetch_add(1, Ordering::Relaxed);
-            Ok(WatchPage {
-                changes: Vec::new(),
-                revision,
-                compacted: false,
-                now: None,
-            })
-        }
-    }
-
-    impl DiagnosticEngine for &IdlePorts {
-        async fn diagnose(&self, _: &Incident, _: &DiagnosisContext) -> PortResult<Diagnosis> {
-            panic!("unexpected diagnosis")
-        }
-    }
-
-    impl Notifier for &IdlePorts {
-        async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
-            panic!("unexpected page {text}")
-        }
-    }
-
-    #[tokio::test]
-    async fn idle_agents_call_the_coordinator_once_per_step() {
-        let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
-        let members = AgentKind::ALL.map(|kind| {
-            let profile = AgentProfile {
-                kind,
-                findings: None,
-                monthly_saving_usd: |_, _| None,
-                patient: false,
-            };
-            let policy = AgentPolicyCheck {
-                rules: LimitRules::default(),
-            };
-            (
-                profile,
-                AgentPorts {
-                    bus: bus.clone(),
-                    coordinator: &idle,
-                    engine: &idle,
-                    policy,
-                    notifier: &idle,
-                },
-            )
-        });
-        let mut agents = AgentGroup::new(members, AgentSettings::for_tests(&"east".into()), 0);
-        for second in 0..10 {
-            agents.step(Timestamp(second * 1000)).await.unwrap();
-        }
-        assert_eq!(idle.watches.load(Ordering::Relaxed), 10);
-    }
-}
+mod tests;

@@ -1,0 +1,182 @@
+use super::*;
+use crate::AgentPolicyCheck;
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::action::Digest;
+use picket_core::coordination::{Answer, Command, CoordinatorStatus, WatchPage};
+use picket_core::diagnosis::Diagnosis;
+use picket_core::ids::{AgentKind, RequestId};
+use picket_core::incident::Incident;
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::limits::LimitRules;
+use picket_core::ports::DiagnosisContext;
+use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatch, SignalKind};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// Test ports for agents without incidents. They count calls of `watch` and panic on any other
+/// call.
+#[derive(Default)]
+struct IdlePorts {
+    watches: AtomicU32,
+}
+
+impl Coordinator for &IdlePorts {
+    async fn submit(&self, _: RequestId, command: Command) -> PortResult<Answer> {
+        panic!("unexpected command {command:?}")
+    }
+
+    async fn status(&self) -> PortResult<CoordinatorStatus> {
+        panic!("unexpected read of the status")
+    }
+
+    async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
+        panic!("unexpected read of the ledger")
+    }
+
+    async fn watch(&self, revision: u64, _: u64) -> PortResult<WatchPage> {
+        self.watches.fetch_add(1, Ordering::Relaxed);
+        Ok(WatchPage {
+            changes: Vec::new(),
+            revision,
+            compacted: false,
+            now: None,
+        })
+    }
+}
+
+impl DiagnosticEngine for &IdlePorts {
+    async fn diagnose(&self, _: &Incident, _: &DiagnosisContext) -> PortResult<Diagnosis> {
+        panic!("unexpected diagnosis")
+    }
+}
+
+impl Notifier for &IdlePorts {
+    async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
+        panic!("unexpected page {text}")
+    }
+}
+
+type TestGroup<'a> =
+    AgentGroup<InMemoryBus, &'a IdlePorts, &'a IdlePorts, AgentPolicyCheck, &'a IdlePorts>;
+
+/// Seconds between two reports of the certificate's remaining lifetime.
+const REPORT_INTERVAL_S: usize = 5;
+const EXPIRING_DAYS: f64 = 1.0;
+const RENEWED_DAYS: f64 = 80.0;
+
+/// Starts all agents. As after a restart, a new `name` reads the telemetry from its beginning.
+fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestGroup<'a> {
+    let members = AgentKind::ALL.map(|kind| {
+        let profile = AgentProfile {
+            kind,
+            findings: None,
+            monthly_saving_usd: |_, _| None,
+            patient: false,
+        };
+        let ports = AgentPorts {
+            bus: bus.clone(),
+            coordinator: idle,
+            engine: idle,
+            policy: AgentPolicyCheck {
+                rules: LimitRules::default(),
+            },
+            notifier: idle,
+        };
+        (profile, ports)
+    });
+    let settings = AgentSettings {
+        name: name.into(),
+        ..AgentSettings::for_tests(&"east".into())
+    };
+    AgentGroup::new(members, settings, 0)
+}
+
+async fn report_certificate(bus: &InMemoryBus, second: i64, days_left: f64) {
+    let point = MetricPoint {
+        resource: Resource {
+            service: ServiceId::new("east", "shop", "web"),
+            ..Resource::default()
+        },
+        name: "tlscheck.time_left".into(),
+        unit: String::new(),
+        attributes: [("k8s.secret.name".into(), "web-tls".into())].into(),
+        at: Timestamp(second * 1000),
+        value: MetricValue::Gauge {
+            value: days_left * 86_400.0,
+        },
+    };
+    let batch = SignalBatch {
+        cluster: "east".into(),
+        namespace: "shop".into(),
+        kind: SignalKind::Metrics,
+        replay: false,
+        signals: vec![Signal::Metric(point)],
+    };
+    let digest = Digest::of(&second.to_be_bytes());
+    bus.publish(&batch, &digest).await.unwrap();
+}
+
+/// Reports the certificate during `seconds`. The agents read each report `delay_s` later.
+async fn report_and_detect(
+    agents: &mut TestGroup<'_>,
+    seconds: std::ops::Range<i64>,
+    days_left: f64,
+    delay_s: i64,
+) {
+    let bus = agents.agents[0].ports.bus.clone();
+    for second in seconds.step_by(REPORT_INTERVAL_S) {
+        report_certificate(&bus, second, days_left).await;
+        let now = Timestamp((second + delay_s) * 1000);
+        agents.detect_incidents(now).await.unwrap();
+    }
+}
+
+async fn published_statuses(bus: &InMemoryBus) -> Vec<IncidentStatus> {
+    let messages = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap();
+    messages
+        .iter()
+        .map(|message| serde_json::from_slice::<IncidentRecord>(&message.value).unwrap())
+        .map(|record| record.incident.status)
+        .collect()
+}
+
+#[tokio::test]
+async fn idle_agents_call_the_coordinator_once_per_step() {
+    let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+    let mut agents = start_agents("first", &idle, &bus);
+    for second in 0..10 {
+        agents.step(Timestamp(second * 1000)).await.unwrap();
+    }
+    assert_eq!(idle.watches.load(Ordering::Relaxed), 10);
+}
+
+#[tokio::test]
+async fn delayed_telemetry_resolves_an_incident_but_opens_none() {
+    let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+    let mut agents = start_agents("first", &idle, &bus);
+    report_and_detect(&mut agents, 0..30, EXPIRING_DAYS, 0).await;
+    assert_eq!(published_statuses(&bus).await, [IncidentStatus::Open]);
+    report_and_detect(&mut agents, 30..150, RENEWED_DAYS, 600).await;
+    assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
+    report_and_detect(&mut agents, 150..200, EXPIRING_DAYS, 600).await;
+    assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
+}
+
+#[tokio::test]
+async fn telemetry_outage_after_a_restart_does_not_resolve_old_incidents() {
+    let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+    let mut agents = start_agents("first", &idle, &bus);
+    report_and_detect(&mut agents, 0..30, EXPIRING_DAYS, 0).await;
+    for second in (30..150).step_by(REPORT_INTERVAL_S) {
+        report_certificate(&bus, second, RENEWED_DAYS).await;
+    }
+    let mut restarted = start_agents("second", &idle, &bus);
+    for second in (150..600).step_by(REPORT_INTERVAL_S) {
+        let now = Timestamp(second * 1000);
+        restarted.detect_incidents(now).await.unwrap();
+    }
+    report_and_detect(&mut restarted, 600..610, RENEWED_DAYS, 0).await;
+    assert_eq!(published_statuses(&bus).await, [IncidentStatus::Open]);
+    report_and_detect(&mut restarted, 610..670, RENEWED_DAYS, 0).await;
+    assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
+}
