@@ -10,16 +10,13 @@ use std::process::Command;
 
 /// Test programs that spend their time in their own code, by crate name.
 const OPTIMISED_TEST_CRATES: &[&str] = &[
-    "cluster",
     "fuzz_requests",
     "gate",
     "many_leases",
     "mesh_seeds",
     "picket_diagnosis",
-    "picket_embedding",
     "planted_faults",
     "protocol",
-    "scenarios",
     "seeds",
 ];
 /// Large test programs for which level 1 gives the shortest sum of build time and run time.
@@ -87,6 +84,6 @@ mod tests {
         };
         assert!(skips("rustc --crate-name picket_core --test"));
         assert!(!skips("rustc --crate-name picket_core --crate-type lib"));
-        assert!(!skips("rustc --crate-name picket_embedding --test"));
+        assert!(!skips("rustc --crate-name picket_diagnosis --test"));
     }
 }

@@ -63,7 +63,7 @@ const CPU_BOUND_TESTS: &[&str] = &[
     "loadtest/simulation/mesh/tests/mesh_seeds.rs",
     "loadtest/simulation/coordinator/tests/seeds.rs",
     "tests/chaos/tests/fuzz_requests.rs",
-    "shared/embedding/src/lib.rs",
+    "shared/embedding/tests/retrieval.rs",
     "shared/embedding/tests/grounding.rs",
     "loadtest/evaluation/tests/public_sets/main.rs",
     "agents/runtime/tests/recorded/main.rs",
@@ -76,6 +76,7 @@ const CPU_BOUND_TESTS: &[&str] = &[
     "coordinator/state_machine/src/lib.rs",
     "loadtest/simulator/tests/emitters.rs",
     "shared/detection/src/lib.rs",
+    "shared/embedding/src/lib.rs",
     "documentation",
 ];
 

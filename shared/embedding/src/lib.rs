@@ -168,6 +168,3 @@ fn load_tokenizer(bytes: &[u8], window: usize) -> Result<Tokenizer, String> {
         .map_err(|e| e.to_string())?;
     Ok(tokenizer)
 }
-
-#[cfg(test)]
-mod tests;

@@ -4,6 +4,8 @@ use picket_diagnosis::Retriever;
 use picket_embedding::{TokenCounter, model};
 use picket_evaluation::grounding::evaluate_compression;
 use picket_evaluation::retrieval::{read_documents, read_queries};
+use std::cell::RefCell;
+use std::collections::HashMap;
 use std::path::PathBuf;
 
 /// Returns the folders of the model and of the runbooks.
@@ -17,6 +19,14 @@ fn model_and_runbook_folders() -> (PathBuf, PathBuf) {
 fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
     let (model, data) = model_and_runbook_folders();
     let counter = TokenCounter::load(&model).unwrap();
+    // The same sentences are counted for every budget, and the tokenizer is not optimised.
+    let counts = RefCell::new(HashMap::<String, usize>::new());
+    let count = |text: &str| {
+        *counts
+            .borrow_mut()
+            .entry(text.to_owned())
+            .or_insert_with(|| counter.count(text))
+    };
     let retriever = Retriever::new(
         read_documents(&data.join("documents.jsonl.xz")).unwrap(),
         None,
@@ -25,9 +35,7 @@ fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
     for named in [true, false] {
         let questions = read_queries(&data.join("queries-dev.jsonl"), !named).unwrap();
         for target in [800, 400, 200] {
-            let report =
-                evaluate_compression(&retriever, &questions, target, &|text| counter.count(text))
-                    .unwrap();
+            let report = evaluate_compression(&retriever, &questions, target, &count).unwrap();
             println!("named {named}: {report:?}");
             assert!(
                 report.tokens_max <= target && report.shortened > 0,

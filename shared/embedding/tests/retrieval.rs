@@ -1,6 +1,8 @@
-use super::MiniLm;
+//! Tests the embedding model on built-in and public runbooks.
+
 use picket_core::ports::Embedder as _;
 use picket_diagnosis::{Retriever, built_in_documents};
+use picket_embedding::MiniLm;
 use picket_evaluation::retrieval::{evaluate, read_documents, read_queries, strip_alert_name};
 use std::path::PathBuf;
 use std::sync::Arc;
