@@ -20,12 +20,7 @@ const OPTIMISED_TEST_CRATES: &[&str] = &[
     "seeds",
 ];
 /// Large test programs for which level 1 gives the shortest sum of build time and run time.
-const LIGHTLY_OPTIMISED_TEST_CRATES: &[&str] = &[
-    "picket_detection",
-    "picket_loadtest",
-    "picket_state_machine",
-    "planted",
-];
+const LIGHTLY_OPTIMISED_TEST_CRATES: &[&str] = &["picket_detection", "picket_loadtest", "random"];
 
 /// Returns the program for `RUSTC_WORKSPACE_WRAPPER`.
 pub fn wrapper() -> PathBuf {

@@ -67,7 +67,7 @@ const CPU_BOUND_TESTS: &[&str] = &[
     "shared/embedding/tests/grounding.rs",
     "loadtest/evaluation/tests/public_sets/main.rs",
     "agents/runtime/tests/recorded/main.rs",
-    "coordinator/state_machine/tests/planted.rs",
+    "coordinator/state_machine/tests/random/main.rs",
     "loadtest/simulation/coordinator/tests/planted_faults.rs",
     "tests/protocol_model/tests/protocol/main.rs",
     "loadtest/lab/src/lib.rs",

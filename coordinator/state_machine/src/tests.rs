@@ -1,7 +1,6 @@
 //! Behaviour of the whole state machine. Every command of every test is followed by
 //! [`crate::check`].
 
-mod acts;
 mod approvals;
 mod bounds;
 mod capacity;
@@ -17,13 +16,10 @@ mod leaders;
 mod lease_queue;
 mod leases;
 mod members;
-mod moves;
 mod phases;
 mod policies;
 mod protocol;
-mod random;
 mod restoring;
-mod snapshots;
 mod stopping;
 mod undoing;
 mod withdrawing;

@@ -197,10 +197,7 @@ async fn promotes_one_phase_at_a_time() {
         .await
         .unwrap();
     let sre = earned.iter().find(|e| e.agent == AgentKind::Sre).unwrap();
-    assert_eq!(
-        (sre.phase, sre.correct),
-        (Phase::Autonomous, sre.episodes)
-    );
+    assert_eq!((sre.phase, sre.correct), (Phase::Autonomous, sre.episodes));
     let [assist, autonomous] = &sre.steps[..] else {
         panic!("expected two promotions: {:?}", sre.steps)
     };
@@ -275,14 +272,7 @@ async fn demotes_one_phase_at_a_time() {
             seen.push(phase);
         }
     }
-    assert_eq!(
-        seen,
-        [
-            Phase::Autonomous,
-            Phase::Assist,
-            Phase::Observe
-        ]
-    );
+    assert_eq!(seen, [Phase::Autonomous, Phase::Assist, Phase::Observe]);
 }
 
 #[tokio::test]

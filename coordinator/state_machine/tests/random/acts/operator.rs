@@ -2,11 +2,7 @@
 
 use super::*;
 
-const PHASES: [Phase; 3] = [
-    Phase::Observe,
-    Phase::Assist,
-    Phase::Autonomous,
-];
+const PHASES: [Phase; 3] = [Phase::Observe, Phase::Assist, Phase::Autonomous];
 
 impl CheckedWorld {
     pub(super) fn run_operator_step(&mut self, act: &Move) {

@@ -1,24 +1,11 @@
 //! Shows that the checks work: every injected fault is found, either by the random runs or by a
 //! test for exactly that fault.
-//!
-//! The tests run one at a time, because the panic hook belongs to the whole process.
 
-use picket_state_machine::*;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Mutex, MutexGuard};
-
-#[path = "../src/tests/acts/mod.rs"]
-mod acts;
-#[path = "planted/each_fault.rs"]
 mod each_fault;
-#[path = "../src/tests/moves.rs"]
-mod moves;
-#[path = "../src/tests/world.rs"]
-#[allow(dead_code, reason = "the crate's own tests use more of it")]
-mod world;
 
-use acts::CheckedWorld;
-use moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
+use crate::acts::CheckedWorld;
+use crate::moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
+use crate::world::*;
 use picket_core::action::Digest;
 use picket_core::coordination::{AttributedRequest, Command, Proposer, Request, Resolution};
 use picket_core::facts::ClusterFacts;
@@ -29,10 +16,11 @@ use picket_core::limits::LimitRules;
 use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::scope::{FencingToken, Scope};
+use picket_state_machine::*;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use world::*;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Number of seeds to try before a fault counts as not found. The seeds are fixed. The slowest
 /// fault needed 165 of them, most needed at most 40.
@@ -50,17 +38,13 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
 /// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.
 const BREAKER_FAILURE_THRESHOLD: u32 = 100;
 
-static SERIAL_TEST_LOCK: Mutex<()> = Mutex::new(());
-
-struct PlantedFaultGuard(#[allow(dead_code, reason = "held")] MutexGuard<'static, ()>);
+/// Plants a fault in the current thread until it is dropped.
+struct PlantedFaultGuard;
 
 impl PlantedFaultGuard {
-    fn new(fault: Option<Fault>) -> Self {
-        let alone = SERIAL_TEST_LOCK
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        plant(fault);
-        Self(alone)
+    fn new(fault: Fault) -> Self {
+        plant(Some(fault));
+        Self
     }
 }
 
@@ -113,9 +97,7 @@ fn play_random_run(seed: u8, breaker_failures: u32) -> Result<(), String> {
 
 /// Returns the first seed whose random run detects the fault, and the message of the failed check.
 fn first_seed_that_finds(fault: Fault) -> Option<(u8, String)> {
-    let _planted = PlantedFaultGuard::new(Some(fault));
-    let loud = std::panic::take_hook();
-    std::panic::set_hook(Box::new(|_| {}));
+    let _planted = PlantedFaultGuard::new(fault);
     // Use a threshold of 1 only for the circuit breaker's own fault, because an open breaker blocks
     // most other actions.
     let failures = if fault == Fault::BreakerClosesWithTime {
@@ -123,10 +105,7 @@ fn first_seed_that_finds(fault: Fault) -> Option<(u8, String)> {
     } else {
         BREAKER_FAILURE_THRESHOLD
     };
-    let found = (0..SEEDS_MAX)
-        .find_map(|seed| play_random_run(seed, failures).err().map(|why| (seed, why)));
-    std::panic::set_hook(loud);
-    found
+    (0..SEEDS_MAX).find_map(|seed| play_random_run(seed, failures).err().map(|why| (seed, why)))
 }
 
 #[test]
@@ -153,7 +132,6 @@ fn random_runs_find_every_planted_fault() {
 
 #[test]
 fn random_runs_pass_without_planted_faults() {
-    let _planted = PlantedFaultGuard::new(None);
     for seed in 0..SEEDS_MAX {
         assert_eq!(
             play_random_run(

@@ -14,7 +14,7 @@ use picket_core::scope::Scope;
 use proptest::prelude::*;
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: std::env::var("HUNT").map_or(192, |n| n.parse().unwrap()), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: std::env::var("PROPTEST_CASES").map_or(192, |n| n.parse().unwrap()), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn random_commands_preserve_invariants(acts in prop::collection::vec(arbitrary_move(), 1..120), held in any::<bool>()) {

@@ -3,23 +3,14 @@
 //!
 //! A recording is a log of commands with digests of the answers and states, as compressed lines of
 //! JSON. The release of each level made its own recording. Before a release with a new level,
-//! create it with `cargo test --test recorded -- --ignored`.
+//! create it with `cargo test --test random -- --ignored`.
 
-use picket_state_machine::*;
-
-#[path = "../../src/tests/acts/mod.rs"]
-mod acts;
-#[path = "../../src/tests/moves.rs"]
-mod moves;
-#[path = "../../src/tests/world.rs"]
-#[allow(dead_code, reason = "the crate's own tests use more of it")]
-mod world;
-
-use acts::CheckedWorld;
+use crate::acts::CheckedWorld;
+use crate::moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
+use crate::world::*;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
 use picket_core::action::Digest;
 use picket_core::coordination::{AttributedRequest, Command, Request};
 use picket_core::foreign::ForeignEvidence;
@@ -29,6 +20,7 @@ use picket_core::outcome::Adjudication;
 use picket_core::phase::Phase;
 use picket_core::rules::{RuleAnswer, Ruled};
 use picket_core::time::Timestamp;
+use picket_state_machine::*;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
@@ -36,7 +28,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use world::*;
 
 /// Number of random runs in a recording, and of steps in each run.
 const RUNS_PER_RECORDING: u8 = 6;
@@ -229,7 +220,7 @@ fn play_random_run(seed: u8) -> World {
 }
 
 fn recordings_dir() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/random/recordings")
 }
 
 #[test]

@@ -505,13 +505,10 @@ fn fault_occurs(fault: Fault) -> bool {
 fn each_fault_occurs_only_when_planted() {
     for fault in Fault::ALL {
         let with = {
-            let _planted = PlantedFaultGuard::new(Some(fault));
+            let _planted = PlantedFaultGuard::new(fault);
             fault_occurs(fault)
         };
-        let without = {
-            let _planted = PlantedFaultGuard::new(None);
-            fault_occurs(fault)
-        };
+        let without = fault_occurs(fault);
         assert_eq!((with, without), (true, false), "{fault:?}");
     }
 }

@@ -1,0 +1,15 @@
+//! Plays random sequences of commands on the state machine.
+
+mod acts;
+mod moves;
+#[cfg(feature = "planted-faults")]
+mod planted;
+mod recorded;
+mod sequences;
+mod snapshots;
+#[path = "../../src/tests/world.rs"]
+#[allow(dead_code, reason = "the crate's own tests use more of it")]
+mod world;
+
+// `world` is shared with the unit tests, so it finds the state machine's items under `crate`.
+use picket_state_machine::*;
