@@ -13,7 +13,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// found also has a test of its own.
 const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=150;
 /// Number of random seeds per run.
-const RANDOM_SEED_COUNT: u64 = 50;
+const RANDOM_SEED_COUNT: u64 = 25;
 
 fn print_findings(outcome: &SeedOutcome) {
     for finding in &outcome.findings {

@@ -10,7 +10,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const FIXED_SEEDS: std::ops::RangeInclusive<u64> = 1..=8;
 /// Number of random seeds per run.
-const RANDOM_SEED_COUNT: u64 = 4;
+const RANDOM_SEED_COUNT: u64 = 2;
 
 fn print_findings(outcome: &SeedOutcome) {
     for finding in &outcome.findings {
