@@ -75,7 +75,7 @@ pub struct ModelAssistedEngine<M> {
 
 impl<M> std::fmt::Debug for ModelAssistedEngine<M> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("AdvisedEngine")
+        f.debug_struct("ModelAssistedEngine")
             .field("evidence", &self.evidence)
             .field("models", &self.panel.models.len())
             .finish_non_exhaustive()
