@@ -28,7 +28,7 @@ pub fn LedgerTable() -> impl IntoView {
         <section class="panel ledger" aria-labelledby="ledger" on:mouseenter=move |_| list.frozen.set(true) on:mouseleave=move |_| list.frozen.set(false)>
             <div class="panel-head">
                 <h2 id="ledger" title="Every proposal and every action has an entry in the ledger">"Ledger"</h2>
-                <span class="small quiet">{move || format!("{} in flight", in_flight())}</span>
+                <span class="small quiet">{move || format!("{} in progress", in_flight())}</span>
                 {pill}
             </div>
             <div class="scroll">

@@ -158,11 +158,11 @@ fn StopButton() -> impl IntoView {
                 (false, _, _) => String::new(),
                 (true, false, _) => format!("stopped{by}"),
                 (true, true, 0) => format!(
-                    "stopping{by}: fences of {} not confirmed",
+                    "stopping{by}: waiting for {} to block writes",
                     s.stop.fences_missing.join(", ")
                 ),
                 (true, true, n) => format!(
-                    "stopping{by}: waiting for {n} {} in flight",
+                    "stopping{by}: waiting for {n} running {}",
                     if n == 1 { "action" } else { "actions" }
                 ),
             }
