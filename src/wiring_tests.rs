@@ -15,7 +15,7 @@ struct MockApiServer {
 }
 
 impl MockApiServer {
-    async fn start(&self) -> String {
+    async fn serve_and_return_url(&self) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new()
@@ -72,7 +72,7 @@ async fn uses_renewed_token_without_restart() {
     let file = path.display().to_string();
     let cluster = Cluster {
         name: "east".into(),
-        api_url: api.start().await,
+        api_url: api.serve_and_return_url().await,
         read_token_file: file.clone(),
         write_token_file: file,
         ..Cluster::default()

@@ -1,4 +1,4 @@
-//! Finds reasons why a remedy would not work, although its values can be computed.
+//! Finds reasons why a remedy would not work, even though Picket could propose it.
 
 use picket_core::action::Action;
 use picket_core::cause::Cause;

@@ -284,7 +284,7 @@ fn reason_to_wait_for_recovery(
 
 /// Returns why an operator must decide about a rollback: Picket has rolled back already, or no
 /// metric shows that the impact persists and at least one metric is missing. Returns `None` if
-/// Picket may decide, and for other causes.
+/// Picket may decide, or if `cause` is not a bad deployment.
 pub(crate) fn manual_rollback_reason(
     cause: Cause,
     service: &ServiceId,

@@ -29,7 +29,7 @@ impl Controller {
 
 /// The kind of application in a service's main container. It determines which telemetry is sent.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum Program {
+pub enum ApplicationKind {
     /// Python with Flask: request metrics in milliseconds, and spans.
     Flask,
     /// Node.js with Express: request metrics in seconds, spans, and runtime metrics.
@@ -62,7 +62,7 @@ pub struct ServiceSpec {
     /// Name of the workload and the container, and value of the label `app`.
     pub name: &'static str,
     pub controller: Controller,
-    pub program: Program,
+    pub program: ApplicationKind,
     /// The `service.name` that the program sends.
     pub program_name: &'static str,
     /// True if each pod has a proxy container.
@@ -113,7 +113,7 @@ fn service(
     ServiceSpec {
         name,
         controller: Controller::Deployment,
-        program: Program::Flask,
+        program: ApplicationKind::Flask,
         program_name: name,
         has_proxy: false,
         namespace,

@@ -14,7 +14,7 @@ const SLOTS_PER_DAY: i64 = 288;
 /// many earlier days or weeks.
 const CYCLES_WITH_DEVIATION_MIN: u32 = 2;
 /// A time slot forgets its recurring deviation after more than this many days or weeks without it.
-const CYCLES_WITHOUT_DEVIATION_MAX: i64 = 2;
+const CYCLES_UNTIL_PATTERN_IS_FORGOTTEN: i64 = 2;
 /// A deviation still counts as recurring if it is at most this multiple of the earlier ones.
 const TOLERANCE_FACTOR: f64 = 1.3;
 /// Weight of the newest day or week in a time slot's expected deviation.
@@ -66,7 +66,7 @@ impl SeasonalProfiles {
         let (week, _) = self.weekly.cycle_and_slot(at);
         self.weekly
             .slots
-            .retain(|_, slot| week.saturating_sub(slot.cycle) <= CYCLES_WITHOUT_DEVIATION_MAX);
+            .retain(|_, slot| week.saturating_sub(slot.cycle) <= CYCLES_UNTIL_PATTERN_IS_FORGOTTEN);
         if is_breach || self.weekly.expects_deviation(at, deviation) {
             self.weekly.record_deviation(at, deviation, true);
         }
@@ -170,7 +170,7 @@ impl SeasonalProfile {
             if known.cycles > 1 {
                 known.offset += NEWEST_CYCLE_WEIGHT * (known.peak - known.offset);
             }
-            let missed = cycle - known.cycle > CYCLES_WITHOUT_DEVIATION_MAX;
+            let missed = cycle - known.cycle > CYCLES_UNTIL_PATTERN_IS_FORGOTTEN;
             known.cycles = if missed {
                 1
             } else {

@@ -61,8 +61,8 @@ type TestGroup<'a> =
 
 /// Seconds between two reports of the certificate's remaining lifetime.
 const REPORT_INTERVAL_S: usize = 5;
-const EXPIRING_DAYS: f64 = 1.0;
-const RENEWED_DAYS: f64 = 80.0;
+const DAYS_LEFT_BEFORE_RENEWAL: f64 = 1.0;
+const DAYS_LEFT_AFTER_RENEWAL: f64 = 80.0;
 
 /// Starts all agents. As after a restart, a new `name` reads the telemetry from its beginning.
 fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestGroup<'a> {
@@ -154,11 +154,11 @@ async fn idle_agents_call_the_coordinator_once_per_step() {
 async fn delayed_telemetry_resolves_an_incident_but_opens_none() {
     let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
     let mut agents = start_agents("first", &idle, &bus);
-    report_and_detect(&mut agents, 0..30, EXPIRING_DAYS, 0).await;
+    report_and_detect(&mut agents, 0..30, DAYS_LEFT_BEFORE_RENEWAL, 0).await;
     assert_eq!(published_statuses(&bus).await, [IncidentStatus::Open]);
-    report_and_detect(&mut agents, 30..150, RENEWED_DAYS, 600).await;
+    report_and_detect(&mut agents, 30..150, DAYS_LEFT_AFTER_RENEWAL, 600).await;
     assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
-    report_and_detect(&mut agents, 150..200, EXPIRING_DAYS, 600).await;
+    report_and_detect(&mut agents, 150..200, DAYS_LEFT_BEFORE_RENEWAL, 600).await;
     assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
 }
 
@@ -166,17 +166,17 @@ async fn delayed_telemetry_resolves_an_incident_but_opens_none() {
 async fn telemetry_outage_after_a_restart_does_not_resolve_old_incidents() {
     let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
     let mut agents = start_agents("first", &idle, &bus);
-    report_and_detect(&mut agents, 0..30, EXPIRING_DAYS, 0).await;
+    report_and_detect(&mut agents, 0..30, DAYS_LEFT_BEFORE_RENEWAL, 0).await;
     for second in (30..150).step_by(REPORT_INTERVAL_S) {
-        report_certificate(&bus, second, RENEWED_DAYS).await;
+        report_certificate(&bus, second, DAYS_LEFT_AFTER_RENEWAL).await;
     }
     let mut restarted = start_agents("second", &idle, &bus);
     for second in (150..600).step_by(REPORT_INTERVAL_S) {
         let now = Timestamp(second * 1000);
         restarted.detect_incidents(now).await.unwrap();
     }
-    report_and_detect(&mut restarted, 600..610, RENEWED_DAYS, 0).await;
+    report_and_detect(&mut restarted, 600..610, DAYS_LEFT_AFTER_RENEWAL, 0).await;
     assert_eq!(published_statuses(&bus).await, [IncidentStatus::Open]);
-    report_and_detect(&mut restarted, 610..670, RENEWED_DAYS, 0).await;
+    report_and_detect(&mut restarted, 610..670, DAYS_LEFT_AFTER_RENEWAL, 0).await;
     assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
 }

@@ -4,7 +4,7 @@
 use super::SimCluster;
 use super::service::{DEFAULT_ERROR_MESSAGE, ServiceEffect, Traffic};
 use crate::cluster::pod::PodFaultEffects;
-use crate::topology::Program;
+use crate::topology::ApplicationKind;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
 use std::collections::BTreeMap;
@@ -153,7 +153,7 @@ impl SimCluster {
                 } else {
                     failed
                 };
-                if self.services[callee].spec.program == Program::Celery {
+                if self.services[callee].spec.program == ApplicationKind::Celery {
                     // A queue accepts every message immediately.
                     return Some((callee, call.per_request, 0.0, ENQUEUE_LATENCY_S, 0.0));
                 }

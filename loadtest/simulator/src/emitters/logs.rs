@@ -5,7 +5,7 @@ use super::measured::{ContainerMeasurements, PodMeasurements};
 use super::points::{resource, string_attribute, unix_nanos};
 use crate::objects::PROXY_CONTAINER_NAME;
 use crate::store::mix_bits;
-use crate::topology::Program;
+use crate::topology::ApplicationKind;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value::Value};
 use opentelemetry_proto::tonic::logs::v1 as otlp;
 use picket_core::time::Timestamp;
@@ -29,7 +29,7 @@ impl BatchBuilder<'_> {
                 .filter(|pod| pod.place.is_some_and(|(of, _)| of == at))
                 .collect();
             let ready_count = service.ready_pod_count();
-            if ready_count == 0 || service.spec.program == Program::Silent {
+            if ready_count == 0 || service.spec.program == ApplicationKind::Silent {
                 continue;
             }
             // Round the fraction up or down at random. The random number is derived from the time,

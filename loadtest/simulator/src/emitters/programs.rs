@@ -12,12 +12,12 @@ use crate::cluster::pod::Pod;
 use crate::cluster::service::ServiceState;
 use crate::cluster::traffic::NO_RESPONSE_STATUS;
 use crate::store::hash_text;
-use crate::topology::Program;
+use crate::topology::ApplicationKind;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 
-pub(super) const PYTHON_VERSION: &str = "0.66b1";
-pub(super) const NODE_HTTP_VERSION: &str = "0.223.2";
+pub(super) const PYTHON_INSTRUMENTATION_VERSION: &str = "0.66b1";
+pub(super) const NODE_HTTP_INSTRUMENTATION_VERSION: &str = "0.223.2";
 /// The port on which every simulated application listens.
 pub(super) const PROGRAM_PORT: i64 = 8080;
 /// Default histogram buckets of the Python SDK. It uses them for all durations, whatever their
@@ -26,7 +26,7 @@ const PYTHON_BUCKET_BOUNDS: [f64; 15] = [
     0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1e3, 2.5e3, 5e3, 7.5e3, 1e4,
 ];
 
-impl Program {
+impl ApplicationKind {
     /// Returns true if the program's SDK counts HTTP requests.
     pub(super) const fn uses_http(self) -> bool {
         matches!(self, Self::Flask | Self::Express)
@@ -108,10 +108,12 @@ impl BatchBuilder<'_> {
                 at: self.cluster.now,
             };
             let scopes = match service.spec.program {
-                Program::Flask => self.flask_metrics(service, process, span),
-                Program::Express => self.express_metrics(service, process, span),
-                Program::Celery => celery_metrics(service, process, span),
-                Program::Grpc | Program::Postgres | Program::Silent => continue,
+                ApplicationKind::Flask => self.flask_metrics(service, process, span),
+                ApplicationKind::Express => self.express_metrics(service, process, span),
+                ApplicationKind::Celery => celery_metrics(service, process, span),
+                ApplicationKind::Grpc | ApplicationKind::Postgres | ApplicationKind::Silent => {
+                    continue;
+                }
             };
             sent.push(resource_metrics(
                 self.program_resource(service, pod, process),
@@ -136,7 +138,7 @@ impl BatchBuilder<'_> {
                 string_attribute("telemetry.sdk.version", "1.45.1"),
                 string_attribute("service.instance.id", instance),
                 string_attribute("service.name", name),
-                string_attribute("telemetry.auto.version", PYTHON_VERSION),
+                string_attribute("telemetry.auto.version", PYTHON_INSTRUMENTATION_VERSION),
             ]
         } else {
             let script = format!("/app/{name}.js");
@@ -239,12 +241,12 @@ impl BatchBuilder<'_> {
         vec![
             (
                 "opentelemetry.instrumentation.flask",
-                PYTHON_VERSION,
+                PYTHON_INSTRUMENTATION_VERSION,
                 of_server,
             ),
             (
                 "opentelemetry.instrumentation.requests",
-                PYTHON_VERSION,
+                PYTHON_INSTRUMENTATION_VERSION,
                 histogram("http.client.duration", "ms", called.collect())
                     .into_iter()
                     .collect(),
@@ -305,7 +307,7 @@ impl BatchBuilder<'_> {
         vec![
             (
                 "@opentelemetry/instrumentation-http",
-                NODE_HTTP_VERSION,
+                NODE_HTTP_INSTRUMENTATION_VERSION,
                 metrics,
             ),
             (
@@ -370,7 +372,7 @@ fn celery_metrics(
         .collect();
     vec![(
         "opentelemetry.instrumentation.celery",
-        PYTHON_VERSION,
+        PYTHON_INSTRUMENTATION_VERSION,
         metrics,
     )]
 }

@@ -2,10 +2,13 @@
 
 use super::BatchBuilder;
 use super::points::{instrumentation_scope, int_attribute, resource, string_attribute};
-use super::programs::{NODE_HTTP_VERSION, PROGRAM_PORT, PYTHON_VERSION, service_host_name};
+use super::programs::{
+    NODE_HTTP_INSTRUMENTATION_VERSION, PROGRAM_PORT, PYTHON_INSTRUMENTATION_VERSION,
+    service_host_name,
+};
 use crate::cluster::service::ServiceState;
 use crate::telemetry::traces::{SampledSpan, SpansByPod};
-use crate::topology::Program;
+use crate::topology::ApplicationKind;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::trace::v1 as otlp;
 use otlp::span::SpanKind;
@@ -40,7 +43,7 @@ impl BatchBuilder<'_> {
                 let Some(span_fields) = self.span_fields(service, &sample, &process.name) else {
                     continue;
                 };
-                if service.spec.program == Program::Express && sample.called.is_none() {
+                if service.spec.program == ApplicationKind::Express && sample.called.is_none() {
                     let scope = ("@opentelemetry/instrumentation-express", "0.71.1");
                     scopes
                         .entry(scope)
@@ -83,7 +86,10 @@ impl BatchBuilder<'_> {
         match sample.called {
             None => server_fields(service, sample, pod),
             Some((callee, answered))
-                if matches!(program, Program::Flask | Program::Express | Program::Grpc) =>
+                if matches!(
+                    program,
+                    ApplicationKind::Flask | ApplicationKind::Express | ApplicationKind::Grpc
+                ) =>
             {
                 client_fields(program, &self.cluster.services[callee], sample, answered)
             }
@@ -156,8 +162,11 @@ fn server_fields(service: &ServiceState, sample: &SampledSpan, pod: &str) -> Opt
     let code = if sample.failed { 500 } else { 200 };
     let caller_port = 32_768 + i64::from(sample.span_id.first().copied().unwrap_or(0));
     match service.spec.program {
-        Program::Flask => Some(SpanFields {
-            scope: ("opentelemetry.instrumentation.flask", PYTHON_VERSION),
+        ApplicationKind::Flask => Some(SpanFields {
+            scope: (
+                "opentelemetry.instrumentation.flask",
+                PYTHON_INSTRUMENTATION_VERSION,
+            ),
             name: format!("GET /{name}/<id>"),
             kind: SpanKind::Server,
             attributes: vec![
@@ -175,8 +184,11 @@ fn server_fields(service: &ServiceState, sample: &SampledSpan, pod: &str) -> Opt
                 int_attribute("http.status_code", code),
             ],
         }),
-        Program::Express => Some(SpanFields {
-            scope: ("@opentelemetry/instrumentation-http", NODE_HTTP_VERSION),
+        ApplicationKind::Express => Some(SpanFields {
+            scope: (
+                "@opentelemetry/instrumentation-http",
+                NODE_HTTP_INSTRUMENTATION_VERSION,
+            ),
             name: format!("GET /{name}/:id"),
             kind: SpanKind::Server,
             attributes: vec![
@@ -194,8 +206,11 @@ fn server_fields(service: &ServiceState, sample: &SampledSpan, pod: &str) -> Opt
                 string_attribute("http.route", format!("/{name}/:id")),
             ],
         }),
-        Program::Grpc => Some(SpanFields {
-            scope: ("opentelemetry.instrumentation.grpc", PYTHON_VERSION),
+        ApplicationKind::Grpc => Some(SpanFields {
+            scope: (
+                "opentelemetry.instrumentation.grpc",
+                PYTHON_INSTRUMENTATION_VERSION,
+            ),
             name: format!("/{}/Get", rpc_service(service)),
             kind: SpanKind::Server,
             attributes: vec![
@@ -215,12 +230,15 @@ fn server_fields(service: &ServiceState, sample: &SampledSpan, pod: &str) -> Opt
                 string_attribute("net.peer.name", "10.0.0.1"),
             ],
         }),
-        Program::Celery => {
+        ApplicationKind::Celery => {
             // The message id assigned by the sender.
             let message =
                 super::k8sattributes::derive_uuid(&format!("{:?}", sample.parent_span_id));
             Some(SpanFields {
-                scope: ("opentelemetry.instrumentation.celery", PYTHON_VERSION),
+                scope: (
+                    "opentelemetry.instrumentation.celery",
+                    PYTHON_INSTRUMENTATION_VERSION,
+                ),
                 name: format!("run/{name}.work"),
                 kind: SpanKind::Consumer,
                 attributes: vec![
@@ -244,7 +262,7 @@ fn server_fields(service: &ServiceState, sample: &SampledSpan, pod: &str) -> Opt
             })
         }
         // Databases create no spans.
-        Program::Postgres | Program::Silent => None,
+        ApplicationKind::Postgres | ApplicationKind::Silent => None,
     }
 }
 
@@ -253,18 +271,24 @@ fn rpc_service(service: &ServiceState) -> String {
 }
 
 fn client_fields(
-    caller: Program,
+    caller: ApplicationKind,
     callee: &ServiceState,
     sample: &SampledSpan,
     answered: bool,
 ) -> Option<SpanFields> {
     let (name, host) = (callee.spec.name, service_host_name(callee));
     let url = || format!("http://{host}:{PROGRAM_PORT}/{name}/4711");
-    let is_node = caller == Program::Express;
+    let is_node = caller == ApplicationKind::Express;
     let http = if is_node {
-        ("@opentelemetry/instrumentation-http", NODE_HTTP_VERSION)
+        (
+            "@opentelemetry/instrumentation-http",
+            NODE_HTTP_INSTRUMENTATION_VERSION,
+        )
     } else {
-        ("opentelemetry.instrumentation.requests", PYTHON_VERSION)
+        (
+            "opentelemetry.instrumentation.requests",
+            PYTHON_INSTRUMENTATION_VERSION,
+        )
     };
     let code = int_attribute(
         if is_node {
@@ -283,7 +307,7 @@ fn client_fields(
         })
     };
     match callee.spec.program {
-        Program::Flask | Program::Express | Program::Silent if is_node => {
+        ApplicationKind::Flask | ApplicationKind::Express | ApplicationKind::Silent if is_node => {
             let mut attributes = vec![
                 string_attribute("http.request.method", "GET"),
                 string_attribute("server.address", host.clone()),
@@ -300,7 +324,7 @@ fn client_fields(
             }
             span_fields(http, "GET".to_owned(), SpanKind::Client, attributes)
         }
-        Program::Flask | Program::Express | Program::Silent => {
+        ApplicationKind::Flask | ApplicationKind::Express | ApplicationKind::Silent => {
             let mut attributes = vec![
                 string_attribute("http.method", "GET"),
                 string_attribute("http.url", url()),
@@ -309,7 +333,7 @@ fn client_fields(
             attributes.extend(answered.then_some(code));
             span_fields(http, "GET".to_owned(), SpanKind::Client, attributes)
         }
-        Program::Grpc => {
+        ApplicationKind::Grpc => {
             let mut attributes = vec![
                 string_attribute("rpc.system", "grpc"),
                 string_attribute("rpc.method", "Get"),
@@ -326,20 +350,26 @@ fn client_fields(
                 ]);
                 let name = format!("grpc.{}/Get", rpc_service(callee));
                 return span_fields(
-                    ("@opentelemetry/instrumentation-grpc", NODE_HTTP_VERSION),
+                    (
+                        "@opentelemetry/instrumentation-grpc",
+                        NODE_HTTP_INSTRUMENTATION_VERSION,
+                    ),
                     name,
                     SpanKind::Client,
                     attributes,
                 );
             }
             span_fields(
-                ("opentelemetry.instrumentation.grpc", PYTHON_VERSION),
+                (
+                    "opentelemetry.instrumentation.grpc",
+                    PYTHON_INSTRUMENTATION_VERSION,
+                ),
                 format!("/{}/Get", rpc_service(callee)),
                 SpanKind::Client,
                 attributes,
             )
         }
-        Program::Celery => {
+        ApplicationKind::Celery => {
             let attributes = vec![
                 string_attribute("celery.action", "apply_async"),
                 string_attribute(
@@ -350,7 +380,10 @@ fn client_fields(
                 string_attribute("messaging.destination_kind", "queue"),
                 string_attribute("messaging.destination", "celery"),
             ];
-            let scope = ("opentelemetry.instrumentation.celery", PYTHON_VERSION);
+            let scope = (
+                "opentelemetry.instrumentation.celery",
+                PYTHON_INSTRUMENTATION_VERSION,
+            );
             span_fields(
                 scope,
                 format!("apply_async/{name}.work"),
@@ -359,8 +392,8 @@ fn client_fields(
             )
         }
         // A refused connection to a database creates no span.
-        Program::Postgres if !answered => None,
-        Program::Postgres => {
+        ApplicationKind::Postgres if !answered => None,
+        ApplicationKind::Postgres => {
             let attributes = vec![
                 string_attribute("db.system", "postgresql"),
                 string_attribute("db.name", name),
@@ -370,7 +403,10 @@ fn client_fields(
                 int_attribute("net.peer.port", 5432),
             ];
             span_fields(
-                ("opentelemetry.instrumentation.psycopg", PYTHON_VERSION),
+                (
+                    "opentelemetry.instrumentation.psycopg",
+                    PYTHON_INSTRUMENTATION_VERSION,
+                ),
                 "select".to_owned(),
                 SpanKind::Client,
                 attributes,

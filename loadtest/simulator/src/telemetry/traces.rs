@@ -6,7 +6,7 @@ use super::attributes::{
 use super::unix_nanos;
 use crate::cluster::SimCluster;
 use crate::cluster::histogram::LOG_LATENCY_STD_DEV;
-use crate::topology::Program;
+use crate::topology::ApplicationKind;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1 as otlp;
 use picket_core::time::Timestamp;
@@ -108,7 +108,7 @@ impl SimCluster {
             .filter(|at| {
                 self.services[*at].spec.ingress_rps > 0.0 && self.services[*at].traffic.rate > 0.0
             })
-            .filter(|at| self.services[*at].spec.program != Program::Silent)
+            .filter(|at| self.services[*at].spec.program != ApplicationKind::Silent)
             .collect();
         let total: f64 = entries
             .iter()

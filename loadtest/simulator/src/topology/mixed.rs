@@ -2,35 +2,39 @@
 //! a queue worker, proxies, the cluster's DNS, and programs whose `service.name` differs from the
 //! name of their workload.
 
-use super::{Controller, Program, ServiceSpec, service, services};
+use super::{ApplicationKind, Controller, ServiceSpec, service, services};
 
 /// The program of each workload, and its `service.name` if that differs from the workload's name.
 /// It differs for a third of them.
-const PROGRAMS: [(&str, Program, Option<&str>); 24] = [
-    ("storefront", Program::Express, Some("web")),
-    ("catalog", Program::Flask, None),
-    ("cart", Program::Flask, Some("cart-service")),
-    ("recommendations", Program::Grpc, None),
-    ("search", Program::Express, Some("search-api")),
-    ("checkout", Program::Flask, None),
-    ("payment-api", Program::Express, None),
-    ("fraud", Program::Grpc, Some("fraud-scoring")),
-    ("shipping", Program::Flask, None),
-    ("routes-db", Program::Postgres, None),
-    ("tracking", Program::Flask, None),
-    ("warehouse", Program::Express, Some("warehouse-gateway")),
-    ("stock", Program::Flask, None),
-    ("reports", Program::Express, Some("reporting")),
-    ("metrics-store", Program::Flask, None),
-    ("events", Program::Flask, None),
-    ("stream", Program::Celery, Some("event-worker")),
-    ("batch-scorer", Program::Flask, None),
-    ("exporter", Program::Flask, None),
-    ("images", Program::Express, None),
-    ("thumbnails", Program::Flask, Some("thumbnailer")),
-    ("blob", Program::Flask, None),
-    ("avatars", Program::Express, None),
-    ("legacy-feed", Program::Flask, None),
+const WORKLOAD_APPLICATIONS: [(&str, ApplicationKind, Option<&str>); 24] = [
+    ("storefront", ApplicationKind::Express, Some("web")),
+    ("catalog", ApplicationKind::Flask, None),
+    ("cart", ApplicationKind::Flask, Some("cart-service")),
+    ("recommendations", ApplicationKind::Grpc, None),
+    ("search", ApplicationKind::Express, Some("search-api")),
+    ("checkout", ApplicationKind::Flask, None),
+    ("payment-api", ApplicationKind::Express, None),
+    ("fraud", ApplicationKind::Grpc, Some("fraud-scoring")),
+    ("shipping", ApplicationKind::Flask, None),
+    ("routes-db", ApplicationKind::Postgres, None),
+    ("tracking", ApplicationKind::Flask, None),
+    (
+        "warehouse",
+        ApplicationKind::Express,
+        Some("warehouse-gateway"),
+    ),
+    ("stock", ApplicationKind::Flask, None),
+    ("reports", ApplicationKind::Express, Some("reporting")),
+    ("metrics-store", ApplicationKind::Flask, None),
+    ("events", ApplicationKind::Flask, None),
+    ("stream", ApplicationKind::Celery, Some("event-worker")),
+    ("batch-scorer", ApplicationKind::Flask, None),
+    ("exporter", ApplicationKind::Flask, None),
+    ("images", ApplicationKind::Express, None),
+    ("thumbnails", ApplicationKind::Flask, Some("thumbnailer")),
+    ("blob", ApplicationKind::Flask, None),
+    ("avatars", ApplicationKind::Express, None),
+    ("legacy-feed", ApplicationKind::Flask, None),
 ];
 const STATEFUL_SET_SERVICES: [&str; 4] = ["routes-db", "stock", "metrics-store", "blob"];
 const SERVICES_WITH_PROXY: [&str; 3] = ["storefront", "checkout", "shipping"];
@@ -40,7 +44,10 @@ const SERVICES_WITH_PROXY: [&str; 3] = ["storefront", "checkout", "shipping"];
 pub fn mixed_services() -> Vec<ServiceSpec> {
     let mut all = services();
     for spec in &mut all {
-        if let Some((_, program, name)) = PROGRAMS.iter().find(|(name, ..)| *name == spec.name) {
+        if let Some((_, program, name)) = WORKLOAD_APPLICATIONS
+            .iter()
+            .find(|(name, ..)| *name == spec.name)
+        {
             spec.program = *program;
             spec.program_name = name.unwrap_or(spec.name);
         }
@@ -50,7 +57,7 @@ pub fn mixed_services() -> Vec<ServiceSpec> {
         spec.has_proxy = SERVICES_WITH_PROXY.contains(&spec.name);
     }
     let mut dns = service("kube-system", "coredns", 1, 2, 200.0, 1.0);
-    dns.program = Program::Silent;
+    dns.program = ApplicationKind::Silent;
     all.push(dns);
     all
 }
@@ -64,7 +71,7 @@ mod tests {
         let all = mixed_services();
         let programs: Vec<_> = all
             .iter()
-            .filter(|spec| spec.program != Program::Silent)
+            .filter(|spec| spec.program != ApplicationKind::Silent)
             .collect();
         let renamed = programs
             .iter()
@@ -72,10 +79,10 @@ mod tests {
             .count();
         assert_eq!((renamed, programs.len()), (8, 24));
         for program in [
-            Program::Grpc,
-            Program::Celery,
-            Program::Postgres,
-            Program::Silent,
+            ApplicationKind::Grpc,
+            ApplicationKind::Celery,
+            ApplicationKind::Postgres,
+            ApplicationKind::Silent,
         ] {
             assert!(
                 all.iter().any(|spec| spec.program == program),

@@ -9,8 +9,8 @@ use picket_core::signal::Resource;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Bound on containers of a pod, and on its pools.
-const CONTAINERS_OR_POOLS_MAX: usize = 50;
+/// The detector tracks at most this many containers of a pod, and as many connection pools.
+const CONTAINERS_OR_CONNECTION_POOLS_MAX: usize = 50;
 
 /// Requests served per second, as of a counter's last point.
 #[derive(Copy, Clone, Debug)]
@@ -159,7 +159,7 @@ fn get_or_insert_bounded<'a, T: Default>(
     name: &str,
 ) -> Option<&'a mut T> {
     if !parts.contains_key(name) {
-        if parts.len() >= CONTAINERS_OR_POOLS_MAX {
+        if parts.len() >= CONTAINERS_OR_CONNECTION_POOLS_MAX {
             return None;
         }
         parts.insert(name.to_owned(), T::default());
