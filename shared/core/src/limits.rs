@@ -35,7 +35,7 @@ pub enum BlastRadius {
     /// Services of its own namespace.
     #[default]
     ServiceNamespace,
-    /// Like `service_namespace`, including services in the namespace that do not call it.
+    /// The same as `service_namespace`.
     Namespace,
     /// Anything in the cluster.
     Cluster,

@@ -107,7 +107,7 @@ impl ManifestLocation {
 
     /// Returns true if the commit was made by Picket: according to its signature if signatures are
     /// configured, otherwise according to its email address, which anyone with push access can
-    /// forge (docs/gitops.md, "Who is trusted").
+    /// forge.
     pub(crate) fn is_picket_commit(&self, commit: &Commit) -> bool {
         let signed = commit.is_signed || self.author.allowed_signers_file.is_none();
         signed && commit.author == self.author.email && commit.committer == self.author.email

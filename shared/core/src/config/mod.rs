@@ -93,7 +93,7 @@ pub enum ProbeDepth {
 section! {
     /// Anomaly detection.
     Detection {
-        /// Time constant of the fast baseline.
+        /// Period that the fast baseline learns from. Its time constant is half as long.
         baseline_window: Span = Span::from_s(15 * 60),
         /// Distance from the baseline at which a value counts as anomalous, in standard deviations.
         anomaly_threshold_sigma: f64 = 3.0,
