@@ -49,7 +49,7 @@ fn optimisation_options(arguments: &[OsString]) -> &'static [&'static str] {
     if arguments.iter().all(|a| a != "--test") || OPTIMISED_TEST_CRATES.contains(&name) {
         &[]
     } else if LIGHTLY_OPTIMISED_TEST_CRATES.contains(&name) {
-        &["-Copt-level=1"]
+        &["-Copt-level=1", "-Ccodegen-units=16"]
     } else {
         // Level 0 alone would turn debug assertions on.
         &["-Copt-level=0", "-Cdebug-assertions=off"]
