@@ -16,7 +16,7 @@ use picket_core::severity::{Severity, assess_severity};
 
 /// Returns the method for counting the pods that a rollout takes down. It depends on the group's
 /// rule level.
-fn rollout_cost_method(state: &State) -> RolloutCost {
+fn disrupted_pods_counting_method(state: &State) -> RolloutCost {
     if state.rule_level() < RuleLevel::THIRD {
         RolloutCost::Quarter
     } else {
@@ -37,7 +37,7 @@ pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
         .and_then(|b| b.facts.as_ref())
         .and_then(|f| f.services.get(&action.service));
     known.map_or(0, |facts| {
-        cost_pods(rollout_cost_method(state), action, facts)
+        cost_pods(disrupted_pods_counting_method(state), action, facts)
     })
 }
 
@@ -185,7 +185,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         rules,
         facts,
         action,
-        rollout_cost_method(state),
+        disrupted_pods_counting_method(state),
         state.wording(),
     ));
     // Leave the entry's own reserved pods out of the total, so that they are not counted twice.

@@ -88,7 +88,7 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
         Ok(()) => dispatch(state, attributed),
     };
     queue::grant_free_scopes(state);
-    phase::demote_on_internal_violation(state, before);
+    phase::demote_agents_if_invariant_violated(state, before);
     // Do not cache `Waiting`: a queued client polls by repeating the same request, and needs a
     // fresh answer each time.
     if !idempotent && !matches!(answer, Reply::Waiting { .. }) {

@@ -297,7 +297,7 @@ pub(crate) fn record_reported_violation(
 
 /// Moves all agents to Observe if `apply` found a violated invariant, because then the coordinator
 /// itself is faulty.
-pub(crate) fn demote_on_internal_violation(state: &mut State, before: u64) {
+pub(crate) fn demote_agents_if_invariant_violated(state: &mut State, before: u64) {
     if state.internal_violation_count() <= before {
         return;
     }

@@ -171,7 +171,7 @@ impl State {
             .saturating_sub(self.reported.values().sum())
     }
 
-    /// Counts a violated invariant. [`crate::phase::demote_on_internal_violation`] demotes the
+    /// Counts a violated invariant. [`crate::phase::demote_agents_if_invariant_violated`] demotes the
     /// agents after the command.
     pub(crate) fn count_violation(&mut self, invariant: Invariant) {
         *self.violations.entry(invariant).or_insert(0) += 1;

@@ -119,7 +119,7 @@ impl Part {
         )
     }
 
-    const fn sends_reports(&self) -> bool {
+    const fn sends_health_reports(&self) -> bool {
         !matches!(self, Self::Bus | Self::Coordinator { .. })
     }
 }
@@ -404,7 +404,7 @@ impl HealthTracker {
         for report in self
             .latest
             .values_mut()
-            .filter(|report| report.part.sends_reports())
+            .filter(|report| report.part.sends_health_reports())
         {
             report.shift_times(ms);
         }
@@ -457,7 +457,7 @@ impl HealthTracker {
         // During a bus outage no reports can arrive, so components that report on the bus are not
         // marked as silent for that time.
         let judged_at = |part: &Part| {
-            if part.sends_reports() && !self.is_bus_reachable {
+            if part.sends_health_reports() && !self.is_bus_reachable {
                 answered_at
             } else {
                 now
@@ -466,7 +466,7 @@ impl HealthTracker {
         let all: BTreeSet<&Part> = self.expected.iter().chain(self.latest.keys()).collect();
         let others = all.into_iter().filter_map(|part| {
             let state = self.state(part, judged_at(part));
-            if !is_bus_gone || !part.sends_reports() {
+            if !is_bus_gone || !part.sends_health_reports() {
                 return state;
             }
             Some(PartState {

@@ -235,7 +235,7 @@ pub const fn parent_of(slot: u8) -> u8 {
 /// Returns the content that an action's write leaves in its target. Each
 /// write has a distinct value.
 #[must_use]
-pub const fn written_content(slot: u8, write: u8) -> u8 {
+pub const fn content_left_by_write(slot: u8, write: u8) -> u8 {
     1 + 2 * (slot % ACTIONS_MAX as u8) + write
 }
 

@@ -1,7 +1,7 @@
 //! The writes of an entry, and how to recognise them in their targets.
 
 use crate::id::Id;
-use crate::setup::{Setup, TARGET_COUNT, is_undo, parent_of, written_content};
+use crate::setup::{Setup, TARGET_COUNT, content_left_by_write, is_undo, parent_of};
 use crate::sink::ObservedTargetState;
 use crate::state::State;
 
@@ -26,7 +26,7 @@ pub fn writes_of(setup: &Setup, s: &State, slot: u8) -> impl Iterator<Item = Wri
         if !undo {
             return Some(Write {
                 sink,
-                content: written_content(slot, write as u8),
+                content: content_left_by_write(slot, write as u8),
             });
         }
         let parent = parent?;
@@ -50,7 +50,7 @@ pub fn content_after_parent_writes(setup: &Setup, s: &State, parent: u8, sink: u
     (0..targets.len() as u8)
         .rev()
         .find(|w| targets[*w as usize] == sink && landed & (1 << w) != 0)
-        .map(|w| written_content(parent, w))
+        .map(|w| content_left_by_write(parent, w))
 }
 
 /// Which of an entry's writes are visible in its targets.

@@ -6,7 +6,7 @@ use crate::invariant::Invariant;
 use crate::message::{Message, ObserverReport};
 use crate::observer::PendingClusterRead;
 use crate::rules::Rule;
-use crate::setup::{FOREIGN_CONTENT, Setup, written_content};
+use crate::setup::{FOREIGN_CONTENT, Setup, content_left_by_write};
 use crate::state::State;
 
 /// Another writer changes a target.
@@ -19,7 +19,7 @@ pub fn apply_foreign_write(setup: &Setup, s: &mut State, sink: usize, equal: boo
     s.counts.foreign_writes += 1;
     let last = setup.acts[0].writes.len() as u8 - 1;
     s.sinks[sink].overwrite_content(if equal {
-        written_content(0, last)
+        content_left_by_write(0, last)
     } else {
         FOREIGN_CONTENT
     });

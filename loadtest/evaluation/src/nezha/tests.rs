@@ -7,7 +7,7 @@ use std::path::Path;
 
 const DAY: &str = "2020-02-29";
 /// The row in which the fault is injected.
-const FAULT_ROW: usize = 200;
+const FAULT_INJECTION_ROW: usize = 200;
 
 fn time_of_row(row: usize) -> String {
     format!(
@@ -23,7 +23,7 @@ fn pod_csv(name: &str, busy: f64, slow: f64) -> String {
             .to_owned();
     for row in 0..400 {
         let noise = 1.0 + ((row * 37 + name.len() * 11) % 29) as f64 / 500.0;
-        let (busy, slow) = if (FAULT_ROW..FAULT_ROW + 3).contains(&row) {
+        let (busy, slow) = if (FAULT_INJECTION_ROW..FAULT_INJECTION_ROW + 3).contains(&row) {
             (busy, slow)
         } else {
             (1.0, 1.0)
@@ -59,7 +59,7 @@ fn write_dataset(home: &Path, calls: bool) {
     }
     let mut front = "Time,TimeStamp,ServiceName,SuccessRate(%),LatencyP90(s)\n".to_owned();
     for row in 0..400 {
-        let slow = if (FAULT_ROW..FAULT_ROW + 3).contains(&row) {
+        let slow = if (FAULT_INJECTION_ROW..FAULT_INJECTION_ROW + 3).contains(&row) {
             1.5
         } else {
             1.0

@@ -11,8 +11,8 @@ const INTERVAL_MS: i64 = 5_000;
 /// to detect anomalies.
 const WARM_UP_POINTS: usize = 16;
 /// Number of rows that a forest is fitted to, and of features in a row.
-const FOREST_ROWS: usize = 256;
-const FOREST_FEATURES: usize = 8;
+const ISOLATION_FOREST_ROWS: usize = 256;
+const ISOLATION_FOREST_FEATURES: usize = 8;
 /// Number of times that fitting the forest and scoring all rows are repeated. The median time is
 /// reported.
 const REPEATS: usize = 51;
@@ -113,10 +113,10 @@ fn measure_baselines(options: &DetectOptions, started: Instant) -> (f64, f64, u6
 
 /// Returns the milliseconds to fit a forest, and the microseconds to score a row.
 fn measure_forest() -> anyhow::Result<(f64, f64)> {
-    let row = |r: usize| -> [f32; FOREST_FEATURES] {
-        std::array::from_fn(|f| uniform_random((r * FOREST_FEATURES + f) as u64) as f32)
+    let row = |r: usize| -> [f32; ISOLATION_FOREST_FEATURES] {
+        std::array::from_fn(|f| uniform_random((r * ISOLATION_FOREST_FEATURES + f) as u64) as f32)
     };
-    let rows: Vec<_> = (0..FOREST_ROWS).map(row).collect();
+    let rows: Vec<_> = (0..ISOLATION_FOREST_ROWS).map(row).collect();
     let (mut fits, mut scores) = (Vec::new(), Vec::new());
     for seed in 0..REPEATS as u64 {
         let begun = Instant::now();
@@ -125,7 +125,7 @@ fn measure_forest() -> anyhow::Result<(f64, f64)> {
         let forest = forest.ok_or_else(|| anyhow::anyhow!("no forest could be fitted"))?;
         let begun = Instant::now();
         black_box(rows.iter().map(|row| forest.score(row)).sum::<f32>());
-        scores.push(begun.elapsed().as_secs_f64() * 1e6 / FOREST_ROWS as f64);
+        scores.push(begun.elapsed().as_secs_f64() * 1e6 / ISOLATION_FOREST_ROWS as f64);
     }
     Ok((median(&mut fits), median(&mut scores)))
 }
@@ -156,7 +156,7 @@ pub fn run(options: &DetectOptions) -> anyhow::Result<()> {
         report.series
     );
     println!(
-        "Isolation Forest ({FOREST_ROWS} x {FOREST_FEATURES}): fitted in \
+        "Isolation Forest ({ISOLATION_FOREST_ROWS} x {ISOLATION_FOREST_FEATURES}): fitted in \
          {iforest_fit_ms:.2} ms, a row scored \
          in {iforest_score_us:.2} us"
     );

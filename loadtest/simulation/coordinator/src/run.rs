@@ -90,7 +90,7 @@ pub fn run_seed_with(
             shared_world.drop_nodes();
         })
     }));
-    World::clear_current();
+    World::stop_recording_events();
     let (mut history, trace) = world.take_history_and_trace();
     match ran {
         Ok(Ok(())) => {}

@@ -116,7 +116,7 @@ impl World {
     }
 
     /// Ends the run. Later events are no longer recorded.
-    pub fn clear_current() {
+    pub fn stop_recording_events() {
         CURRENT_WORLD.set(None);
     }
 

@@ -25,7 +25,7 @@ impl SimCluster {
             self.random_delay_ms(self.parameters.certificate_issue_s),
             self.remedy_delay_ms(at),
         );
-        let (now, refused) = (self.now, self.refuses_first_certificate(at));
+        let (now, refused) = (self.now, self.issuer_refuses_first_renewal(at));
         let Some(certificate) = self.services[at].certificate.as_mut() else {
             return;
         };

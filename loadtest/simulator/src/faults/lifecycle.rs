@@ -449,7 +449,7 @@ impl SimCluster {
         slow.map_or(0, |fault| (fault.plan.slow_s * 1000.0) as i64)
     }
 
-    pub(crate) fn refuses_first_certificate(&self, at: usize) -> bool {
+    pub(crate) fn issuer_refuses_first_renewal(&self, at: usize) -> bool {
         self.faults.iter().any(|f| {
             f.at == at
                 && f.state == FaultState::Active

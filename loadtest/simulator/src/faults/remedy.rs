@@ -179,7 +179,8 @@ impl SimCluster {
                     && image
                     && all_ready
                     && service.pods.iter().all(|p| {
-                        p.image != fault.bad_image && p.created_at > pod_creation_cutoff(fault)
+                        p.image != fault.bad_image
+                            && p.created_at > faulty_pods_created_until(fault)
                     })
             }
             FaultKind::LoadSurge => {
@@ -294,7 +295,7 @@ impl SimCluster {
     }
 }
 
-fn pod_creation_cutoff(fault: &ActiveFault) -> picket_core::time::Timestamp {
+fn faulty_pods_created_until(fault: &ActiveFault) -> picket_core::time::Timestamp {
     if fault.failed_once {
         fault.pods_before
     } else {
