@@ -189,11 +189,25 @@ async fn delivers_invalid_payload_as_error() {
     assert_eq!(gauge_value(&pulled[1]), 1);
 }
 
+/// Returns the space that one batch takes in the stream.
+async fn stored_batch_bytes() -> i64 {
+    let (_dir, server) = start_server().await;
+    let bus = connect(&server).await;
+    bus.publish(&gauge_batch("east", 1), &dedupe_key(1))
+        .await
+        .unwrap();
+    let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
+    let stream = context.get_stream("TELEMETRY").await.unwrap();
+    stream.cached_info().state.bytes.try_into().unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn full_stream_rejects_new_batches() {
     let (_dir, server) = start_server().await;
     let settings = StreamSettings {
-        telemetry_max_bytes: 8_192,
+        // Room for five and a half batches. Old servers accept a batch that exceeds the limit by
+        // only a few bytes, and then drop the oldest one.
+        telemetry_max_bytes: stored_batch_bytes().await * 11 / 2,
         ..StreamSettings::default()
     };
     let bus = JetStreamBus::connect(&server.url(), settings)
@@ -206,7 +220,7 @@ async fn full_stream_rejects_new_batches() {
             Ok(()) => accepted.push(n),
             Err(error) => break error,
         }
-        assert!(n < 1_000, "8 KiB cannot hold 1000 batches");
+        assert!(n <= 5, "the stream accepted more batches than it can hold");
     };
     assert!(matches!(refused, PortError::Full { .. }), "{refused:?}");
     let values: Vec<_> = bus
