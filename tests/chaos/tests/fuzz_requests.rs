@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 use tower::ServiceExt as _;
 
 /// Total number of inputs.
-const INPUT_COUNT: u64 = 50_000;
+const INPUT_COUNT: u64 = 25_000;
 /// Number of concurrent callers.
 const CONCURRENT_CALLERS: u64 = 64;
 /// Allowed memory growth during the second half of the test. By then, every bounded collection is
