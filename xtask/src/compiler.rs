@@ -1,7 +1,7 @@
 //! Wraps the compiler when cargo builds the tests.
 //!
-//! A profile applies to a package's library and to its test programs alike. Simulations need
-//! optimised libraries, but most test programs take far longer to optimise than to run.
+//! A profile applies to a package's library and to its programs alike. Simulations need optimised
+//! libraries, but most programs take far longer to optimise than to run.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -14,13 +14,17 @@ const OPTIMISED_TEST_CRATES: &[&str] = &[
     "gate",
     "many_leases",
     "mesh_seeds",
-    "picket_diagnosis",
     "planted_faults",
     "protocol",
     "seeds",
 ];
 /// Large test programs for which level 1 gives the shortest sum of build time and run time.
-const LIGHTLY_OPTIMISED_TEST_CRATES: &[&str] = &["picket_detection", "picket_loadtest", "random"];
+const LIGHTLY_OPTIMISED_TEST_CRATES: &[&str] = &[
+    "picket_detection",
+    "picket_diagnosis",
+    "picket_loadtest",
+    "random",
+];
 
 /// Returns the program for `RUSTC_WORKSPACE_WRAPPER`.
 pub fn wrapper() -> PathBuf {
@@ -46,7 +50,9 @@ pub fn run_if_wrapper() -> std::io::Result<()> {
 fn optimisation_options(arguments: &[OsString]) -> &'static [&'static str] {
     let name = arguments.iter().skip_while(|a| *a != "--crate-name").nth(1);
     let name = name.and_then(|name| name.to_str()).unwrap_or_default();
-    if arguments.iter().all(|a| a != "--test") || OPTIMISED_TEST_CRATES.contains(&name) {
+    let is_program = arguments.iter().any(|a| a == "--test")
+        || arguments.windows(2).any(|a| a == ["--crate-type", "bin"]);
+    if !is_program || OPTIMISED_TEST_CRATES.contains(&name) {
         &[]
     } else if LIGHTLY_OPTIMISED_TEST_CRATES.contains(&name) {
         &["-Copt-level=1", "-Ccodegen-units=16"]
@@ -79,6 +85,7 @@ mod tests {
         };
         assert!(skips("rustc --crate-name picket_core --test"));
         assert!(!skips("rustc --crate-name picket_core --crate-type lib"));
-        assert!(!skips("rustc --crate-name picket_diagnosis --test"));
+        assert!(skips("rustc --crate-name picket_lab --crate-type bin"));
+        assert!(!skips("rustc --crate-name mesh_seeds --test"));
     }
 }
