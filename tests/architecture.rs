@@ -169,7 +169,15 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-loadtest",
         ],
     ),
-    ("picket-shared-features", &[]),
+    (
+        "picket-shared-features",
+        &[
+            "picket-adapters",
+            "picket-clouds",
+            "picket-lab",
+            "picket-mesh-simulation",
+        ],
+    ),
     ("xtask", &[]),
 ];
 
