@@ -17,6 +17,9 @@ pub struct Readings {
     pub cpu_p95_cores: Option<f64>,
     /// Current CPU use as a share of the limit, 0..1.
     pub cpu_utilization: Option<f64>,
+    /// Share of the scheduler's periods in which the CPU limit throttled the worst pod, 0..1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_throttled: Option<f64>,
     pub memory_request_bytes: Option<f64>,
     pub replicas_desired: Option<u32>,
     /// The number of replicas before Picket scaled the service to zero. Set only while it is at

@@ -111,6 +111,7 @@ impl ServiceState {
                 .filter_map(|p| p.cpu_share(stamped, stale_ms))
                 .map(|share| share.value)
                 .reduce(f64::max),
+            cpu_throttled: None,
             memory_request_bytes: self.newest_main_container_value(|c| c.memory_request),
             replicas_desired: self.desired.value().map(|v| v.clamp(0.0, 1e6) as u32),
             request_rate: self.request_rate(now, settings),
@@ -261,6 +262,7 @@ impl ServiceState {
         Some(UsageSummary {
             cpu_request_cores: self.newest_main_container_value(|c| c.cpu_request),
             cpu_limit_cores: self.newest_main_container_value(|c| c.cpu_limit),
+            cpu_throttled: None,
             memory_request_bytes: self.newest_main_container_value(|c| c.memory_request),
             memory_limit_bytes: self.newest_main_container_value(|c| c.memory_limit),
             pods: self.pods.values().filter(is_both_read).count(),
