@@ -40,6 +40,7 @@ pub mod pattern;
 pub mod permit;
 pub mod phase;
 pub mod planted;
+pub mod pods;
 pub mod policy;
 pub mod ports;
 pub mod post_mortem;

@@ -1,9 +1,10 @@
 //! Stores the objects of one namespace from which the reader computes `ServiceFacts` ("facts").
 
 use super::objects::Kind;
-use super::reader::text_at;
+use super::reader::{count_at, text_at};
 use super::{revisions, workload};
 use picket_core::action::Digest;
+use picket_core::pods::PodGroup;
 use picket_core::time::Timestamp;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -27,6 +28,10 @@ pub(super) struct PodSummary {
     pub is_live: bool,
     pub is_ready: bool,
     pub ready_since: Option<Timestamp>,
+    /// This pod as a group of one.
+    pub group: PodGroup,
+    /// The time from its creation until it was ready; `None` after a restart.
+    pub startup_ms: Option<i64>,
     /// Set on the pods of StatefulSets and DaemonSets.
     revision_hash: Option<Box<str>>,
 }
@@ -44,12 +49,24 @@ impl PodSummary {
             text_at(object, "/status/phase"),
             Some("Succeeded" | "Failed")
         );
+        let ready_since = ready.and_then(|c| Timestamp::parse(text_at(c, "/lastTransitionTime")?));
+        let created = text_at(object, "/metadata/creationTimestamp").and_then(Timestamp::parse);
+        let group = PodGroup {
+            total: 1,
+            ready: u32::from(ready.is_some()),
+            ..crashes(object)
+        };
         Self {
             name: text_at(object, "/metadata/name").unwrap_or_default().into(),
             controller: controller_ref(object).map(|(kind, name)| (kind, name.into())),
             is_live: !has_ended && text_at(object, "/metadata/deletionTimestamp").is_none(),
             is_ready: ready.is_some(),
-            ready_since: ready.and_then(|c| Timestamp::parse(text_at(c, "/lastTransitionTime")?)),
+            ready_since,
+            group,
+            startup_ms: ready_since
+                .zip(created)
+                .filter(|_| group.restarts == 0)
+                .map(|(ready, created)| ready.since_ms(created).max(0)),
             revision_hash: text_at(object, "/metadata/labels/controller-revision-hash")
                 .map(Into::into),
         }
@@ -63,6 +80,29 @@ impl PodSummary {
             (_, hash) => hash == Some(name),
         }
     }
+}
+
+/// Returns the restarts and the last failures of a pod's containers.
+fn crashes(pod: &Value) -> PodGroup {
+    let containers = ["containerStatuses", "initContainerStatuses"]
+        .into_iter()
+        .filter_map(|list| pod["status"][list].as_array())
+        .flatten();
+    let of_state = |container: &Value, state: &str| {
+        let end = &container[state]["terminated"];
+        let at = end["finishedAt"].as_str().and_then(Timestamp::parse);
+        // A server that ends with status 0 has failed too: the kubelet restarts it.
+        let has_failed = state == "lastState" || end["exitCode"] != 0;
+        PodGroup {
+            restarts: count_at(container, "/restartCount").unwrap_or(0),
+            crashed_at: at.filter(|_| has_failed),
+            oom_killed_at: at.filter(|_| end["reason"] == "OOMKilled"),
+            ..PodGroup::default()
+        }
+    };
+    containers
+        .flat_map(|container| ["state", "lastState"].map(|state| of_state(container, state)))
+        .fold(PodGroup::default(), PodGroup::merge)
 }
 
 impl NamespaceObjects {

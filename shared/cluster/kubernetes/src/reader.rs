@@ -1,6 +1,7 @@
 //! Reads a cluster for its observer: the state of each service's pods, and the settings of its
 //! workload, such as replicas and resources.
 
+mod pods;
 mod revision_history;
 
 use super::api::FIELD_MANAGER;
@@ -173,6 +174,7 @@ impl<O: VersionedStore> ObjectReader<O> {
                     namespace.objects_of_kind(Kind::HorizontalPodAutoscaler),
                 ),
                 circumstances: change_obstacles(workload, &sets, pods),
+                pods: Some(pods::summarize(workload, &sets, pods)),
                 ..workload_settings(workload, &sets)
             };
             let id =

@@ -22,6 +22,9 @@ pub struct Readings {
     pub cpu_throttled: Option<f64>,
     pub memory_request_bytes: Option<f64>,
     pub replicas_desired: Option<u32>,
+    /// The workload's pods; `None` without the cluster's API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pods: Option<crate::pods::WorkloadPods>,
     /// The number of replicas before Picket scaled the service to zero. Set only while it is at
     /// zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -136,6 +136,7 @@ impl ServiceState {
             // Telemetry does not show what controls the replicas, or who wrote which field.
             replicas_before_zero: None,
             autoscaler: None,
+            pods: None,
             circumstances: Default::default(),
             last_writes: LastWrites::default(),
             receding: PeakRatios {

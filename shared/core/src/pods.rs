@@ -1,0 +1,58 @@
+//! What the cluster's API shows about the pods of a workload.
+
+use crate::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// The pods of a workload, divided by whether they run its current pod template.
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorkloadPods {
+    pub desired: u32,
+    /// Whether the controller still has pods to create or replace.
+    pub is_rolling_out: bool,
+    pub current: PodGroup,
+    pub old: PodGroup,
+    /// The longest time that a pod without restarts needed to become ready.
+    pub startup_ms: Option<i64>,
+}
+
+/// Pods that have neither ended nor are being deleted.
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PodGroup {
+    pub total: u32,
+    pub ready: u32,
+    /// The most restarts of any one container.
+    pub restarts: u32,
+    /// When a container last failed, including OOM kills.
+    pub crashed_at: Option<Timestamp>,
+    pub oom_killed_at: Option<Timestamp>,
+}
+
+impl WorkloadPods {
+    #[must_use]
+    pub const fn ready(&self) -> u32 {
+        self.current.ready + self.old.ready
+    }
+
+    /// Returns how many pods are missing or not ready.
+    #[must_use]
+    pub fn lacking(&self) -> u32 {
+        let total = self.current.total + self.old.total;
+        self.desired.max(total).saturating_sub(self.ready())
+    }
+}
+
+impl PodGroup {
+    /// Returns the group of the pods of both groups.
+    #[must_use]
+    pub fn merge(self, other: Self) -> Self {
+        Self {
+            total: self.total + other.total,
+            ready: self.ready + other.ready,
+            restarts: self.restarts.max(other.restarts),
+            crashed_at: self.crashed_at.max(other.crashed_at),
+            oom_killed_at: self.oom_killed_at.max(other.oom_killed_at),
+        }
+    }
+}
