@@ -263,7 +263,6 @@ impl ServiceState {
         Some(UsageSummary {
             cpu_request_cores: self.newest_main_container_value(|c| c.cpu_request),
             cpu_limit_cores: self.newest_main_container_value(|c| c.cpu_limit),
-            cpu_throttled: None,
             memory_request_bytes: self.newest_main_container_value(|c| c.memory_request),
             memory_limit_bytes: self.newest_main_container_value(|c| c.memory_limit),
             pods: self.pods.values().filter(is_both_read).count(),
