@@ -12,7 +12,7 @@ pub struct SimParameters {
     /// Standard deviation of a service's request rate from second to second, as a share of the
     /// rate.
     pub rate_noise: f64,
-    /// Time from a pod's start until it is ready.
+    /// Time from a pod's start until it is ready, with the demo's telemetry.
     pub pod_start_s: (f64, f64),
     /// Time to resize a volume.
     pub volume_resize_s: (f64, f64),

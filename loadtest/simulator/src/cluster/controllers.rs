@@ -115,7 +115,7 @@ impl SimCluster {
                     self.write_pod(at, &name);
                 }
                 ContainerPhase::BackOff(until) if until <= self.now => {
-                    let start = self.random_delay_ms(self.parameters.pod_start_s);
+                    let start = self.pod_start_ms(at);
                     self.services[at].pods[index].phase =
                         ContainerPhase::Starting(self.now.plus_ms(start));
                     self.write_pod(at, &name);
@@ -135,7 +135,7 @@ impl SimCluster {
     }
 
     fn crash_container(&mut self, at: usize, index: usize, reason: &'static str) {
-        let start = self.random_delay_ms(self.parameters.pod_start_s);
+        let start = self.pod_start_ms(at);
         let (first, most) = self.parameters.crash_back_off_s;
         let now = self.now;
         let pod = &mut self.services[at].pods[index];
@@ -228,14 +228,17 @@ impl SimCluster {
         let pods = &self.services[at].pods;
         let mut gone: Vec<String> = Vec::new();
         // Remove old pods that are not ready first, then other old pods while enough pods remain
-        // available. Remove new pods only to scale down.
+        // available. Remove new pods only to scale down. Like the real controller, keep even a
+        // crashing old pod until a new one can take its place.
+        let floor = desired.saturating_sub(view.max_unavailable);
+        let replaceable = pods.iter().filter(|p| !is_new(p) || p.is_ready()).count();
         gone.extend(
             pods.iter()
                 .filter(|p| !is_new(p) && !p.is_ready())
+                .take(replaceable.saturating_sub(floor as usize))
                 .map(|p| p.name.clone()),
         );
         let available = pods.iter().filter(|p| p.is_ready()).count() as u32;
-        let floor = desired.saturating_sub(view.max_unavailable);
         let spare = available.saturating_sub(floor) as usize;
         let new_count = pods.iter().filter(|p| is_new(p)).count() as u32;
         let old_ready: Vec<_> = pods
@@ -383,7 +386,7 @@ impl SimCluster {
         owner: &Value,
         name: String,
     ) {
-        let start = self.random_delay_ms(self.parameters.pod_start_s);
+        let start = self.pod_start_ms(at);
         // The cluster has only the default scheduler.
         let scheduler = template["spec"]["schedulerName"].as_str();
         let ready_at = if scheduler.is_some_and(|name| name != "default-scheduler") {

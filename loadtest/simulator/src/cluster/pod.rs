@@ -1,5 +1,6 @@
 //! The state of a simulated pod, and its Kubernetes object.
 
+use crate::cluster::SimCluster;
 use crate::cluster::histogram::Histogram;
 use crate::objects::{self, POD_TEMPLATE_HASH, image_tag};
 use crate::store::{ObjectKey, hash_text, mix_bits};
@@ -95,6 +96,22 @@ pub struct Pod {
     pub server: BTreeMap<u16, Histogram>,
     /// Calls by callee (index of the service) and status code.
     pub client: BTreeMap<(usize, u16), Histogram>,
+}
+
+/// The range of the times that real services need to become ready, in seconds.
+const REAL_START_S: (f64, f64) = (5.0, 90.0);
+
+impl SimCluster {
+    /// Draws the time that a container of a service needs to become ready. Outside the demo, each
+    /// service has a start-up time of its own, and short ones are more common.
+    pub(super) fn pod_start_ms(&mut self, at: usize) -> i64 {
+        if self.parameters.emitter.is_none() {
+            return self.random_delay_ms(self.parameters.pod_start_s);
+        }
+        let place = (mix_bits(hash_text(self.services[at].spec.name)) % 101) as f64 / 100.0;
+        let longest = REAL_START_S.0 * (REAL_START_S.1 / REAL_START_S.0).powf(place);
+        self.random_delay_ms((0.9 * longest, longest))
+    }
 }
 
 impl Pod {

@@ -22,6 +22,7 @@ use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::incident_record::Freshness;
 use picket_core::outcome::Outcome;
+use picket_core::pods::WorkloadPods;
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult};
 use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
@@ -91,8 +92,10 @@ pub struct Observer<B, C, R> {
     /// The watched actions that were already graded `Recovered` or `NoEffect`. The observer still
     /// looks for harm until their monitoring window ends.
     settled: BTreeSet<EntryId>,
-    /// Whether pods of the target were missing or not ready when the action was permitted.
-    lacked_pods: BTreeMap<EntryId, Option<bool>>,
+    /// The pods of each action's target when the action was permitted.
+    pods_at_permit: BTreeMap<EntryId, (Timestamp, WorkloadPods)>,
+    /// When the last successful read of the cluster began.
+    pods_read_at: Timestamp,
     /// Actions that the last round found in the ledger and that are not watched yet.
     pending_watches: Vec<LedgerEntry>,
     grades: Vec<(EntryId, Outcome)>,
@@ -140,7 +143,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             has_read_ledger: false,
             watches: BTreeMap::new(),
             settled: BTreeSet::new(),
-            lacked_pods: BTreeMap::new(),
+            pods_at_permit: BTreeMap::new(),
+            pods_read_at: Timestamp::default(),
             pending_watches: Vec::new(),
             grades: Vec::new(),
             foreign_changes: ExternalChangeTracker::default(),
@@ -191,6 +195,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.ingest_telemetry(now).await?;
         if mark_if_due(&mut self.facts_at, now, self.settings.facts_period_ms) {
             self.report_cluster_state(epoch, now).await?;
+            self.pods_read_at = now;
         }
         if mark_if_due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
             self.publish_graph(now).await?;

@@ -65,8 +65,8 @@ impl PodSummary {
             group,
             startup_ms: ready_since
                 .zip(created)
-                .filter(|_| group.restarts == 0)
-                .map(|(ready, created)| ready.since_ms(created).max(0)),
+                .map(|(ready, created)| ready.since_ms(created))
+                .filter(|ms| group.restarts == 0 && *ms >= 0),
             revision_hash: text_at(object, "/metadata/labels/controller-revision-hash")
                 .map(Into::into),
         }

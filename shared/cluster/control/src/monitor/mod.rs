@@ -4,6 +4,7 @@
 //! counts against the action only if the rest of the cluster has not deteriorated too. Each sample
 //! gives a yes or a no, and a sequential test decides when there are enough samples.
 
+mod rollout;
 mod sample;
 mod sequential;
 #[cfg(test)]
@@ -15,6 +16,7 @@ use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::outcome::Outcome;
 use picket_core::time::Timestamp;
+use rollout::Rollout;
 use sample::{HARMFUL_ERROR_RATIO_INCREASE, SampleVerdict};
 use sequential::CusumTest;
 
@@ -70,14 +72,26 @@ const IMPROVEMENT_RATIO: f64 = 0.8;
 
 impl WatchedAction {
     /// Returns the action's grade, or `None` if more samples are needed. `window_ms` is the maximum
-    /// time for which the action is watched.
+    /// time for which the action is watched once its pods have started.
     #[must_use]
     pub fn grade(&self, now: Timestamp, window_ms: i64) -> Option<Outcome> {
-        let (samples, verdicts) = self.samples_with_new_reports();
+        let rollout = self.rollout();
+        let (samples, verdicts) = self.samples_with_new_reports(rollout);
         let last = samples.last().map(|l| &l.target);
-        if let Some(harm) = self.detect_harm(&verdicts, window_ms) {
+        if let Some(harm) = self
+            .grade_crashes()
+            .or_else(|| self.detect_harm(&verdicts, window_ms))
+        {
             return Some(harm);
         }
+        let window_begin = match rollout {
+            Rollout::InProgress { progressed_at } => {
+                return self.grade_stall(now.since_ms(progressed_at), window_ms);
+            }
+            // A slow rollout must not use up the time for the samples.
+            Rollout::Complete { at, .. } if verdicts.len() < 2 * SAMPLES_MIN => at,
+            _ => self.applied_at,
+        };
         let bound = if self.is_cost_saving() {
             COST_SAVING_TEST_THRESHOLD
         } else if self.kind == RemediationKind::ExpandVolume {
@@ -107,22 +121,24 @@ impl WatchedAction {
         if !self.undo && !self.is_cost_saving() && is_stagnant(&targets, &verdicts) {
             // Report `NoEffect` before the window ends, so that another remediation can start
             // sooner.
+            let before = self.state_without_action().target;
+            let what = if last.is_some_and(|last| has_improved(&before, last)) {
+                "it helped, but not enough".to_owned()
+            } else {
+                format!("no improvement in {STAGNANT_SAMPLES_MIN} samples")
+            };
             return Some(Outcome::NoEffect {
-                why: format!(
-                    "no improvement in {STAGNANT_SAMPLES_MIN} samples{}",
-                    format_metrics(last)
-                ),
+                why: format!("{what}{}", format_metrics(last)),
             });
         }
-        if now.since_ms(self.applied_at) < window_ms {
+        if now.since_ms(window_begin) < window_ms {
             return None;
         }
         let lacks_pods = samples.len() >= SAMPLES_MIN
             && samples[samples.len() - FINAL_HEALTHY_SAMPLES_MIN..]
                 .iter()
-                .all(|sample| self.has_lost_ready_pods(sample));
+                .all(|sample| self.has_lost_ready_pods(rollout, sample));
         if lacks_pods && !self.undo {
-            // The pods of a rollout have until the end of the window to become ready.
             return Some(Outcome::Regressed {
                 why: "new pods are not ready, although the old pods were ready".to_owned(),
             });
@@ -136,7 +152,9 @@ impl WatchedAction {
     #[must_use]
     pub fn detect_late_harm(&self, window_ms: i64) -> Option<Outcome> {
         if self.is_cost_saving() {
-            self.detect_harm(&self.samples_with_new_reports().1, window_ms)
+            let (_, verdicts) = self.samples_with_new_reports(self.rollout());
+            self.grade_crashes()
+                .or_else(|| self.detect_harm(&verdicts, window_ms))
         } else {
             None
         }
@@ -144,51 +162,44 @@ impl WatchedAction {
 
     /// Returns the samples that contain a new telemetry report, each with its verdict. Services
     /// report less often than the observer samples, so several samples can show the same report. A
-    /// report counts only if its interval began after the action and hardly overlaps that of the
-    /// previous report.
-    fn samples_with_new_reports(&self) -> (Vec<&HealthSample>, Vec<SampleVerdict>) {
-        let settled = self
-            .after
-            .iter()
-            .filter(|l| l.target.at.since_ms(self.applied_at) >= IGNORE_SAMPLES_AFTER_WRITE_MS);
+    /// report counts only if its interval began after the rollout and hardly overlaps that of the
+    /// previous report. A cost-saving action found no fault, so all harm during its rollout counts.
+    fn samples_with_new_reports(
+        &self,
+        rollout: Rollout,
+    ) -> (Vec<&HealthSample>, Vec<SampleVerdict>) {
+        let begin = match rollout {
+            Rollout::Complete { at, .. } if !self.is_cost_saving() => at,
+            Rollout::InProgress { .. } if !self.is_cost_saving() => return Default::default(),
+            _ => self.applied_at,
+        };
+        let earliest = begin.max(self.applied_at.plus_ms(IGNORE_SAMPLES_AFTER_WRITE_MS));
+        let settled = self.after.iter().filter(|l| l.target.at >= earliest);
         let mut last = None;
         let is_new = |(_, verdict): &(&HealthSample, SampleVerdict)| {
             let Some((reported, every_ms)) = verdict.report else {
                 return true;
             };
-            let is_after = reported.since_ms(self.applied_at)
-                >= IGNORE_SAMPLES_AFTER_WRITE_MS.max(2 * every_ms);
-            let is_next = is_after
+            let is_next = reported >= earliest.max(begin.plus_ms(2 * every_ms))
                 && last.is_none_or(|last| reported.since_ms(last) >= (every_ms * 4 / 5).max(1));
             if is_next {
                 last = Some(reported);
             }
             is_next
         };
-        let read = |sample| {
-            let verdict = sample::evaluate_sample(self.kind, &self.symptoms, &self.before, sample);
-            (
-                sample,
-                SampleVerdict {
-                    healthy: verdict.healthy && !self.has_lost_ready_pods(sample),
-                    ..verdict
-                },
-            )
-        };
+        let before = self.state_without_action();
+        let read = |sample| (sample, self.evaluate_sample(rollout, &before, sample));
         settled.map(read).filter(is_new).unzip()
     }
 
-    /// Returns whether pods are missing or not ready although all pods were ready before the
-    /// action. Applies only to actions that replace pods.
-    fn has_lost_ready_pods(&self, sample: &HealthSample) -> bool {
-        let replaces = matches!(
-            self.kind,
-            RemediationKind::RolloutRestart
-                | RemediationKind::Rollback
-                | RemediationKind::SetMemoryLimit
-                | RemediationKind::SetResources
-        );
-        replaces && self.before.lacks_pods == Some(false) && sample.lacks_pods == Some(true)
+    /// Picket never reverts an undo, so a harmful undo is graded `Inconclusive` for an operator to
+    /// check.
+    const fn harmful(&self, why: String) -> Outcome {
+        if self.undo {
+            Outcome::Inconclusive { why }
+        } else {
+            Outcome::Regressed { why }
+        }
     }
 
     fn detect_harm(&self, verdicts: &[SampleVerdict], window_ms: i64) -> Option<Outcome> {
@@ -214,14 +225,7 @@ impl WatchedAction {
                 Some(w.harm.is_some())
             }
         }));
-        let why = why.clone();
-        // Picket never reverts an undo, so a harmful undo is graded `Inconclusive` for an operator
-        // to check.
-        holds.then_some(if self.undo {
-            Outcome::Inconclusive { why }
-        } else {
-            Outcome::Regressed { why }
-        })
+        holds.then(|| self.harmful(why.clone()))
     }
 
     fn final_grade(
@@ -293,6 +297,13 @@ fn is_stagnant(targets: &[&ServiceHealth], verdicts: &[SampleVerdict]) -> bool {
     let failing = last
         .error_ratio
         .is_some_and(|now| now > HARMFUL_ERROR_RATIO_INCREASE);
+    (failing || !last.has_normal_latency())
+        && !has_improved(first, last)
+        && verdicts[from..].iter().all(|w| !w.healthy && !w.common)
+}
+
+/// Returns whether a high error ratio or a high latency has fallen clearly.
+fn has_improved(first: &ServiceHealth, last: &ServiceHealth) -> bool {
     let better = |then: Option<f64>, now: Option<f64>| {
         then.zip(now)
             .is_some_and(|(then, now)| now < then * IMPROVEMENT_RATIO)
@@ -301,11 +312,7 @@ fn is_stagnant(targets: &[&ServiceHealth], verdicts: &[SampleVerdict]) -> bool {
         .error_ratio
         .is_some_and(|then| then > HARMFUL_ERROR_RATIO_INCREASE)
         && better(first.error_ratio, last.error_ratio);
-    let faster = !first.has_normal_latency() && better(first.p95_s, last.p95_s);
-    (failing || !last.has_normal_latency())
-        && !fewer
-        && !faster
-        && verdicts[from..].iter().all(|w| !w.healthy && !w.common)
+    fewer || (!first.has_normal_latency() && better(first.p95_s, last.p95_s))
 }
 
 fn format_metrics(health: Option<&ServiceHealth>) -> String {

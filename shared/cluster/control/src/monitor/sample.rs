@@ -1,8 +1,11 @@
 //! Samples of service health, and the verdict that one sample gives on an action.
 
+use super::WatchedAction;
+use super::rollout::Rollout;
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
+use picket_core::pods::WorkloadPods;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -35,9 +38,11 @@ pub struct HealthSample {
     /// Unrelated services without an action of their own. The action did not cause problems that
     /// they have too.
     pub peers: BTreeMap<ServiceId, ServiceHealth>,
-    /// Whether a pod of the target is missing or not ready; `None` if the observer did not find the
-    /// target in the cluster.
-    pub lacks_pods: Option<bool>,
+    /// The target's pods and when they were read; `None` if the observer did not find the target in
+    /// the cluster.
+    pub pods: Option<(Timestamp, WorkloadPods)>,
+    /// The target's requests per second.
+    pub request_rate: Option<f64>,
 }
 
 /// Latency is normal up to this multiple of its baseline.
@@ -48,6 +53,10 @@ const NORMAL_ERROR_RATIO_INCREASE_MAX: f64 = 0.02;
 const HARMFUL_LATENCY_FACTOR: f64 = 1.5;
 /// The error ratio counts as harm if it has risen by more than this amount since the action.
 pub(super) const HARMFUL_ERROR_RATIO_INCREASE: f64 = 0.05;
+/// From this error ratio on, pods that run are worse than pods that crashed at times.
+const WORSE_THAN_CRASHES_ERROR_RATIO: f64 = 0.5;
+/// A service is not healthy for this long after a crash.
+const CRASH_COUNTS_FOR_MS: i64 = 30_000;
 /// A change of latency by less than this many seconds is ignored.
 const NEGLIGIBLE_LATENCY_CHANGE_S: f64 = 0.05;
 /// The minimum number of unrelated services needed to conclude that the whole cluster has
@@ -80,6 +89,15 @@ impl ServiceHealth {
         is_normal_or_unknown(self.error_ratio, self.error_ratio_usual, |now, usual| {
             now <= usual + NORMAL_ERROR_RATIO_INCREASE_MAX
         })
+    }
+
+    /// Takes the higher latency and error ratio of `other`, unless it was reported after `until`.
+    pub(super) fn keep_worse(&mut self, other: &Self, until: Timestamp) {
+        let higher = |a: Option<f64>, b: Option<f64>| if b > a { b } else { a };
+        if other.reported.map_or(other.at, |(at, _)| at) <= until {
+            self.p95_s = higher(self.p95_s, other.p95_s);
+            self.error_ratio = higher(self.error_ratio, other.error_ratio);
+        }
     }
 
     /// Describes how the service is worse than before, or returns `None` if it is not.
@@ -121,64 +139,116 @@ pub(super) struct SampleVerdict {
     pub report: Option<(Timestamp, i64)>,
 }
 
-/// Compares a sample with the one before the action. The metrics of a quarantined workload are
-/// ignored, because the action blocks its traffic on purpose.
-pub(super) fn evaluate_sample(
-    kind: RemediationKind,
-    symptoms: &[Symptom],
-    before: &HealthSample,
-    now: &HealthSample,
-) -> SampleVerdict {
-    if kind == RemediationKind::Quarantine {
-        return SampleVerdict {
-            healthy: !now.target.active.contains(&Symptom::SecurityFinding),
-            ..SampleVerdict::default()
-        };
+impl WatchedAction {
+    /// Compares a sample with the state without the action. The metrics of a quarantined workload
+    /// are ignored, because the action blocks its traffic on purpose.
+    pub(super) fn evaluate_sample(
+        &self,
+        rollout: Rollout,
+        before: &HealthSample,
+        now: &HealthSample,
+    ) -> SampleVerdict {
+        if self.kind == RemediationKind::Quarantine {
+            return SampleVerdict {
+                healthy: !now.target.active.contains(&Symptom::SecurityFinding),
+                ..SampleVerdict::default()
+            };
+        }
+        let counts =
+            |s: &Symptom| has_impact(*s) || (is_early_warning(*s) && self.symptoms.contains(s));
+        let healthy = !now.target.active.iter().any(counts)
+            && now.target.has_normal_latency()
+            && now.target.has_normal_errors()
+            && are_pods_well(rollout, now);
+        let happened = self.describe_new_symptom(rollout, now);
+        let harm = happened
+            .map(|why| (why, None))
+            .or_else(|| self.find_request_harm(before, now));
+        let (harm, report) = harm.map_or((None, now.target.reported), |(why, report)| {
+            (Some(why), report)
+        });
+        SampleVerdict {
+            healthy,
+            harm,
+            common: is_harm_cluster_wide(before, now),
+            report: report.filter(|_| before.target.is_reporting()),
+        }
     }
-    let counts = |s: &Symptom| has_impact(*s) || (is_early_warning(*s) && symptoms.contains(s));
-    let healthy = !now.target.active.iter().any(counts)
-        && now.target.has_normal_latency()
-        && now.target.has_normal_errors();
-    let happened = describe_new_symptom(kind, symptoms, before, now).map(|why| (why, None));
-    let harm = happened
-        .or_else(|| {
-            Some((
-                now.target.describe_deterioration(&before.target)?,
-                now.target.reported,
-            ))
-        })
-        .or_else(|| find_harmed_caller(before, now));
-    let (harm, report) = harm.map_or((None, now.target.reported), |(why, report)| {
-        (Some(why), report)
-    });
-    SampleVerdict {
-        healthy,
-        harm,
-        common: is_harm_cluster_wide(before, now),
-        report: report.filter(|_| before.target.is_reporting()),
+
+    /// Returns whether pods that the action made ready are not ready any more.
+    pub(super) fn has_lost_ready_pods(&self, rollout: Rollout, now: &HealthSample) -> bool {
+        (self.kind.replaces_pods() || self.is_cost_saving())
+            && !self.were_pods_broken()
+            && has_fewer_ready_pods(rollout, now)
+    }
+
+    /// Telemetry does not say whether an old pod or a new one crashed, so its crashes count only
+    /// where the API does not show the pods.
+    fn describe_new_symptom(&self, rollout: Rollout, now: &HealthSample) -> Option<String> {
+        if self.were_pods_broken() {
+            return None;
+        }
+        let is_blind = now.pods.is_none();
+        let active = now.target.active.iter();
+        let mut new = active.filter(|symptom| !self.before.target.active.contains(symptom));
+        let what = new.find_map(|symptom| match symptom {
+            Symptom::CrashLoop if is_blind => Some("a container is in a crash loop"),
+            Symptom::OomKilled if is_blind => Some("a container was OOMKilled"),
+            Symptom::ReplicasUnavailable if is_blind || self.has_lost_ready_pods(rollout, now) => {
+                Some("pods are unavailable")
+            }
+            _ => None,
+        })?;
+        Some(format!("{what}, which is new since the action"))
+    }
+
+    /// Describes how requests fare worse than without the action, with the report that shows it.
+    fn find_request_harm(
+        &self,
+        before: &HealthSample,
+        now: &HealthSample,
+    ) -> Option<(String, Option<(Timestamp, i64)>)> {
+        // A pod that crashes measures none of the requests that it loses, so its figures look
+        // better than it was.
+        let is_comparable = !self.were_pods_broken()
+            || now.target.error_ratio >= Some(WORSE_THAN_CRASHES_ERROR_RATIO);
+        if !is_comparable || self.has_load_outgrown_new_pods(now) {
+            return None;
+        }
+        let own = now.target.describe_deterioration(&before.target);
+        own.map(|why| (why, now.target.reported))
+            .or_else(|| find_harmed_caller(before, now))
+    }
+
+    /// Returns whether each pod has as many requests as before a scale-up. Fewer pods would then do
+    /// worse still.
+    fn has_load_outgrown_new_pods(&self, now: &HealthSample) -> bool {
+        let load = |sample: &HealthSample| {
+            let ready = sample.pods?.1.ready();
+            Some((ready, sample.request_rate? / f64::from(ready.max(1))))
+        };
+        let loads = load(&self.before).zip(load(now));
+        !self.kind.replaces_pods()
+            && loads.is_some_and(|(then, now)| now.0 > then.0 && now.1 >= then.1)
     }
 }
 
-fn describe_new_symptom(
-    kind: RemediationKind,
-    symptoms: &[Symptom],
-    before: &HealthSample,
-    now: &HealthSample,
-) -> Option<String> {
-    let had = |s: Symptom| before.target.active.contains(&s) || symptoms.contains(&s);
-    // A pod in a crash loop is reported as unavailable only minutes later, which must not count
-    // against a rollback: undoing it would restore the release that crashes.
-    let was_unavailable = kind == RemediationKind::Rollback
-        && had(Symptom::CrashLoop)
-        && before.lacks_pods != Some(false);
-    let mut new = now.target.active.iter().filter(|s| !had(**s));
-    let what = new.find_map(|symptom| match symptom {
-        Symptom::CrashLoop => Some("a container is in a crash loop"),
-        Symptom::OomKilled => Some("a container was OOMKilled"),
-        Symptom::ReplicasUnavailable if !was_unavailable => Some("pods are unavailable"),
-        _ => None,
-    })?;
-    Some(format!("{what}, which is new since the action"))
+fn has_fewer_ready_pods(rollout: Rollout, now: &HealthSample) -> bool {
+    matches!((rollout, now.pods), (Rollout::Complete { at, ready }, Some((read_at, pods)))
+        if read_at >= at && pods.ready() < ready.min(pods.desired))
+}
+
+fn are_pods_well(rollout: Rollout, now: &HealthSample) -> bool {
+    match (rollout, now.pods) {
+        (Rollout::InProgress { .. }, _) => false,
+        (Rollout::Complete { at, .. }, Some((read_at, pods))) => {
+            let is_recent = |crash| read_at.since_ms(crash) < CRASH_COUNTS_FOR_MS;
+            read_at >= at
+                && !has_fewer_ready_pods(rollout, now)
+                && !pods.current.crashed_at.is_some_and(is_recent)
+        }
+        _ => true,
+    }
 }
 
 /// Finds a caller that was healthy before the action and is worse now, and returns the reason with

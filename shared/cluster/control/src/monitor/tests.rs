@@ -1,5 +1,7 @@
 //! Tests the grades of actions with given samples.
 
+mod rollouts;
+
 use super::*;
 use picket_core::ids::ServiceId;
 
@@ -106,39 +108,6 @@ fn transient_harm_is_not_undone() {
         health(35, 0.1, 0.0, &[]),
     ];
     assert_eq!(grade_rollback(samples, 35), Some("recovered"));
-}
-
-#[test]
-fn newly_unready_pods_mean_regression() {
-    let lacks = |before: Option<bool>, now: Option<bool>, now_s: i64| {
-        let samples = (3..=now_s / 5)
-            .map(|i| HealthSample {
-                lacks_pods: now,
-                ..sample_of_target(health(i * 5, 0.1, 0.0, &[]))
-            })
-            .collect();
-        let mut watch = watched_rollback(samples);
-        watch.before.lacks_pods = before;
-        grade_of(&watch, now_s)
-    };
-    assert_eq!(
-        lacks(Some(false), Some(true), 40),
-        None,
-        "unready pods must not be graded before the window ends"
-    );
-    assert_eq!(lacks(Some(false), Some(true), 60), Some("regressed"));
-    assert_eq!(lacks(Some(false), Some(false), 40), Some("recovered"));
-    for (before, now) in [
-        (Some(true), Some(true)),
-        (None, Some(true)),
-        (Some(false), None),
-    ] {
-        assert_eq!(
-            lacks(before, now, 60),
-            Some("recovered"),
-            "{before:?}, {now:?}: the action must not be blamed for unready pods"
-        );
-    }
 }
 
 #[test]
@@ -404,15 +373,4 @@ fn missing_reports_are_inconclusive() {
     };
     watch.after = (3..6).map(|i| looping(i * 5)).collect();
     assert_eq!(grade_of(&watch, 25), Some("regressed"));
-}
-
-#[test]
-fn pod_that_crashed_before_a_rollback_is_no_regression() {
-    let unavailable =
-        |i: i64| sample_of_target(health(i * 5, 0.1, 0.0, &[Symptom::ReplicasUnavailable]));
-    let mut watch = watched_rollback((3..=12).map(unavailable).collect());
-    assert_eq!(grade_of(&watch, 60), Some("regressed"));
-    watch.symptoms = vec![Symptom::CrashLoop];
-    watch.before.lacks_pods = Some(true);
-    assert_eq!(grade_of(&watch, 60), Some("no_effect"));
 }

@@ -5,11 +5,11 @@ use super::{Observer, latency_and_error_ratio};
 use crate::monitor::{HealthSample, ServiceHealth, WatchedAction};
 use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Command, LedgerEntry};
-use picket_core::facts::ClusterFacts;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::{Outcome, Report};
+use picket_core::pods::{PodGroup, WorkloadPods};
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortResult};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
@@ -33,6 +33,25 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
+    /// Returns the service's pods as last read, with the time of that read. The readers of clouds
+    /// only count instances.
+    fn pods_of(&self, service: &ServiceId) -> Option<(Timestamp, WorkloadPods)> {
+        let counted = || {
+            let facts = self.posted.as_ref()?.services.get(service)?;
+            Some(WorkloadPods {
+                desired: facts.desired,
+                current: PodGroup {
+                    total: facts.total,
+                    ready: facts.ready,
+                    ..PodGroup::default()
+                },
+                ..WorkloadPods::default()
+            })
+        };
+        let pods = self.published.readings(service)?.pods.or_else(counted)?;
+        Some((self.pods_read_at, pods))
+    }
+
     /// Records the current health of each watched target, its callers and its peers.
     pub(super) fn record_samples(&mut self, at: Timestamp) {
         let acted_on: BTreeSet<_> = self
@@ -40,8 +59,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .values()
             .map(|(service, _)| service.clone())
             .collect();
-        let posted = self.posted.as_ref();
-        for (service, watch) in self.watches.values_mut() {
+        let mut watches = std::mem::take(&mut self.watches);
+        for (service, watch) in watches.values_mut() {
             let health =
                 |of: &ServiceId| current_service_health(&self.detector, &self.active, of, at);
             let callers = watch
@@ -67,9 +86,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 target: health(service),
                 callers,
                 peers,
-                lacks_pods: has_missing_or_unready_pods(posted, service),
+                pods: self.pods_of(service),
+                request_rate: self.detector.readings(service, at).request_rate,
             });
         }
+        self.watches = watches;
     }
 
     pub(super) async fn follow_ledger(&mut self, now: Timestamp) -> PortResult<()> {
@@ -138,13 +159,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         match entry.state {
             EntryState::Observing => self.pending_watches.push(entry),
             EntryState::Permitted => {
-                let lacked =
-                    has_missing_or_unready_pods(self.posted.as_ref(), &entry.work.action().service);
-                self.lacked_pods.insert(entry.id, lacked);
+                let pods = self.pods_of(&entry.work.action().service);
+                self.pods_at_permit
+                    .extend(pods.map(|pods| (entry.id, pods)));
             }
             EntryState::Claimed => {}
             _ => {
-                self.lacked_pods.remove(&entry.id);
+                self.pods_at_permit.remove(&entry.id);
                 if !(is_settled && self.settled.contains(&entry.id)) {
                     self.watches.remove(&entry.id);
                 }
@@ -178,7 +199,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                     .into_iter()
                     .map(|of| (of.clone(), health(&of)))
                     .collect(),
-                lacks_pods: self.lacked_pods.remove(&entry.id).flatten(),
+                pods: self.pods_at_permit.remove(&entry.id),
+                request_rate: self.detector.readings(service, at).request_rate,
             };
             let watch = WatchedAction {
                 kind: entry.work.action().kind(),
@@ -226,13 +248,6 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         Ok(())
     }
-}
-
-/// Returns whether a pod of the service is missing or not ready; `None` if the last report to the
-/// coordinator does not contain the service.
-fn has_missing_or_unready_pods(posted: Option<&ClusterFacts>, service: &ServiceId) -> Option<bool> {
-    let known = posted?.services.get(service)?;
-    Some(known.ready < known.desired.max(known.total))
 }
 
 /// Returns true if `blamed` is not empty and the action cannot have affected any service in it:
