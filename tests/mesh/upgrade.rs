@@ -2,7 +2,7 @@
 
 use crate::run::{free_port, picket};
 use picket::wiring::Wiring;
-use picket_core::config::Config;
+use picket_core::config::{Config, Span};
 use picket_core::ports::Bus as _;
 use serde_json::Value;
 use std::path::Path;
@@ -18,6 +18,36 @@ struct MeshProcesses {
 }
 
 impl MeshProcesses {
+    /// Unpacks what a released version has stored.
+    fn unpack(version: &str) -> Self {
+        let data = std::env::var_os("PICKET_DATA").unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let tar = Command::new("tar")
+            .arg("xJf")
+            .arg(Path::new(&data).join(format!("compat/{version}.tar.xz")))
+            .arg("-C")
+            .arg(folder.path())
+            .status();
+        assert!(tar.unwrap().success());
+        Self {
+            parts: Vec::new(),
+            folder,
+        }
+    }
+
+    /// Repeats a command until it succeeds, and returns what it printed.
+    fn wait_for_json(&self, args: &[&str]) -> Value {
+        let end = Instant::now() + STARTUP_TIMEOUT;
+        loop {
+            let answer = self.run_command(args);
+            if answer.status.success() {
+                return serde_json::from_slice(&answer.stdout).unwrap();
+            }
+            let error = String::from_utf8_lossy(&answer.stderr);
+            assert!(Instant::now() < end, "{args:?}: {error}");
+        }
+    }
+
     fn start(&mut self, args: &[&str]) {
         let log =
             std::fs::File::create(self.folder.path().join(format!("{}.log", self.parts.len())))
@@ -26,6 +56,7 @@ impl MeshProcesses {
         part.arg("--config")
             .arg(self.folder.path().join("picket.yaml"))
             .args(args)
+            .current_dir(self.folder.path())
             .env("PICKET_SUPERVISED", "1");
         let part = part
             .stdin(Stdio::piped())
@@ -41,6 +72,7 @@ impl MeshProcesses {
             .arg("--config")
             .arg(self.folder.path().join("picket.yaml"))
             .args(args)
+            .current_dir(self.folder.path())
             .output()
             .unwrap()
     }
@@ -59,13 +91,12 @@ impl Drop for MeshProcesses {
 fn relocate_config(folder: &Path) -> Config {
     let file = folder.join("picket.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
-    let before = text
+    let pki = text
         .lines()
-        .find_map(|line| line.trim().strip_prefix("pki_dir: "))
-        .unwrap()
-        .trim_end_matches("/pki")
-        .to_owned();
-    std::fs::write(&file, text.replace(&before, &folder.display().to_string())).unwrap();
+        .find_map(|line| line.trim().strip_prefix("pki_dir: "));
+    if let Some(before) = pki.unwrap().strip_suffix("/pki") {
+        std::fs::write(&file, text.replace(before, &folder.display().to_string())).unwrap();
+    }
     let mut config = picket::config_file::load(&file).unwrap();
     config.mesh.nats_url = format!("nats://127.0.0.1:{}", free_port());
     config
@@ -111,22 +142,7 @@ async fn republish_topics(config: &Path, topics: Vec<(String, Vec<u8>)>) {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn resumes_from_first_release_data() {
-    let archive =
-        Path::new(&std::env::var_os("PICKET_DATA").unwrap()).join("compat/a9c6639.tar.xz");
-    let mut mesh = MeshProcesses {
-        parts: Vec::new(),
-        folder: tempfile::tempdir().unwrap(),
-    };
-    assert!(
-        Command::new("tar")
-            .arg("xJf")
-            .arg(archive)
-            .arg("-C")
-            .arg(mesh.folder.path())
-            .status()
-            .unwrap()
-            .success()
-    );
+    let mut mesh = MeshProcesses::unpack("a9c6639");
     let config = relocate_config(mesh.folder.path());
     let data = mesh.folder.path().join("data/nats").display().to_string();
     let topics =
@@ -141,18 +157,7 @@ fn resumes_from_first_release_data() {
     for id in config.mesh.coordinators.keys() {
         mesh.start(&["coordinator", "--id", &id.to_string()]);
     }
-    let end = Instant::now() + STARTUP_TIMEOUT;
-    let phases = loop {
-        let answer = mesh.run_command(&["phase", "show", "--json"]);
-        if answer.status.success() {
-            break serde_json::from_slice::<Value>(&answer.stdout).unwrap();
-        }
-        assert!(
-            Instant::now() < end,
-            "{}",
-            String::from_utf8_lossy(&answer.stderr)
-        );
-    };
+    let phases = mesh.wait_for_json(&["phase", "show", "--json"]);
     assert_eq!(
         (
             &phases["sre"]["state"]["phase"],
@@ -177,4 +182,60 @@ fn resumes_from_first_release_data() {
         "{}",
         String::from_utf8_lossy(&audit.stdout)
     );
+}
+
+/// Asserts that `new` has everything that `old` has. It may have further keys.
+fn assert_contains(new: &Value, old: &Value, path: &str) {
+    match (new, old) {
+        (Value::Object(_), Value::Object(old)) => old
+            .iter()
+            .for_each(|(key, old)| assert_contains(&new[key], old, &format!("{path}/{key}"))),
+        (Value::Array(new), Value::Array(old)) if new.len() == old.len() => new
+            .iter()
+            .zip(old)
+            .for_each(|(new, old)| assert_contains(new, old, path)),
+        _ => assert_eq!(new, old, "{path}"),
+    }
+}
+
+#[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+fn gives_the_answers_of_the_second_format() {
+    let mut mesh = MeshProcesses::unpack("408cc86e");
+    let folder = mesh.folder.path().to_owned();
+    let answer = |name: &str| std::fs::read(folder.join("answers").join(name)).unwrap();
+    let json = |name: &str| serde_json::from_slice::<Value>(&answer(name)).unwrap();
+    let mut config = relocate_config(&folder);
+    // The sample gets older every day.
+    config.store.keep_incidents = Span::from_s(3_650 * 86_400);
+    config.mesh.dashboard_listen = format!("127.0.0.1:{}", free_port());
+    let unused = format!("127.0.0.1:{}", free_port());
+    let write = |config: &Config| {
+        let text = serde_saphyr::to_string(config).unwrap();
+        std::fs::write(folder.join("picket.yaml"), text).unwrap();
+    };
+    write(&config);
+    let port = config.mesh.nats_url.rsplit(':').next().unwrap();
+    mesh.start(&["bus", "--data", "data/nats", "--port", port]);
+    mesh.start(&["coordinator", "--id", "1"]);
+    let phases = mesh.wait_for_json(&["phase", "show", "--json"]);
+    for (agent, old) in json("phase-show.json").as_object().unwrap() {
+        assert_contains(&phases[agent]["state"], &old["state"], agent);
+    }
+    let policy = mesh.wait_for_json(&["policy", "show"]);
+    assert_contains(&policy, &json("policy-show.yaml"), "policy");
+    mesh.wait_for_json(&["incident", "ls", "--json"]);
+    mesh.start(&["dashboard"]);
+    let incidents = mesh.wait_for_json(&["incident", "ls", "--since", "3650d", "--json"]);
+    assert_contains(&incidents, &json("incident-ls.json"), "incidents");
+    assert!(mesh.run_command(&["audit", "verify"]).status.success());
+    assert!(mesh.run_command(&["audit", "export"]).stdout == answer("audit-export.jsonl"));
+
+    config.mesh.coordinators = [(2, unused)].into();
+    write(&config);
+    let restored = mesh.run_command(&["restore", "coordinator.backup", "--id", "2"]);
+    assert!(restored.status.success(), "{restored:?}");
+    mesh.start(&["coordinator", "--id", "2"]);
+    let policy = mesh.wait_for_json(&["policy", "show"]);
+    assert_contains(&policy["limits"], &json("policy-show.yaml")["limits"], "");
 }
