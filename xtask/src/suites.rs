@@ -9,34 +9,32 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// Every package except the dashboard page and this one. The build includes planted faults, which
-/// stay off until a test turns one on. A second build without them would take as long as the first,
-/// because almost everything depends on the packages that contain them.
+/// Every package except the dashboard page and this one.
 const PRODUCT_SELECTION_ARGS: &[&str] = &[
     "--workspace",
-    "--exclude",
-    "picket-dashboard-ui",
-    "--exclude",
-    "xtask",
-    "--features",
-    "picket-mesh-simulation/planted-faults,picket/etcd-client",
+    "--exclude=picket-dashboard-ui",
+    "--exclude=xtask",
 ];
+/// The default run builds the configuration that ships, and leaves out the packages whose tests
+/// check no code of it.
+const DEFAULT_RUN_ARGS: &[&str] = &[
+    "--exclude=picket-evaluation",
+    "--exclude=picket-protocol-model",
+];
+/// Planted faults stay off until a test turns one on.
+const THOROUGH_RUN_ARGS: &[&str] =
+    &["--features=picket-mesh-simulation/planted-faults,picket/etcd-client"];
+/// With this package in a selection, cargo reuses the dependencies of the other builds.
+const SHARED_FEATURES_ARGS: &[&str] = &["--package", "picket-shared-features"];
 /// xtask is built separately, so that its dependencies have the same features as in the build of
 /// `cargo xtask` and are not compiled again.
 const XTASK_SELECTION_ARGS: &[&str] = &["--package", "xtask"];
-/// Lints the packages whose code differs without planted faults, in the form in which they are
-/// released, and the program of xtask that the tests do not build.
+/// Lints the program of xtask that the tests do not build.
 const REMAINING_LINT_ARGS: &[&str] = &[
     "clippy",
     "--locked",
-    "--package",
-    "picket-core",
-    "--package",
-    "picket-state-machine",
-    "--package",
-    "xtask",
-    "--features",
-    "xtask/bindgen",
+    "--package=xtask",
+    "--features=xtask/bindgen",
     "--",
     "--deny",
     "warnings",
@@ -78,6 +76,20 @@ const CPU_BOUND_TESTS: &[&str] = &[
     "shared/detection/src/lib.rs",
     "shared/embedding/src/lib.rs",
     "documentation",
+];
+
+/// Test programs that only `--thorough` runs: those for planted faults, public data sets and the
+/// protocol model.
+const THOROUGH_TESTS: &[&str] = &[
+    "remaining lints",
+    "loadtest/simulation/mesh/tests/planted_faults.rs",
+    "loadtest/simulation/coordinator/tests/planted_faults.rs",
+    "tests/protocol_model/tests/protocol/main.rs",
+    "loadtest/evaluation/tests/public_sets/main.rs",
+    "shared/embedding/tests/retrieval.rs",
+    "shared/embedding/tests/grounding.rs",
+    "agents/runtime/tests/recorded/main.rs",
+    "loadtest/simulator/tests/emitters.rs",
 ];
 
 /// Randomised tests that run longer with `--thorough`: source, variable and value.
@@ -164,11 +176,12 @@ pub fn test(thorough: bool) -> Result<()> {
         packages::CHROMIUM,
         packages::NODE,
         packages::NPM,
-        packages::PROTOC,
-        packages::PROTO_FILES,
         packages::PYTHON,
         packages::IPROUTE,
     ])?;
+    if thorough {
+        packages::ensure(&[packages::PROTOC, packages::PROTO_FILES])?;
+    }
     packages::ensure_venv()?;
     packages::ensure_pgvector()?;
     stages.end_stage("set-up");
@@ -176,18 +189,23 @@ pub fn test(thorough: bool) -> Result<()> {
 
     print_heading("tests");
     let mut programs = test_programs::build(XTASK_SELECTION_ARGS)?;
-    programs.extend(test_programs::build(PRODUCT_SELECTION_ARGS)?);
+    let selection = product_selection(thorough);
+    programs.extend(test_programs::build(&selection)?);
     stages.end_stage("compiling, lints");
     let model = model::ensure(&target_directory()?.join("debug/picket"))?;
     programs.push(cargo_command(
         "documentation",
-        &[DOCTEST_ARGS, PRODUCT_SELECTION_ARGS].concat(),
+        &[DOCTEST_ARGS, &selection].concat(),
     ));
     programs.push(cargo_command("remaining lints", REMAINING_LINT_ARGS));
+    let is_run = |source: &str| thorough || !THOROUGH_TESTS.contains(&source);
+    programs.retain(|program| is_run(&program.source));
+    let mut cpu_bound = CPU_BOUND_TESTS.to_vec();
+    cpu_bound.retain(|source| is_run(source));
     let tally = test_programs::run(
         programs,
         &Options {
-            cpu_bound: CPU_BOUND_TESTS,
+            cpu_bound: &cpu_bound,
             environment: vec![("PICKET_MODEL_DIR", model)],
             settings: if thorough {
                 THOROUGH_TEST_SETTINGS
@@ -212,6 +230,15 @@ pub fn test(thorough: bool) -> Result<()> {
     Ok(())
 }
 
+fn product_selection(thorough: bool) -> Vec<&'static str> {
+    let more = if thorough {
+        THOROUGH_RUN_ARGS
+    } else {
+        DEFAULT_RUN_ARGS
+    };
+    [PRODUCT_SELECTION_ARGS, more].concat()
+}
+
 /// Runs the tests that need a real cluster.
 ///
 /// # Errors
@@ -224,9 +251,8 @@ pub fn real_cluster() -> Result<()> {
     // The tests run in the folder of their package.
     let kubeconfig = std::fs::canonicalize(&given)
         .with_context(|| format!("{KUBECONFIG_VARIABLE}: cannot open {given}"))?;
-    packages::ensure(&[packages::PROTOC, packages::PROTO_FILES])?;
-    // With a smaller selection, cargo would compile the dependencies again with other features.
-    let programs = test_programs::build(PRODUCT_SELECTION_ARGS)?;
+    let package = ["--package", "picket-kubernetes", "--lib"];
+    let programs = test_programs::build(&[&package, SHARED_FEATURES_ARGS].concat())?;
     let program = programs
         .into_iter()
         .find(|program| program.source == REAL_CLUSTER_TEST_SOURCE)
