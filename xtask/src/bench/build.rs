@@ -18,7 +18,7 @@ pub struct BuiltPrograms {
     pub target: PathBuf,
 }
 
-/// Builds the programs with a cargo profile: `release`, or `test` for quick trials.
+/// Builds the programs with a cargo profile: `dist`, or `test` for quick trials.
 ///
 /// # Errors
 /// Returns an error if they do not compile.

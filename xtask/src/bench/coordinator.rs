@@ -46,7 +46,7 @@ pub struct CoordinatorOptions {
     #[arg(long)]
     vs: Option<Baseline>,
     /// Cargo profile. Use `test` for quick trials, and state the profile with any result.
-    #[arg(long, default_value = "release", env = "PICKET_BENCH_PROFILE")]
+    #[arg(long, default_value = "dist", env = "PICKET_BENCH_PROFILE")]
     profile: String,
     /// Numbers of clients.
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]

@@ -30,7 +30,7 @@ pub struct EvalOptions {
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Cargo profile.
-    #[arg(long, default_value = "release", env = "PICKET_BENCH_PROFILE")]
+    #[arg(long, default_value = "dist", env = "PICKET_BENCH_PROFILE")]
     profile: String,
     /// Replace the tables in this file with the results.
     #[arg(long, value_name = "FILE")]
