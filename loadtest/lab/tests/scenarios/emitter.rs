@@ -1,10 +1,11 @@
 use picket_lab::eval::scenarios::REALISTIC_TELEMETRY_RUN_S;
-use picket_lab::eval::world::{RunSpec, SimulatedWorld};
+use picket_lab::eval::world::{REALISTIC_TELEMETRY_WARMUP_S, RunSpec, SimulatedWorld};
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::emitters::MonitoringSetup;
 use picket_loadtest::faults::FaultKind;
 use picket_loadtest::report::score_visible_faults;
 use picket_loadtest::scenario::Scenario;
+use picket_loadtest::truth::FaultEndedBy;
 
 /// Runs one seed with the `api-only` setup, which is the fastest: about 20 seconds on one core.
 #[tokio::test]
@@ -45,4 +46,27 @@ async fn detects_container_crashes_without_telemetry() {
         "{:?}",
         score.violations
     );
+}
+
+/// The service's pods need half a minute to start, and its old pods go on crashing meanwhile.
+#[tokio::test]
+async fn raised_memory_limit_stays_while_slow_pods_start() {
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
+        .await
+        .unwrap()
+        .unwrap();
+    let duration_s = REALISTIC_TELEMETRY_WARMUP_S as i64 + 720;
+    let spec = RunSpec {
+        scenario: Scenario::OneOom,
+        seed: 1,
+        duration_s,
+        disturbance: Disturbance::default(),
+        emitter: Some(MonitoringSetup::Every60s),
+    };
+    let mut world = SimulatedWorld::from_spec(&spec, &retriever).await.unwrap();
+    world.run(duration_s).await.unwrap();
+    let (truths, seen, trace) = world.finish().await.unwrap();
+    assert_eq!(truths[0].remedied_by, Some(FaultEndedBy::Picket), "{trace}");
+    let grades: Vec<_> = seen.ledger.iter().map(|entry| entry.helped()).collect();
+    assert_eq!(grades, [Some(true)], "{trace}");
 }

@@ -108,7 +108,7 @@ impl SimCluster {
         if self.parameters.emitter.is_none() {
             return self.random_delay_ms(self.parameters.pod_start_s);
         }
-        let place = (mix_bits(hash_text(self.services[at].spec.name)) % 101) as f64 / 100.0;
+        let place = (hash_text(self.services[at].spec.name) % 101) as f64 / 100.0;
         let longest = REAL_START_S.0 * (REAL_START_S.1 / REAL_START_S.0).powf(place);
         self.random_delay_ms((0.9 * longest, longest))
     }
