@@ -2,6 +2,7 @@
 
 mod bench;
 mod cargo;
+mod cluster;
 mod compiler;
 mod dashboard;
 mod demo;
@@ -9,6 +10,7 @@ mod document;
 mod eval;
 mod model;
 mod packages;
+mod python;
 mod suites;
 mod test_programs;
 
@@ -36,11 +38,22 @@ enum Command {
         /// Run the randomised tests much longer. This takes hours.
         #[arg(long)]
         thorough: bool,
-        /// Run only the tests that need a real cluster. PICKET_TEST_KUBECONFIG names the
-        /// kubeconfig of a disposable one.
+        /// Run only the scenarios on real pods (docs/real-cluster.md). If PICKET_TEST_KUBECONFIG
+        /// names the kubeconfig of a disposable cluster, test Picket's requests to it instead.
         #[arg(long, conflicts_with = "thorough")]
         real_cluster: bool,
+        /// Names of the scenarios to run, and options such as `--number 2`. By default, all run.
+        #[arg(
+            value_name = "NAME",
+            requires = "real_cluster",
+            conflicts_with = "thorough",
+            allow_hyphen_values = true
+        )]
+        scenarios: Vec<String>,
     },
+    /// Start or stop a sealed Kubernetes node with real pods. Needs root.
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
     /// Check formatting and lints, and run the unit tests of changed packages.
     Check {
         /// Revision to compare with. Defaults to the merge base with the upstream branch, or else
@@ -68,8 +81,14 @@ fn main() -> ExitCode {
     let done = match Cli::parse().command {
         Command::Demo { options } => demo::run(&options),
         Command::Test {
-            real_cluster: true, ..
-        } => suites::real_cluster(),
+            real_cluster: true,
+            scenarios,
+            ..
+        } => match std::env::var_os("PICKET_TEST_KUBECONFIG") {
+            Some(_) if scenarios.is_empty() => suites::real_cluster(),
+            _ => cluster::run_scenarios(&scenarios),
+        },
+        Command::Cluster(command) => cluster::run(&command),
         Command::Test { thorough, .. } => suites::test(thorough),
         Command::Check { since } => suites::check(since.as_deref()),
         Command::Dashboard => {

@@ -114,6 +114,28 @@ pub const IPROUTE: Package = Package {
     why: "partitions in the coordinator's chaos test",
 };
 
+/// What the node of `cargo xtask cluster` needs besides Kubernetes itself.
+pub const KUBERNETES_NODE: &[Package] = &[
+    node_package("containerd", "containerd"),
+    node_package("runc", "runc"),
+    node_package("../lib/cni/bridge", "containernetworking-plugins"),
+    node_package("iptables", "iptables"),
+    node_package("conntrack", "conntrack"),
+    node_package("busybox", "busybox-static"),
+    node_package("ip", "iproute2"),
+    node_package("sysctl", "procps"),
+    node_package("openssl", "openssl"),
+    node_package("curl", "curl"),
+];
+
+const fn node_package(file: &'static str, debian: &'static str) -> Package {
+    Package {
+        file,
+        debian,
+        why: "the real cluster",
+    }
+}
+
 /// Folders with programs that may not be on the user's PATH.
 const EXTRA_BIN_DIRS: [&str; 3] = ["/usr/local/bin", "/usr/bin", "/usr/sbin"];
 

@@ -1,0 +1,208 @@
+"""Runs Picket against faults on real pods (docs/real-cluster.md). PICKET_BINARY names the program to test."""
+
+import argparse
+import contextlib
+import http.client
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import images
+import workloads
+from mesh import START_TIMEOUT_S, Mesh
+from node import CACHE, HERE, Failure, Node, add_number_option, describe, install_once, require_programs, try_lock
+from report import report
+from scenarios import SCENARIOS, Scenario
+from trial import Kubernetes, Trial
+from workloads import Json
+
+POLL_INTERVAL_S = 2
+# A baseline needs twelve intervals between reports, and SDKs report every minute. A rollback without approval needs
+# less: ten minutes of ready pods.
+WARM_UP_S = 810
+# A scenario without telemetry only needs the observer to have read the cluster.
+SHORT_WARM_UP_S = 45
+STAGGER_S = 20
+UNREADABLE_S_MAX = 60
+ERRORS = (Failure, OSError, subprocess.SubprocessError, http.client.HTTPException)
+
+
+class Run:
+    def __init__(self, node: Node, binary: Path, scenarios: list[Scenario], options: argparse.Namespace) -> None:
+        self.folder: Path = options.output
+        self.warm_up_s, self.stagger_s = options.warm_up, options.stagger
+        self.began_at = time.time()
+        self.kubernetes, self.mesh = Kubernetes(node), Mesh(node, binary, self.folder / "mesh")
+        self.trials = [Trial(scenario, self.kubernetes, self.mesh, self.say) for scenario in scenarios]
+        self.incidents: dict[str, Json] = {}
+        self.entries: list[Json] = []
+
+    def append(self, file: str, line: str) -> None:
+        with (self.folder / file).open("a") as log:
+            print(line, file=log)
+
+    def say(self, who: str, text: str) -> None:
+        minutes, seconds = divmod(int(time.time() - self.began_at), 60)
+        line = f"{minutes:2}:{seconds:02}  {who:17}  {text}"
+        self.append("events.log", f"{time.strftime('%H:%M:%S', time.gmtime())}  {line}")
+        print(line, flush=True)
+
+    def delete_namespaces(self) -> None:
+        self.kubernetes.kubectl("delete", "namespaces", "--selector", workloads.LABEL)
+
+    def start(self) -> None:
+        self.delete_namespaces()
+        self.mesh.configure()
+        self.mesh.start_prometheus()
+        broken = [workloads.namespace(workloads.BROKEN_NAMESPACE), *workloads.broken_deployments()]
+        self.kubernetes.apply(broken + [one for trial in self.trials for one in trial.objects()])
+        self.say("", "the pods are starting")
+        self.mesh.start()
+        self.say("", f"the mesh is running; the faults begin after a warm-up of {self.warm_up_s:.0f} s")
+
+    def look(self) -> None:
+        deployments = self.kubernetes.get("/apis/apps/v1/deployments?resourceVersion=0")["items"]
+        self.entries, records, now = self.mesh.entries(), self.mesh.incidents(), time.time()
+        for record in records:
+            if self.incidents.get(record["incident"]["id"]) != record:
+                self.incidents[record["incident"]["id"]] = record
+                self.append("incidents.jsonl", json.dumps({"seen_at": now, **record}))
+        for trial in self.trials:
+            trial.see_deployments(deployments, now)
+            trial.see_incidents(records, now)
+            trial.see_entries(self.entries)
+            trial.judge(now)
+        while not self.mesh.pages.empty():
+            page = self.mesh.pages.get()
+            self.append("pages.jsonl", json.dumps({"seen_at": now, **page}))
+            owners = (one for text in (page["key"], page["text"]) for one in self.trials if one.owns(text))
+            if owner := next(owners, None):
+                owner.see_page(page)
+            else:
+                self.say("", f"page: {page['text']}")
+
+    def begin_next_fault(self, watched_since: float) -> None:
+        now = time.time()
+        if any(now - trial.record.fault_at < self.stagger_s for trial in self.trials if trial.has_begun):
+            return
+        for trial in self.trials:
+            if trial.ready_at is None:
+                if now - watched_since > START_TIMEOUT_S:
+                    raise Failure(f"the pods of {trial.name} did not become ready; see pods.txt")
+            elif not trial.has_begun:
+                warm_up_s = self.warm_up_s if trial.scenario.api else SHORT_WARM_UP_S
+                if now - trial.ready_at >= warm_up_s:
+                    trial.begin_fault()
+                    return
+
+    def watch(self) -> None:
+        watched_since = read_at = time.time()
+        while not all(trial.decision for trial in self.trials):
+            self.mesh.check_processes()
+            try:
+                self.look()
+                read_at = time.time()
+            except ERRORS as error:
+                if time.time() - read_at > UNREADABLE_S_MAX:
+                    raise
+                self.say("", f"trying again: {describe(error)}")
+            self.begin_next_fault(watched_since)
+            time.sleep(POLL_INTERVAL_S)
+
+    def save(self) -> None:
+        (self.folder / "ledger.json").write_text(json.dumps(self.entries, indent=2))
+        (self.folder / "incidents.json").write_text(json.dumps(list(self.incidents.values()), indent=2))
+        for trial in self.trials:
+            (self.folder / f"requests-{trial.name}.csv").write_text(trial.requests_csv())
+        for source, copy in (("logs", "node"), ("var-log/pods", "pods")):
+            # The kubelet may delete a log while it is copied.
+            with contextlib.suppress(OSError):
+                shutil.copytree(self.mesh.node.folder / source, self.folder / copy)
+        for kind in ("pods", "events"):
+            with contextlib.suppress(*ERRORS):
+                (self.folder / f"{kind}.txt").write_text(self.kubernetes.kubectl("get", kind, "-A", "-o", "wide"))
+
+    def run(self) -> bool:
+        try:
+            self.start()
+            self.watch()
+        except KeyboardInterrupt:
+            self.say("", "interrupted")
+        except ERRORS as error:
+            self.say("", f"the run cannot go on: {describe(error)}")
+        finally:
+            self.mesh.stop()
+            self.save()
+        return report([trial.result() for trial in self.trials], self.folder / "results.json")
+
+
+def install_sdk() -> Path:
+    folder, requirements = CACHE / "sdk", HERE / "requirements.txt"
+    command: list[str | Path] = [sys.executable, "-m", "pip", "install", "--target", folder, "-r", requirements]
+    install_once(folder, sys.version + requirements.read_text(), command)
+    return folder
+
+
+def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
+    names = [scenario.name for scenario in SCENARIOS]
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"scenarios to run (default: all): {', '.join(names)}")
+    add_number_option(parser)
+    parser.add_argument("--output", type=Path, help="new folder for logs and results (default: one in the cache)")
+    parser.add_argument("--warm-up", type=float, default=WARM_UP_S, metavar="SECONDS", help="time before the faults")
+    parser.add_argument("--stagger", type=float, default=STAGGER_S, metavar="SECONDS", help="time between two faults")
+    parser.add_argument("--check", action="store_true", help="only check the arguments and the machine")
+    options = parser.parse_intermixed_args()
+    for name in set(options.names) - set(names):
+        parser.error(f"there is no scenario {name}; choose from {', '.join(names)}")
+    options.output = (options.output or CACHE / "runs" / time.strftime(f"%Y%m%d-%H%M%S-{options.number}")).resolve()
+    if options.output.exists():
+        parser.error(f"{options.output} exists; name a new folder")
+    return [scenario for scenario in SCENARIOS if scenario.name in (options.names or names)], options
+
+
+def main() -> bool:
+    scenarios, options = parse_options()
+    node = Node(options.number)
+    node.check()
+    if options.check:
+        return True
+    binary = shutil.which(os.environ.get("PICKET_BINARY", ""))
+    if not binary:
+        raise Failure("set PICKET_BINARY to the path of a `picket` program, or run `cargo xtask test --real-cluster`")
+    require_programs({"prometheus": "prometheus", "nats-server": "nats-server"})
+    lock = try_lock(node.folder.with_suffix(".run.lock"))
+    if not lock:
+        raise Failure(f"another run uses cluster {node.number}; choose another --number")
+    sdk = install_sdk()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    options.output.mkdir(parents=True)
+    print(f"the logs of this run are in {options.output}", flush=True)
+    was_running = node.is_running()
+    with lock, contextlib.ExitStack() as cleanup:
+        # With a copy, a build during the run cannot change the program under test.
+        copy = Path(shutil.copy(binary, options.output / "picket"))
+        cleanup.callback(copy.unlink)
+        if not was_running:
+            cleanup.enter_context(node.started())
+        images.load_python(node.socket, workloads.IMAGE, HERE / "service.py", sdk)
+        node.enter_network()
+        run = Run(node, copy, scenarios, options)
+        if was_running:
+            cleanup.callback(run.delete_namespaces)
+        return run.run()
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(0 if main() else 1)
+    except ERRORS as error:
+        sys.exit(describe(error))
+    except KeyboardInterrupt:
+        sys.exit("interrupted")

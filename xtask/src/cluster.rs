@@ -1,0 +1,80 @@
+//! `cargo xtask cluster` and the scenarios of `cargo xtask test --real-cluster`. The scripts in
+//! `tests/real_cluster` do the work; this file installs their Debian packages and builds Picket.
+
+use crate::cargo::workspace;
+use crate::{dashboard, demo, model, packages};
+use anyhow::{Context as _, Result, ensure};
+use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
+use std::process::Command;
+
+/// Names a `picket` program that the scenarios use instead of building one.
+const BINARY_VARIABLE: &str = "PICKET_BINARY";
+
+#[derive(clap::Subcommand)]
+pub enum ClusterCommand {
+    /// Install what is missing, and start the cluster in the background.
+    Up(ClusterOptions),
+    /// Stop the cluster and delete its data.
+    Down(ClusterOptions),
+}
+
+#[derive(clap::Args)]
+pub struct ClusterOptions {
+    /// Number of the cluster. Clusters with different numbers can run at the same time.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=99))]
+    number: u8,
+}
+
+pub fn run(command: &ClusterCommand) -> Result<()> {
+    let node = |verb: &str, options: &ClusterOptions| {
+        let mut node = script("node.py");
+        node.args([verb, "--number", &options.number.to_string()]);
+        node
+    };
+    match command {
+        ClusterCommand::Up(options) => {
+            prepare(node("check", options))?;
+            hand_over(node("up", options))
+        }
+        ClusterCommand::Down(options) => hand_over(node("down", options)),
+    }
+}
+
+/// Runs the scenarios. `arguments` are their names and the options of `run.py`.
+pub fn run_scenarios(arguments: &[String]) -> Result<()> {
+    let mut check = script("run.py");
+    check.args(arguments).arg("--check");
+    prepare(check)?;
+    packages::ensure(&[packages::NATS, packages::PROMETHEUS])?;
+    packages::ensure_venv()?;
+    let binary = match std::env::var_os(BINARY_VARIABLE) {
+        Some(given) => PathBuf::from(given),
+        None => dashboard::build().and_then(|_| demo::build())?,
+    };
+    if let Err(error) = model::ensure(&binary) {
+        eprintln!("{error:#}; the agents search runbooks by keywords only");
+    }
+    let mut run = script("run.py");
+    run.args(arguments).env(BINARY_VARIABLE, binary);
+    hand_over(run)
+}
+
+fn script(name: &str) -> Command {
+    let mut python = Command::new("python3");
+    python.arg(workspace().join("tests/real_cluster").join(name));
+    python
+}
+
+/// Installs the node's packages, but only on a machine that passes `check`.
+fn prepare(mut check: Command) -> Result<()> {
+    packages::ensure(&[packages::PYTHON])?;
+    let status = check.status().context("cannot run python3")?;
+    ensure!(status.success(), "the cluster was not started");
+    packages::ensure(packages::KUBERNETES_NODE)
+}
+
+/// Replaces this process with the script, which then gets every signal and can clean up.
+fn hand_over(mut script: Command) -> Result<()> {
+    Err(script.exec()).context("cannot run python3")
+}
