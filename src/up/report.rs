@@ -2,10 +2,13 @@
 
 use super::cluster::WatchedCluster;
 use picket_core::time::Timestamp;
-use picket_inventory::{Impact, Kind, ListedProblem, Workload};
+use picket_inventory::{Impact, Kind, ListedProblem, SwitchedOff, Workload, format_duration};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+
+/// The text names at most this many things that are switched off. The JSON has all of them.
+const SWITCHED_OFF_SHOWN_MAX: usize = 10;
 
 /// The state of a cluster, printed as text or JSON.
 #[derive(Serialize)]
@@ -15,6 +18,7 @@ pub struct ClusterReport<'a> {
     /// Workloads with every pod ready.
     ready: usize,
     problems: Vec<ReportedProblem<'a>>,
+    switched_off: Vec<SwitchedOff>,
     /// Kinds of objects that the credentials cannot list.
     not_visible: Vec<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -48,6 +52,7 @@ impl<'a> ClusterReport<'a> {
                     last_lines: cluster.last_lines.for_workload(&listed.problem.workload),
                 })
                 .collect(),
+            switched_off: cluster.view.inventory.switched_off(),
             not_visible: cluster
                 .view
                 .forbidden_kinds()
@@ -121,6 +126,7 @@ impl<'a> ClusterReport<'a> {
             }
             writeln!(text, "       -> {}", problem.next_step)?;
         }
+        self.write_switched_off(text, now)?;
         if !self.not_visible.is_empty() {
             writeln!(
                 text,
@@ -130,14 +136,31 @@ impl<'a> ClusterReport<'a> {
         }
         Ok(())
     }
-}
 
-/// Formats a duration in the largest suitable unit.
-fn format_duration(ms: i64) -> String {
-    match ms.max(0) / 1000 {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ ..7200 => format!("{} min", seconds / 60),
-        seconds @ ..172_800 => format!("{} h", seconds / 3600),
-        seconds => format!("{} days", seconds / 86_400),
+    fn write_switched_off(&self, text: &mut String, now: Timestamp) -> std::fmt::Result {
+        if !self.switched_off.is_empty() {
+            writeln!(text, "\nSwitched off; check that this is still intended:")?;
+        }
+        for off in self.switched_off.iter().take(SWITCHED_OFF_SHOWN_MAX) {
+            write!(text, "OFF       {}  {}", off.workload, off.reason)?;
+            if let Some(by) = &off.by {
+                write!(text, "  by {by}")?;
+            }
+            if let Some(since) = off.since {
+                write!(text, "  for {}", format_duration(now.since_ms(since)))?;
+            }
+            writeln!(text)?;
+        }
+        match self
+            .switched_off
+            .len()
+            .saturating_sub(SWITCHED_OFF_SHOWN_MAX)
+        {
+            0 => Ok(()),
+            more => writeln!(
+                text,
+                "          and {more} more, which `--once --json` lists"
+            ),
+        }
     }
 }

@@ -103,3 +103,16 @@ async fn reports_inaccessible_kinds() {
         "{text}"
     );
 }
+
+#[tokio::test]
+async fn tells_what_is_switched_off() {
+    let mut cluster = watch_simulated_cluster(&["lab".to_owned()], "admin").await;
+    let write = json!({"manager": "kubectl", "time": "2026-01-05T06:00:00Z", "fieldsV1": {"f:spec": {"f:suspend": {}}}});
+    let import = json!({"metadata": {"namespace": "lab", "name": "import", "managedFields": [write]}, "spec": {"suspend": true}});
+    cluster.view.inventory.put(Kind::CronJob, &import);
+    let text = ClusterReport::new("test", &cluster).to_text(NOW);
+    assert!(
+        text.contains("OFF       lab/CronJob/import  Suspended  by kubectl  for 3 h\n"),
+        "{text}"
+    );
+}

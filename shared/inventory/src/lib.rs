@@ -12,7 +12,9 @@ mod listing;
 mod names;
 mod problem;
 mod record;
+mod schedule;
 mod subject;
+mod switched_off;
 mod view;
 mod workload;
 
@@ -22,8 +24,11 @@ mod tests;
 pub use inventory::{Inventory, NamespacedName, key_of};
 pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};
-pub use problem::{ContainerLog, Impact, Problem, ProblemReason, sanitised_first_line};
+pub use problem::{
+    ContainerLog, Impact, Problem, ProblemReason, format_duration, sanitised_first_line,
+};
 pub use subject::ProblemSubject;
+pub use switched_off::SwitchedOff;
 pub use view::{InventoryUpdate, KindAccess, LiveInventory};
 pub use workload::Workload;
 

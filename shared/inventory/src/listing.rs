@@ -1,7 +1,7 @@
 //! Tracks the problems of a cluster over time: which are new, which existed before Picket, and
 //! which have ended.
 
-use crate::{Problem, ProblemSubject};
+use crate::{Problem, ProblemReason, ProblemSubject};
 use picket_core::time::Timestamp;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -34,11 +34,16 @@ impl ProblemTracker {
     /// Updates the list with the current problems. Before the first call, the cluster must have
     /// been read completely.
     pub fn update(&mut self, found: Vec<Problem>, now: Timestamp) {
-        for problem in found {
-            let was_there_before = self
-                .problems
-                .get(&problem.workload)
-                .map_or(!self.is_initialized, |known| known.was_there_before);
+        for mut problem in found {
+            let known = self.problems.get(&problem.workload);
+            let was_there_before =
+                known.map_or(!self.is_initialized, |known| known.was_there_before);
+            // A pod's status forgets all crashes but the last.
+            let is_loop = |problem: &Problem| problem.reason == ProblemReason::CrashLoop;
+            if let Some(known) = known.filter(|known| is_loop(&known.problem) && is_loop(&problem))
+            {
+                problem.since = problem.since.min(known.problem.since);
+            }
             self.problems.insert(
                 problem.workload.clone(),
                 ListedProblem {

@@ -1,8 +1,10 @@
 //! Tests with complete clusters, as the API server presents them.
 
 mod blocked;
+mod causes;
 mod cluster;
 mod config;
+mod jobs;
 mod listing;
 mod merged;
 mod openshift;

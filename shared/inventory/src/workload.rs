@@ -1,7 +1,7 @@
 //! Workloads, and the pods that belong to them through their owners.
 
 use crate::inventory::{Inventory, Objects};
-use crate::record::{ConfigSources, Controller, Pod};
+use crate::record::{ConfigSources, Controller, Job, Pod};
 use crate::{Kind, ProblemSubject};
 use picket_core::revisions::ReleaseJob;
 use picket_core::workload::NodeDrain;
@@ -24,6 +24,8 @@ pub(crate) struct WorkloadObjects<'a> {
     /// `None` for Jobs, for pods without a controller, and for controllers of an unknown kind.
     pub controller: Option<&'a Controller>,
     pub pods: Vec<&'a Pod>,
+    /// The Job itself, or the Jobs of a CronJob, with their names.
+    pub jobs: Vec<(&'a str, &'a Job)>,
 }
 
 impl WorkloadObjects<'_> {
@@ -134,10 +136,15 @@ impl Inventory {
                 .entry(ProblemSubject::new(Kind::CronJob.as_str(), key))
                 .or_default();
         }
-        for (key, _) in self.jobs.iter().filter(|(_, job)| job.owner.is_none()) {
-            groups
-                .entry(ProblemSubject::new(Kind::Job.as_str(), key))
-                .or_default();
+        for (key, job) in &self.jobs {
+            let subject = match &job.owner {
+                None => ProblemSubject::new(Kind::Job.as_str(), key),
+                Some(owner) if owner.kind == Kind::CronJob.as_str() => {
+                    ProblemSubject::new(&owner.kind, &(key.0.clone(), owner.name.clone()))
+                }
+                Some(_) => continue,
+            };
+            groups.entry(subject).or_default().jobs.push((&key.1, job));
         }
         for ((namespace, _), pod) in &self.pods {
             groups

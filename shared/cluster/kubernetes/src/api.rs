@@ -155,21 +155,30 @@ impl ApiObjects {
         self
     }
 
-    /// Returns the last log lines of a container's previous run.
+    /// Returns the last log lines of one run of a container.
     ///
     /// # Errors
     /// Returns an error if the credentials do not allow it or the log no longer exists.
     pub async fn last_log_lines(&self, log: &ContainerLog, lines: u32) -> PortResult<Vec<String>> {
+        /// The kubelet sends these errors with the status 200, in place of the log.
+        const LOG_ERRORS: [&str; 4] = [
+            "unable to retrieve container logs for ",
+            "failed to try resolving symlinks in path ",
+            "failed to open log file ",
+            "failed to create fsnotify watcher",
+        ];
         let ContainerLog {
             namespace,
             pod,
             container,
+            previous,
+            ..
         } = log;
         let at = Kind::Pod.object_ref(namespace, pod);
         validate_ref(&at)?;
         let what = format!("log of {}", display_name(&at));
         let path = format!(
-            "{}/{pod}/log?container={}&previous=true&tailLines={lines}",
+            "{}/{pod}/log?container={}&previous={previous}&tailLines={lines}",
             Kind::Pod.collection_path(Some(namespace)),
             percent_encode(container)
         );
@@ -186,6 +195,7 @@ impl ApiObjects {
         let text = text.map_err(|error| port_error(&what, CallKind::Read, error))?;
         Ok(text
             .lines()
+            .filter(|line| !LOG_ERRORS.iter().any(|error| line.starts_with(error)))
             .map(sanitised_first_line)
             .filter(|line| !line.is_empty())
             .collect())

@@ -31,10 +31,19 @@ impl LastLogLines {
             .take(LOGS_PER_UPDATE_MAX);
         let read = missing.map(|(workload, log)| async move {
             // Many roles do not allow reading logs. The problem is then reported without log lines.
-            let lines = objects
-                .last_log_lines(&log, LINES_PER_LOG)
-                .await
-                .unwrap_or_default();
+            let read = async |log: &ContainerLog| {
+                let lines = objects.last_log_lines(log, LINES_PER_LOG).await;
+                lines.unwrap_or_default()
+            };
+            let mut lines = read(&log).await;
+            // The kubelet keeps only one ended container, which may be the current one by now.
+            if lines.is_empty() && log.previous {
+                let current = ContainerLog {
+                    previous: false,
+                    ..log.clone()
+                };
+                lines = read(&current).await;
+            }
             (workload, (log, lines))
         });
         self.0.extend(futures::future::join_all(read).await);

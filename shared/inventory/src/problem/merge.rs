@@ -1,13 +1,15 @@
 //! Collects the problems of a cluster and reports each cause only once.
 
+use super::pod::PodContext;
 use super::service::{self, IndirectSymptom};
+use super::startup::StartingPods;
 use super::warnings::WarningEvents;
 use super::{Problem, ProblemReason, certificate, job, node, pluralise, volume, workload};
 use crate::change::config_map_changes_before;
 use crate::inventory::Inventory;
 use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of workloads that the problem of a node lists.
 const LISTED_WORKLOADS_MAX: usize = 5;
@@ -15,6 +17,8 @@ const LISTED_WORKLOADS_MAX: usize = 5;
 /// Returns all problems, worst first.
 pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
     let warnings = WarningEvents::from_inventory(inventory, now);
+    let starting = StartingPods::from_inventory(inventory, now);
+    let (mut without_ready_pod, mut awaited_claims) = (BTreeSet::new(), BTreeSet::new());
     let mut of_workloads: BTreeMap<ProblemSubject, Problem> = BTreeMap::new();
     for (subject, group) in inventory.objects_by_workload() {
         let runs_to_its_end = [Kind::Job, Kind::CronJob]
@@ -25,7 +29,24 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
         } else {
             workload::find_workload_problem
         };
-        if let Some(mut found) = problem(&subject, &group, inventory, &warnings, now) {
+        let context = PodContext {
+            inventory,
+            warnings: &warnings,
+            starting: &starting,
+            namespace: &subject.namespace,
+            has_enough_pods: group
+                .controller
+                .is_some_and(|controller| controller.available.holds == Some(true)),
+            now,
+        };
+        if group.live_pods().next().is_some() && group.ready_pod_count() == 0 {
+            without_ready_pod.insert(subject.clone());
+        }
+        if let Some(mut found) = problem(&subject, &group, &context) {
+            if found.reason == ProblemReason::UnboundVolume {
+                let claims = group.pods.iter().flat_map(|pod| &pod.claims);
+                awaited_claims.extend(claims.map(|name| (subject.namespace.clone(), name.clone())));
+            }
             let changes = group.config_sources().map(|config| {
                 config_map_changes_before(inventory, &subject.namespace, config, found.since)
             });
@@ -38,24 +59,22 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
             of_workloads.insert(subject, found);
         }
     }
+    // An autoscaler has no metrics until a pod is ready.
+    let autoscalers = service::find_autoscaler_symptoms(inventory, now)
+        .into_iter()
+        .filter(|symptom| !symptom.of.iter().any(|of| without_ready_pod.contains(of)));
     for symptom in service::find_services_without_endpoints(inventory, now)
         .into_iter()
-        .chain(service::find_autoscaler_symptoms(inventory, now))
+        .chain(autoscalers)
     {
         attach_symptom(symptom, &mut of_workloads);
     }
-    let mut problems: Vec<Problem> = node::find_node_problems(inventory)
+    let mut problems: Vec<Problem> = node::find_node_problems(inventory, now)
         .map(|node| merge_affected_workloads(node, &mut of_workloads))
         .collect();
-    let waits_for_volume = |namespace: &str| {
-        let mut found = of_workloads
-            .values()
-            .filter(|problem| problem.workload.namespace == namespace);
-        found.any(|problem| problem.reason == ProblemReason::UnboundVolume)
-    };
     problems.extend(
         volume::find_volume_claim_problems(inventory, &warnings)
-            .filter(|claim| !waits_for_volume(&claim.workload.namespace)),
+            .filter(|claim| !awaited_claims.contains(&claim.workload.key())),
     );
     problems.extend(certificate::find_certificate_problems(inventory, now));
     problems.extend(of_workloads.into_values());

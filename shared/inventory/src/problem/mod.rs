@@ -1,11 +1,15 @@
 //! The problems of a cluster, with evidence and a next step.
 
 mod certificate;
+mod container;
+mod cron_job;
 mod job;
 mod merge;
 mod node;
 mod pod;
+mod scheduling;
 mod service;
+mod startup;
 mod volume;
 mod warnings;
 mod workload;
@@ -66,12 +70,16 @@ impl Problem {
     }
 }
 
-/// Identifies the log of a container before its last restart.
+/// Identifies the log of one run of a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerLog {
     pub namespace: String,
     pub pod: String,
     pub container: String,
+    /// Whether it is the log of the run before the current one.
+    pub previous: bool,
+    /// The number of restarts so far. Each one brings a new log.
+    pub restarts: u32,
 }
 
 /// Kinds of problems. If a workload has several, the first one in this order is reported, because
@@ -86,13 +94,17 @@ pub enum ProblemReason {
     FailedCreate,
     /// A PersistentVolumeClaim is not bound to a volume.
     UnboundVolume,
+    /// A scheduling gate keeps a pod from the scheduler.
+    SchedulingGated,
     /// A pod cannot be scheduled on any node.
     FailedScheduling,
     /// An image cannot be pulled.
     ImagePull,
     /// A container cannot be created.
     CannotStart,
-    /// A volume or the network of a pod cannot be set up.
+    /// A volume of a pod cannot be mounted.
+    FailedMount,
+    /// The sandbox or the network of a pod cannot be set up.
     FailedSetup,
     /// A container exceeded its memory limit.
     OutOfMemory,
@@ -100,8 +112,12 @@ pub enum ProblemReason {
     CrashLoop,
     /// A Job failed.
     JobFailed,
+    /// A Job does not end, or the runs of a CronJob do not succeed.
+    JobNotFinishing,
     /// A pod was evicted.
     Evicted,
+    /// An init container does not finish.
+    Initializing,
     /// Containers run, but are not ready.
     Unhealthy,
     /// A deleted pod does not terminate.
@@ -116,6 +132,8 @@ pub enum ProblemReason {
     NoEndpoints,
     /// An autoscaler cannot read its metrics.
     AutoscalerBlind,
+    /// An autoscaler cannot find its pods or change their number.
+    AutoscalerCannotScale,
     /// An autoscaler has reached its maximum and needs more pods.
     AutoscalerAtMaximum,
     /// A certificate expires soon or was not issued.
@@ -138,6 +156,11 @@ impl ProblemReason {
             Self::OutOfMemory => "OOMKilled",
             Self::CrashLoop => "CrashLoopBackOff",
             Self::JobFailed => "JobFailed",
+            Self::JobNotFinishing => "JobNotFinishing",
+            Self::SchedulingGated => "SchedulingGated",
+            Self::FailedMount => "FailedMount",
+            Self::Initializing => "PodInitializing",
+            Self::AutoscalerCannotScale => "AutoscalerCannotScale",
             Self::Evicted => "Evicted",
             Self::Unhealthy => "Unhealthy",
             Self::Terminating => "StuckTerminating",
@@ -164,6 +187,9 @@ impl ProblemReason {
             Self::ImagePull
             | Self::CannotStart
             | Self::FailedSetup
+            | Self::FailedMount
+            | Self::Initializing
+            | Self::SchedulingGated
             | Self::Evicted
             | Self::Unhealthy
             | Self::RolloutStuck
@@ -173,6 +199,8 @@ impl ProblemReason {
             Self::NodeNotReady
             | Self::UnboundVolume
             | Self::JobFailed
+            | Self::JobNotFinishing
+            | Self::AutoscalerCannotScale
             | Self::Terminating
             | Self::NodePressure
             | Self::NoEndpoints
@@ -211,6 +239,17 @@ pub fn sanitised_first_line(message: &str) -> String {
         cut.push('…');
     }
     cut
+}
+
+/// Formats a duration in the largest suitable unit.
+#[must_use]
+pub fn format_duration(ms: i64) -> String {
+    match ms.max(0) / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds @ ..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
 }
 
 /// Returns `what: why`, or only `what` if there is no reason.

@@ -3,10 +3,11 @@
 use super::{Impact, Problem, ProblemReason, with_reason};
 use crate::inventory::Inventory;
 use crate::{Kind, ProblemSubject};
+use picket_core::time::Timestamp;
 
 /// Returns the problem of each node that has one.
-pub fn find_node_problems(inventory: &Inventory) -> impl Iterator<Item = Problem> {
-    inventory.nodes.iter().filter_map(|(key, node)| {
+pub fn find_node_problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = Problem> {
+    inventory.nodes.iter().filter_map(move |(key, node)| {
         let workload = ProblemSubject::new(Kind::Node.as_str(), key);
         let next_step = format!(
             "See its conditions and events: kubectl describe {}",
@@ -22,7 +23,7 @@ pub fn find_node_problems(inventory: &Inventory) -> impl Iterator<Item = Problem
                 since,
             ))
         };
-        if node.ready.holds != Some(true) {
+        if node.has_failed(now) {
             let what = with_reason(format!("Node {} is not ready", key.1), &node.ready.message);
             return found(
                 ProblemReason::NodeNotReady,
@@ -31,13 +32,20 @@ pub fn find_node_problems(inventory: &Inventory) -> impl Iterator<Item = Problem
                 node.ready.since.unwrap_or(node.created),
             );
         }
-        let (name, pressure) = node.pressures.first()?;
-        let what = with_reason(format!("Node {} reports {name}", key.1), &pressure.message);
-        found(
-            ProblemReason::NodePressure,
-            Impact::AtRisk,
-            what,
-            pressure.since.unwrap_or(node.created),
-        )
+        // A node has no network while it joins the cluster.
+        let mut pressures = node
+            .pressures
+            .iter()
+            .filter(|(name, _)| *name != "NetworkUnavailable" || !node.is_new(now))
+            .map(|(name, pressure)| {
+                let what = format!("Node {} reports {name}", key.1);
+                (with_reason(what, &pressure.message), pressure.since)
+            });
+        let (what, since) = pressures.next()?;
+        let since = since.unwrap_or(node.created);
+        Some(Problem {
+            evidence: pressures.map(|(what, _)| what).collect(),
+            ..found(ProblemReason::NodePressure, Impact::AtRisk, what, since)?
+        })
     })
 }

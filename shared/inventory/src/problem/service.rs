@@ -2,8 +2,9 @@
 //! problem of the workload behind them.
 
 use super::{Impact, Problem, ProblemReason, with_reason};
+use crate::fields::Condition;
 use crate::inventory::{Inventory, NamespacedName};
-use crate::record::Service;
+use crate::record::{Autoscaler, Service};
 use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 
@@ -112,8 +113,7 @@ fn no_endpoints_symptom(
     }
 }
 
-/// Returns the autoscalers that need more pods than their maximum, or that cannot read their
-/// metrics.
+/// Returns the autoscalers that need more pods than their maximum, or that do not work.
 pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<IndirectSymptom> {
     let found = inventory
         .autoscalers
@@ -124,35 +124,11 @@ pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<In
                 kind: autoscaler.target_kind.clone(),
                 name: autoscaler.target.clone(),
             };
-            let (limited, active) = (&autoscaler.limited, &autoscaler.active);
-            let (reason, what, next, since) = if active.holds == Some(false)
-                && active.reason != "ScalingDisabled"
-            {
-                let what = with_reason(
-                    format!("HorizontalPodAutoscaler {} cannot read its metrics", key.1),
-                    &active.message,
-                );
-                (
-                    ProblemReason::AutoscalerBlind,
-                    what,
-                    "Check metrics-server or the metrics adapter",
-                    active.since,
-                )
-            } else if limited.holds == Some(true) && autoscaler.current >= autoscaler.max {
-                let what = format!(
-                    "HorizontalPodAutoscaler {} has reached its maximum of {} pods and needs more",
-                    key.1, autoscaler.max
-                );
-                (
-                    ProblemReason::AutoscalerAtMaximum,
-                    what,
-                    "Raise maxReplicas, or look for what causes the load",
-                    limited.since,
-                )
-            } else {
-                return None;
-            };
-            let since = since.filter(|since| now.since_ms(*since) > NEW_OBJECT_GRACE_MS)?;
+            let (reason, what, next, condition) = diagnose_autoscaler(autoscaler)?;
+            let what = format!("HorizontalPodAutoscaler {} {what}", key.1);
+            let since = condition
+                .since
+                .filter(|since| now.since_ms(*since) > NEW_OBJECT_GRACE_MS)?;
             let next_step = format!("{next}: kubectl -n {} describe hpa {}", key.0, key.1);
             let alone = Problem::new(
                 workload.clone(),
@@ -169,4 +145,63 @@ pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<In
             })
         });
     found.collect()
+}
+
+/// Returns the reason, a description, the advice and the condition that shows the problem.
+fn diagnose_autoscaler(
+    autoscaler: &Autoscaler,
+) -> Option<(ProblemReason, String, &'static str, &Condition)> {
+    let Autoscaler {
+        able,
+        active,
+        limited,
+        ..
+    } = autoscaler;
+    let (blind, stuck) = (
+        ProblemReason::AutoscalerBlind,
+        ProblemReason::AutoscalerCannotScale,
+    );
+    // The other reasons of `AbleToScale` only delay the next change.
+    if able.holds == Some(false) && able.reason.starts_with("Failed") {
+        let what = with_reason("cannot scale its target".into(), &able.message);
+        return Some((stuck, what, "Check its scaleTargetRef", able));
+    }
+    if active.holds == Some(false) {
+        let (reason, what, advice) = match active.reason.as_str() {
+            "ScalingDisabled" => return None,
+            "InvalidSelector" | "AmbiguousSelector" => (
+                stuck,
+                "cannot tell which pods are its own",
+                "Give the workload one autoscaler, and a selector that matches only its own pods",
+            ),
+            _ if active.message.contains("missing request for") => (
+                blind,
+                "cannot compute the utilisation",
+                "Give every container a request for that resource",
+            ),
+            _ => (
+                blind,
+                "cannot read its metrics",
+                "Check metrics-server or the metrics adapter",
+            ),
+        };
+        return Some((
+            reason,
+            with_reason(what.into(), &active.message),
+            advice,
+            active,
+        ));
+    }
+    // The condition also holds at the minimum, and while a policy limits the rate of change.
+    let is_at_maximum = limited.holds == Some(true)
+        && limited.reason == "TooManyReplicas"
+        && autoscaler.current >= autoscaler.max;
+    is_at_maximum.then(|| {
+        let what = format!(
+            "has reached its maximum of {} pods and needs more",
+            autoscaler.max
+        );
+        let advice = "Raise maxReplicas, or look for what causes the load";
+        (ProblemReason::AutoscalerAtMaximum, what, advice, limited)
+    })
 }

@@ -13,11 +13,13 @@ pub fn find_volume_claim_problems<'a>(
 ) -> impl Iterator<Item = Problem> + 'a {
     inventory.claims.iter().filter_map(|(key, claim)| {
         let workload = ProblemSubject::new(Kind::PersistentVolumeClaim.as_str(), key);
-        let refused = warnings.newest_about(
-            Kind::PersistentVolumeClaim.as_str(),
-            key,
-            &["ProvisioningFailed", "VolumeResizeFailed"],
-        );
+        // A failure to provision is over once the claim is bound.
+        let failure = if claim.phase == "Bound" {
+            "VolumeResizeFailed"
+        } else {
+            "ProvisioningFailed"
+        };
+        let refused = warnings.newest_about(Kind::PersistentVolumeClaim.as_str(), key, &[failure]);
         let (summary, impact, since) = match claim.phase.as_str() {
             "Lost" => (
                 format!("PersistentVolumeClaim {} has lost its volume", key.1),

@@ -27,18 +27,28 @@ impl<'a> WarningEvents<'a> {
         Self(found)
     }
 
-    /// Returns the newest warning about an object with one of these reasons. Without reasons, any
-    /// warning matches.
-    pub fn newest_about(
+    /// Returns the events about an object with one of these reasons, newest first. Without reasons,
+    /// any event matches.
+    pub fn about(
         &self,
         kind: &str,
         (namespace, name): &NamespacedName,
         reasons: &[&str],
+    ) -> Vec<&'a Event> {
+        let events = self.0.get(&(namespace.as_str(), kind, name.as_str()));
+        let mut events = events.cloned().unwrap_or_default();
+        events.retain(|event| reasons.is_empty() || reasons.contains(&event.reason.as_str()));
+        events.sort_by_key(|event| std::cmp::Reverse(event.at));
+        events
+    }
+
+    /// Returns the first event of [`Self::about`].
+    pub fn newest_about(
+        &self,
+        kind: &str,
+        key: &NamespacedName,
+        reasons: &[&str],
     ) -> Option<&'a Event> {
-        let events = self.0.get(&(namespace.as_str(), kind, name.as_str()))?;
-        let fits = events
-            .iter()
-            .filter(|event| reasons.is_empty() || reasons.contains(&event.reason.as_str()));
-        fits.max_by_key(|event| event.at).copied()
+        self.about(kind, key, reasons).first().copied()
     }
 }

@@ -2,7 +2,7 @@
 
 use super::pod::{PodContext, PodProblem, find_pod_problem};
 use super::warnings::WarningEvents;
-use super::{ContainerLog, Impact, Problem, ProblemReason, with_reason};
+use super::{Impact, Problem, ProblemReason, with_reason};
 use crate::change::rollout_before;
 use crate::fields::Condition;
 use crate::inventory::{Inventory, NamespacedName};
@@ -14,48 +14,56 @@ use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 
 /// Grace period before missing pods are reported. A controller normally creates them in seconds.
 const POD_CREATION_GRACE_MS: i64 = 60_000;
+/// After this time, a pod that is gone no longer explains why its workload lacks pods.
+const REPLACEMENT_MS_MAX: i64 = 5 * 60_000;
 
 /// Returns the problem of a workload that should keep running.
 pub fn find_workload_problem(
     workload: &ProblemSubject,
     group: &WorkloadObjects<'_>,
-    inventory: &Inventory,
-    warnings: &WarningEvents<'_>,
-    now: Timestamp,
+    context: &PodContext<'_>,
 ) -> Option<Problem> {
-    let has_enough_pods = group
-        .controller
-        .is_some_and(|controller| controller.available.holds == Some(true));
-    let context = PodContext {
+    let PodContext {
         inventory,
         warnings,
-        namespace: &workload.namespace,
-        has_enough_pods,
         now,
-    };
+        ..
+    } = *context;
     let mut findings: Vec<PodProblem<'_>> = group
         .pods
         .iter()
-        .filter_map(|pod| find_pod_problem(pod, &context))
+        .filter_map(|pod| find_pod_problem(pod, context))
         .collect();
-    findings.sort_by_key(|finding| (finding.reason, finding.since));
+    findings.sort_by_key(|finding| (finding.pod.is_finished(), finding.reason, finding.since));
     let impact = match (group.ready_pod_count(), group.desired_pod_count()) {
         (0, 1..) => Impact::Down,
         (ready, desired) if ready < desired => Impact::Degraded,
         _ => Impact::AtRisk,
     };
+    let of_controller = group.controller.and_then(|controller| {
+        controller_problem(
+            workload, controller, group, inventory, warnings, now, impact,
+        )
+    });
     let Some(first) = findings.first() else {
-        return group.controller.and_then(|controller| {
-            controller_problem(
-                workload, controller, group, inventory, warnings, now, impact,
-            )
-        });
+        return of_controller;
+    };
+    // Pods that are ready again, or were replaced long ago, do not explain a lack of pods.
+    let is_past = findings.iter().all(|finding| {
+        let is_gone = finding.pod.is_finished();
+        finding.pod.is_ready() || (is_gone && now.since_ms(finding.since) > REPLACEMENT_MS_MAX)
+    });
+    let impact = match of_controller {
+        Some(problem) if is_past && problem.reason < first.reason => return Some(problem),
+        None if is_past => Impact::AtRisk,
+        _ => impact,
     };
     let affected = findings
         .iter()
         .filter(|finding| finding.reason == first.reason)
         .count();
-    let total = group.pods.len();
+    let finished = findings.iter().filter(|finding| finding.pod.is_finished());
+    let total = group.pods.iter().filter(|pod| !pod.is_finished()).count() + finished.count();
     let summary = if total > 1 {
         format!("{affected} of {total} pods: {}", first.what)
     } else {
@@ -63,7 +71,7 @@ pub fn find_workload_problem(
     };
     let rollout = rollout_before(inventory, workload, first.since);
     let mut next_step = advice_to_unblock_rollout(workload, group, first)
-        .unwrap_or_else(|| suggest_next_step(workload, first));
+        .unwrap_or_else(|| first.next_step(&workload.namespace));
     if impact != Impact::AtRisk
         && rollout
             .as_ref()
@@ -91,7 +99,7 @@ pub fn find_workload_problem(
         .collect();
     evidence.extend(rollout.map(|rollout| capitalise_first_letter(&rollout.what)));
     let node = (first.reason == ProblemReason::NodeNotReady).then(|| first.pod.node.clone());
-    let log = container_log_to_read(workload, first);
+    let log = first.log(&workload.namespace);
     Some(Problem {
         evidence,
         log,
@@ -135,8 +143,11 @@ fn controller_problem(
         let of = format!("{missing} of {} pods", controller.desired);
         if let Some((why, since)) = pod_creation_failure(workload, controller, inventory, warnings)
         {
-            let full = inventory.quotas.iter().find(|((namespace, _), quota)| {
-                *namespace == workload.namespace && !quota.used_up.is_empty()
+            // The message names the quota that refused the pod, or another cause.
+            let full = inventory.quotas.iter().find(|((namespace, name), quota)| {
+                *namespace == workload.namespace
+                    && (why.contains(&format!("exceeded quota: {name},"))
+                        || (!why.contains(": ") && !quota.used_up.is_empty()))
             });
             return match full {
                 Some(((_, quota), _)) => {
@@ -163,12 +174,14 @@ fn controller_problem(
                 ),
             };
         }
+        // The strategy `Recreate` waits until the old pods are gone.
+        let is_waiting = group.pods.iter().any(|pod| pod.deletion_deadline.is_some());
         let since = [&controller.available, &controller.progressing]
             .into_iter()
             .find(|condition| condition.holds == Some(false));
         if let Some(since) = since
             .and_then(|condition| condition.since)
-            .filter(|since| now.since_ms(*since) > POD_CREATION_GRACE_MS)
+            .filter(|since| now.since_ms(*since) > POD_CREATION_GRACE_MS && !is_waiting)
         {
             return found(
                 ProblemReason::MissingPods,
@@ -248,71 +261,6 @@ fn advice_to_unblock_rollout(
         let what = describe_blocking_pod(&workload.namespace, &pod.name);
         format!("The pod has an outdated template, and {what}")
     })
-}
-
-fn container_log_to_read(
-    workload: &ProblemSubject,
-    finding: &PodProblem<'_>,
-) -> Option<ContainerLog> {
-    let container = finding
-        .container
-        .filter(|container| finding.reason == ProblemReason::CrashLoop && container.restarts > 0)?;
-    Some(ContainerLog {
-        namespace: workload.namespace.clone(),
-        pod: finding.pod.name.clone(),
-        container: container.name.clone(),
-    })
-}
-
-fn suggest_next_step(workload: &ProblemSubject, finding: &PodProblem<'_>) -> String {
-    let (namespace, pod) = (&workload.namespace, &finding.pod.name);
-    let container = finding
-        .container
-        .map_or(String::new(), |container| format!(" -c {}", container.name));
-    let describe = format!("kubectl -n {namespace} describe pod {pod}");
-    match finding.reason {
-        ProblemReason::OutOfMemory => format!(
-            "Raise the memory limit, or look for a leak: kubectl -n {namespace} top pod {pod} \
-             --containers"
-        ),
-        ProblemReason::CrashLoop => {
-            let previous = if finding
-                .container
-                .is_some_and(|container| container.restarts > 0)
-            {
-                " --previous"
-            } else {
-                ""
-            };
-            format!("Check its logs: kubectl -n {namespace} logs {pod}{container}{previous}")
-        }
-        ProblemReason::ImagePull => {
-            format!("Check the image's name and tag, and the pull secret: {describe}")
-        }
-        ProblemReason::CannotStart => {
-            format!("Check the pod's command, ConfigMaps and Secrets: {describe}")
-        }
-        ProblemReason::FailedScheduling => {
-            format!("Add a node, or lower the pod's resource requests: {describe}")
-        }
-        ProblemReason::UnboundVolume => {
-            format!(
-                "See why the claim is not bound: kubectl -n {namespace} describe pvc {}",
-                finding.pod.claims.join(" ")
-            )
-        }
-        ProblemReason::Evicted => format!(
-            "Check its node for resource pressure: kubectl describe node {}",
-            finding.pod.node
-        ),
-        ProblemReason::Unhealthy => format!(
-            "Check the probe's response and the logs: kubectl -n {namespace} logs {pod}{container}"
-        ),
-        ProblemReason::Terminating => {
-            format!("See its finalizers and its node: kubectl -n {namespace} get pod {pod} -o yaml")
-        }
-        _ => format!("See its events: {describe}"),
-    }
 }
 
 pub fn capitalise_first_letter(text: &str) -> String {

@@ -84,6 +84,9 @@ impl ConfigSources {
     }
 
     fn add(&mut self, config_map: Option<&str>, secret: Option<&str>) {
+        // The cluster adds these to every namespace and mounts them in every pod.
+        let config_map = config_map
+            .filter(|name| !matches!(*name, "kube-root-ca.crt" | "openshift-service-ca.crt"));
         self.config_maps.extend(config_map.map(ToOwned::to_owned));
         self.secrets.extend(secret.map(ToOwned::to_owned));
     }

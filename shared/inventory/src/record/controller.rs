@@ -1,7 +1,7 @@
 //! The controllers that keep pods running (Deployments, StatefulSets, DaemonSets and Argo
 //! Rollouts), and the ReplicaSets that belong to them.
 
-use super::{ConfigSources, Owner, Record, creation_time, template_images};
+use super::{ConfigSources, FieldWrite, Owner, Record, creation_time, template_images};
 use crate::fields::{Condition, bool_at, status_condition, str_at, string_map_at, u32_at};
 use picket_core::time::Timestamp;
 use serde_json::Value;
@@ -15,6 +15,8 @@ pub struct Controller {
     /// Number of pods with the newest template.
     pub updated: u32,
     pub paused: bool,
+    /// The write that scaled it to zero or paused it.
+    pub switched_off_by: Option<FieldWrite>,
     /// The target revision of a StatefulSet with an ordered, unpartitioned rolling update. Such a
     /// rollout stalls while any pod is not ready.
     pub ordered_revision: Option<String>,
@@ -36,7 +38,12 @@ impl Record for Controller {
         let is_ordered = str_at(object, "/spec/podManagementPolicy") != Some("Parallel")
             && str_at(object, "/spec/updateStrategy/type") != Some("OnDelete")
             && u32_at(object, "/spec/updateStrategy/rollingUpdate/partition").unwrap_or(0) == 0;
+        let paused = bool_at(object, "/spec/paused");
+        let switch = (desired == Some(0))
+            .then_some("replicas")
+            .or(paused.then_some("paused"));
         Self {
+            switched_off_by: switch.and_then(|field| FieldWrite::read(object, field)),
             ordered_revision: str_at(object, "/status/updateRevision")
                 .filter(|_| is_ordered)
                 .map(ToOwned::to_owned),
@@ -44,7 +51,7 @@ impl Record for Controller {
             updated: u32_at(object, "/status/updatedReplicas")
                 .or_else(|| u32_at(object, "/status/updatedNumberScheduled"))
                 .unwrap_or(0),
-            paused: bool_at(object, "/spec/paused"),
+            paused,
             progressing: status_condition(object, "Progressing"),
             available: status_condition(object, "Available"),
             replica_failure: status_condition(object, "ReplicaFailure"),

@@ -23,6 +23,21 @@ pub struct Node {
     pub draining_since: Option<Timestamp>,
 }
 
+impl Node {
+    /// Time for a new node to become ready.
+    const JOIN_GRACE_MS: i64 = 3 * 60_000;
+
+    /// Returns true if the node is not ready, and is not just joining the cluster.
+    pub fn has_failed(&self, now: Timestamp) -> bool {
+        let is_joining = self.ready.holds == Some(false) && self.is_new(now);
+        self.ready.holds != Some(true) && !is_joining
+    }
+
+    pub fn is_new(&self, now: Timestamp) -> bool {
+        (0..Self::JOIN_GRACE_MS).contains(&now.since_ms(self.created))
+    }
+}
+
 impl Record for Node {
     fn read(object: &Value) -> Self {
         let pressures = [
@@ -146,6 +161,10 @@ pub struct Autoscaler {
     pub limited: Condition,
     /// The `ScalingActive` condition, which is true if the autoscaler can read its metrics.
     pub active: Condition,
+    /// The `AbleToScale` condition, which is true if it can read and write its target's scale.
+    pub able: Condition,
+    /// Whether the autoscaler, or KEDA above it, may take the target to zero pods.
+    pub scales_to_zero: bool,
 }
 
 impl Record for Autoscaler {
@@ -157,6 +176,9 @@ impl Record for Autoscaler {
             current: u32_at(object, "/status/currentReplicas").unwrap_or(0),
             limited: status_condition(object, "ScalingLimited"),
             active: status_condition(object, "ScalingActive"),
+            able: status_condition(object, "AbleToScale"),
+            scales_to_zero: u32_at(object, "/spec/minReplicas") == Some(0)
+                || Owner::read(object).is_some_and(|owner| owner.kind == "ScaledObject"),
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Jobs and the CronJobs that start them.
 
-use super::{Owner, Record, creation_time};
+use super::{FieldWrite, Owner, Record, creation_time};
 use crate::Kind;
 use crate::fields::{Condition, bool_at, status_condition, str_at, timestamp_at, u32_at};
+use crate::schedule::longest_pause_ms;
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -14,22 +15,38 @@ pub struct Job {
     pub succeeded: u32,
     /// Number of failed pods. The Job may still retry.
     pub failed: u32,
+    /// The `Failed` condition, or `FailureTarget` while the Job's last pods are ending.
     pub given_up: Condition,
-    pub complete: Condition,
+    pub is_complete: bool,
+    pub completed: Option<Timestamp>,
+    pub suspended: bool,
     /// Whether the Job is a Helm or Argo CD hook, or is named like a migration.
     pub is_release_step: bool,
 }
 
+impl Job {
+    pub fn is_unfinished(&self) -> bool {
+        !self.is_complete && self.given_up.holds != Some(true)
+    }
+}
+
 impl Record for Job {
     fn read(object: &Value) -> Self {
+        let first_true = |names: [&str; 2]| {
+            let mut conditions = names.into_iter().map(|name| status_condition(object, name));
+            conditions.find(|condition| condition.holds == Some(true))
+        };
+        let complete = first_true(["Complete", "SuccessCriteriaMet"]);
         Self {
             owner: Owner::read(object),
             created: creation_time(object),
             active: u32_at(object, "/status/active").unwrap_or(0),
             succeeded: u32_at(object, "/status/succeeded").unwrap_or(0),
             failed: u32_at(object, "/status/failed").unwrap_or(0),
-            given_up: status_condition(object, "Failed"),
-            complete: status_condition(object, "Complete"),
+            given_up: first_true(["Failed", "FailureTarget"]).unwrap_or_default(),
+            is_complete: complete.is_some(),
+            completed: complete.and_then(|condition| condition.since),
+            suspended: bool_at(object, "/spec/suspend"),
             is_release_step: is_release_step(object),
         }
     }
@@ -45,14 +62,33 @@ fn is_release_step(job: &Value) -> bool {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CronJob {
+    pub created: Timestamp,
     pub suspended: bool,
+    pub suspended_by: Option<FieldWrite>,
+    /// When its schedule or suspension may last have changed, if that was after its creation.
+    pub edited: Option<Timestamp>,
+    /// The longest time between two runs; `None` if Picket cannot read the schedule.
+    pub pause_ms_max: Option<i64>,
+    /// Whether a new run deletes one that has not ended.
+    pub replaces_runs: bool,
+    pub last_schedule: Option<Timestamp>,
     pub last_success: Option<Timestamp>,
 }
 
 impl Record for CronJob {
     fn read(object: &Value) -> Self {
+        let created = creation_time(object);
+        let edits = ["schedule", "suspend"].map(|field| FieldWrite::read(object, field)?.at);
+        let edited = edits.into_iter().flatten().max();
         Self {
+            created,
             suspended: bool_at(object, "/spec/suspend"),
+            suspended_by: FieldWrite::read(object, "suspend"),
+            // Both times are rounded to seconds.
+            edited: edited.filter(|edited| edited.since_ms(created) > 1000),
+            pause_ms_max: str_at(object, "/spec/schedule").and_then(longest_pause_ms),
+            replaces_runs: str_at(object, "/spec/concurrencyPolicy") == Some("Replace"),
+            last_schedule: timestamp_at(object, "/status/lastScheduleTime"),
             last_success: timestamp_at(object, "/status/lastSuccessfulTime"),
         }
     }

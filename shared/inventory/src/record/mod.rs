@@ -13,9 +13,9 @@ pub use controller::{Controller, ReplicaSet};
 pub use dependencies::{
     Autoscaler, Certificate, EndpointSlice, IssuanceStep, Node, Quota, Service, VolumeClaim,
 };
-pub use event::Event;
+pub use event::{Event, NODE_IS_COMING_REASONS};
 pub use job::{CronJob, Job};
-pub use pod::{Container, ContainerState, Pod, Terminated};
+pub use pod::{Container, ContainerState, Pod, RestartPolicy, Terminated};
 
 use crate::fields::{array_at, string_at, timestamp_at};
 use picket_core::time::Timestamp;
@@ -49,6 +49,28 @@ impl Owner {
             kind: string_at(owner, "/kind"),
             name: string_at(owner, "/name"),
         })
+    }
+}
+
+/// The last write to a field of an object's `spec`, as the API server has recorded it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FieldWrite {
+    pub manager: String,
+    /// When the manager last changed any of its fields. Writes to a subresource may have no time.
+    pub at: Option<Timestamp>,
+}
+
+impl FieldWrite {
+    fn read(object: &Value, field: &str) -> Option<Self> {
+        let field = format!("f:{field}");
+        array_at(object, "/metadata/managedFields")
+            .iter()
+            .filter(|entry| entry["fieldsV1"]["f:spec"].get(&field).is_some())
+            .map(|entry| Self {
+                manager: string_at(entry, "/manager"),
+                at: timestamp_at(entry, "/time"),
+            })
+            .max_by_key(|write| write.at)
     }
 }
 

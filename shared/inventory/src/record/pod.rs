@@ -22,7 +22,17 @@ pub struct Pod {
     /// The pod's `status.reason`, for example `Evicted`.
     pub reason: String,
     pub message: String,
+    /// The `DisruptionTarget` condition: the cluster ends the pod, for example to preempt it.
+    is_disruption_target: bool,
+    pub restart_policy: RestartPolicy,
+    /// The names of the scheduling gates.
+    pub gates: Vec<String>,
+    pub host_ports: Vec<u32>,
+    /// Whether the scheduler is preempting other pods for this one.
+    pub is_nominated: bool,
     pub scheduled: Condition,
+    /// Whether the pod's volumes and network are set up.
+    pub has_sandbox: bool,
     pub ready: Condition,
     /// Init containers come first, in the order in which they run.
     pub containers: Vec<Container>,
@@ -41,12 +51,23 @@ pub struct Pod {
     pub config: ConfigSources,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestartPolicy {
+    Always,
+    OnFailure,
+    Never,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Container {
     pub name: String,
     pub image: String,
     /// True for an init container, which must finish before the regular containers start.
     pub is_init: bool,
+    /// True for an init container that keeps running until the regular containers have ended.
+    pub is_sidecar: bool,
+    /// The time that its probes allow for a start.
+    pub declared_startup_ms: i64,
     pub ready: bool,
     pub restarts: u32,
     pub state: ContainerState,
@@ -72,7 +93,53 @@ pub struct Terminated {
     pub reason: String,
     /// The content of the container's termination message.
     pub message: String,
+    pub started: Option<Timestamp>,
     pub at: Option<Timestamp>,
+}
+
+impl Terminated {
+    pub fn is_failure(&self) -> bool {
+        self.exit_code != 0 || self.reason == "OOMKilled"
+    }
+
+    /// Returns true if the runtime lost the container and made up its exit code.
+    pub fn is_lost(&self) -> bool {
+        matches!(self.reason.as_str(), "Unknown" | "ContainerStatusUnknown")
+    }
+
+    /// Returns how long the container ran. One that failed to start has the start time zero.
+    pub fn run_ms(&self) -> Option<i64> {
+        let started = self.started.filter(|started| started.0 > 0)?;
+        Some(self.at?.since_ms(started).max(0))
+    }
+}
+
+impl Container {
+    pub fn is_running(&self) -> bool {
+        matches!(self.state, ContainerState::Running { .. })
+    }
+
+    /// Returns how the latest run that is over has ended.
+    pub fn latest_end(&self) -> Option<&Terminated> {
+        match &self.state {
+            ContainerState::Terminated(ended) => Some(ended),
+            _ => self.last.as_ref(),
+        }
+    }
+
+    /// Returns true if the kubelet calls the latest run that is over the previous one.
+    pub fn has_restarted_since_end(&self) -> bool {
+        !matches!(self.state, ContainerState::Terminated(_))
+    }
+
+    /// Returns when the container started, or ended if it has.
+    pub fn changed_at(&self) -> Option<Timestamp> {
+        match &self.state {
+            ContainerState::Running { since } => *since,
+            ContainerState::Terminated(ended) => ended.at,
+            _ => None,
+        }
+    }
 }
 
 impl Pod {
@@ -84,14 +151,40 @@ impl Pod {
     pub fn is_finished(&self) -> bool {
         matches!(self.phase.as_str(), "Succeeded" | "Failed")
     }
+
+    /// Returns true if the cluster ended the pod for reasons of its own, such as a node's shutdown.
+    /// Older versions of Kubernetes set only the reason.
+    pub fn is_disrupted(&self) -> bool {
+        let reasons = [
+            "Terminated",
+            "Shutdown",
+            "NodeShutdown",
+            "NodeLost",
+            "Preempting",
+        ];
+        self.is_disruption_target || reasons.contains(&self.reason.as_str())
+    }
+
+    /// Returns true if a container has done its work and will not run again.
+    pub fn has_completed(&self, container: &Container) -> bool {
+        let may_end = container.is_init
+            || (self.restart_policy != RestartPolicy::Always && !container.is_sidecar);
+        may_end
+            && matches!(&container.state, ContainerState::Terminated(ended) if !ended.is_failure())
+    }
 }
 
 impl Record for Pod {
     fn read(object: &Value) -> Self {
         let of = |specs: &str, statuses: &str, is_init: bool| -> Vec<Container> {
             let statuses = array_at(object, statuses);
-            let specs = array_at(object, specs).iter();
+            let specs = array_at(object, specs);
+            // A container that only the status names is read without a specification.
+            let is_unlisted =
+                |status: &&Value| specs.iter().all(|spec| spec["name"] != status["name"]);
             specs
+                .iter()
+                .chain(statuses.iter().filter(is_unlisted))
                 .map(|spec| {
                     read_container(
                         spec,
@@ -121,7 +214,29 @@ impl Record for Pod {
         } else {
             ConfigSources::read(&object["spec"])
         };
+        let holds = |condition| status_condition(object, condition).holds == Some(true);
+        let is_of_job = owner
+            .as_ref()
+            .is_some_and(|owner| owner.kind == Kind::Job.as_str());
         Self {
+            is_disruption_target: holds("DisruptionTarget"),
+            has_sandbox: holds("PodReadyToStartContainers"),
+            restart_policy: match str_at(object, "/spec/restartPolicy") {
+                Some("OnFailure") => RestartPolicy::OnFailure,
+                Some("Never") => RestartPolicy::Never,
+                None if is_of_job => RestartPolicy::Never,
+                _ => RestartPolicy::Always,
+            },
+            gates: array_at(object, "/spec/schedulingGates")
+                .iter()
+                .map(|gate| string_at(gate, "/name"))
+                .collect(),
+            host_ports: array_at(object, "/spec/containers")
+                .iter()
+                .flat_map(|container| array_at(container, "/ports"))
+                .filter_map(|port| u32_at(port, "/hostPort"))
+                .collect(),
+            is_nominated: str_at(object, "/status/nominatedNodeName").is_some(),
             name: string_at(object, "/metadata/name"),
             owner,
             config,
@@ -199,11 +314,13 @@ fn own_addresses(pod: &Value) -> Vec<String> {
 
 fn read_container(spec: &Value, status: Option<&Value>, is_init: bool) -> Container {
     let status = status.unwrap_or(&Value::Null);
+    let is_sidecar = is_init && str_at(spec, "/restartPolicy") == Some("Always");
     Container {
         name: string_at(spec, "/name"),
         image: string_at(spec, "/image"),
-        // A sidecar is an init container that keeps running.
-        is_init: is_init && str_at(spec, "/restartPolicy") != Some("Always"),
+        is_init: is_init && !is_sidecar,
+        is_sidecar,
+        declared_startup_ms: declared_startup_ms(spec),
         ready: bool_at(status, "/ready"),
         restarts: u32_at(status, "/restartCount").unwrap_or(0),
         state: read_state(&status["state"]),
@@ -213,6 +330,18 @@ fn read_container(spec: &Value, status: Option<&Value>, is_init: bool) -> Contai
             .map(|id| id.rsplit('/').next().unwrap_or(id).to_owned())
             .unwrap_or_default(),
     }
+}
+
+/// Returns when a container's probes have had their chance to find it ready.
+fn declared_startup_ms(container: &Value) -> i64 {
+    let seconds = |probe: &str| {
+        let probe = container.get(probe)?;
+        let number = |field, default| i64::from(u32_at(probe, field).unwrap_or(default));
+        let trying = number("/periodSeconds", 10).saturating_mul(number("/failureThreshold", 3));
+        Some(number("/initialDelaySeconds", 0) + trying.min(i64::from(u32::MAX)))
+    };
+    let (startup, readiness) = (seconds("startupProbe"), seconds("readinessProbe"));
+    (startup.unwrap_or(0) + readiness.unwrap_or(0)) * 1000
 }
 
 fn read_state(state: &Value) -> ContainerState {
@@ -237,6 +366,7 @@ fn read_termination(ended: &Value) -> Option<Terminated> {
         exit_code: ended["exitCode"].as_i64().unwrap_or(0),
         reason: string_at(ended, "/reason"),
         message: string_at(ended, "/message"),
+        started: timestamp_at(ended, "/startedAt"),
         at: timestamp_at(ended, "/finishedAt"),
     })
 }

@@ -166,7 +166,7 @@ fn startup_has_longer_grace_than_lost_readiness() {
         !cluster.problems().is_empty()
     };
     assert!(
-        !is_listed(pod(30, 31)) && is_listed(pod(90, 91)),
+        !is_listed(pod(90, 91)) && is_listed(pod(160, 161)),
         "a pod that was never ready must be reported only after the startup grace period"
     );
     assert!(

@@ -68,3 +68,28 @@ async fn refused_connection_is_unavailable() {
         "{answer:?}"
     );
 }
+
+#[tokio::test]
+async fn reads_the_current_log_if_the_previous_one_is_gone() {
+    let router = axum::Router::new().fallback(async |uri: axum::http::Uri| {
+        match uri.to_string().contains("previous=true") {
+            true => "unable to retrieve container logs for containerd://1f",
+            false => "no such table",
+        }
+    });
+    let objects = ApiObjects::new(super::super::client_from_router(router, "t"), 5000);
+    let mut inventory = picket_inventory::Inventory::default();
+    let status = json!({"name": "app", "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
+    let pod = json!({"metadata": {"namespace": "shop", "name": "cart"},
+        "status": {"phase": "Running", "containerStatuses": [status]}});
+    inventory.put(Kind::Pod, &pod);
+    let now = picket_core::time::Timestamp(0);
+    let mut tracker = picket_inventory::ProblemTracker::default();
+    tracker.update(inventory.problems(now), now);
+    let (mut lines, listed) = (crate::LastLogLines::default(), tracker.current_problems());
+    lines.update(&objects, &listed).await;
+    assert_eq!(
+        lines.for_workload(&listed[0].problem.workload),
+        ["no such table"]
+    );
+}

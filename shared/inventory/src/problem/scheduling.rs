@@ -1,0 +1,138 @@
+//! Explains why a pod has no node.
+
+use super::pod::{PodContext, PodProblem};
+use super::{ProblemReason, with_reason};
+use crate::Kind;
+use crate::record::{NODE_IS_COMING_REASONS, Pod};
+
+/// Grace period for an unscheduled pod. It is short because the scheduler retries immediately.
+const SCHEDULING_GRACE_MS: i64 = 10_000;
+/// Grace period while an autoscaler adds a node for the pod, or other pods make room for it.
+const NEW_NODE_GRACE_MS: i64 = 5 * 60_000;
+/// Grace period for another controller to create the pod's volume, lift its gates or schedule it.
+const OTHER_CONTROLLER_GRACE_MS: i64 = 2 * 60_000;
+
+/// Parts of the scheduler's message, each with the advice for it. The scheduler names only the
+/// first check that each node fails. Its last checks come first here, because the nodes that got
+/// furthest show what is missing.
+const ADVICE_BY_OBSTACLE: [(&str, &str); 12] = [
+    (
+        "persistentvolumeclaim",
+        "Create the claim, or correct its name",
+    ),
+    (
+        "pod anti-affinity",
+        "Add a node, or relax the pod's anti-affinity",
+    ),
+    (
+        "pods anti-affinity",
+        "Add a node, or relax the other pods' anti-affinity",
+    ),
+    (
+        "pod affinity",
+        "Start the pods that it must run beside, or relax its affinity",
+    ),
+    (
+        "topology spread",
+        "Add a node where pods are missing, or relax the spread constraints",
+    ),
+    ("volume", "Check which nodes can attach the pod's volumes"),
+    (
+        "Insufficient",
+        "Add a node, or lower the pod's resource requests",
+    ),
+    (
+        "Too many pods",
+        "Add a node, or raise the nodes' limit on pods",
+    ),
+    (
+        "free ports",
+        "Choose another hostPort, or stop the pod that holds it",
+    ),
+    (
+        "node affinity",
+        "Correct the pod's node selector or affinity, or label a node",
+    ),
+    ("taint", "Give the pod a toleration, or remove the taint"),
+    ("unschedulable", "Uncordon a node"),
+];
+
+pub fn scheduling_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
+    let since = pod.scheduled.since.unwrap_or(pod.created);
+    let found = |reason, what| PodProblem::new(pod, reason, what, since);
+    // The rest of the message says why preemption does not help.
+    let message = &pod.scheduled.message;
+    let obstacles = message.split(" preemption:").next().unwrap_or_default();
+    let (grace_ms, finding) = if !pod.gates.is_empty() {
+        let what = format!(
+            "held back by the scheduling gate {}",
+            pod.gates.join(" and ")
+        );
+        let advice = if pod.gates.iter().any(|gate| gate.starts_with("kueue.")) {
+            "Kueue owns the gate; `kubectl get workloads -A` shows why it does not admit the pod. \
+             See the pod's queue"
+        } else {
+            "Ask the controller that owns the gate why it does not remove it"
+        };
+        let finding = found(ProblemReason::SchedulingGated, what).with_advice(advice);
+        (OTHER_CONTROLLER_GRACE_MS, finding)
+    } else if pod.scheduled.holds.is_none() || pod.scheduled.reason == "SchedulerError" {
+        let what = with_reason("its scheduler has not placed it".into(), message);
+        let finding = found(ProblemReason::FailedScheduling, what)
+            .with_advice("Check the pod's schedulerName, and that this scheduler works");
+        (OTHER_CONTROLLER_GRACE_MS, finding)
+    } else if let Some((grace_ms, what)) = describe_unbound_claim(pod, obstacles, context) {
+        (grace_ms, found(ProblemReason::UnboundVolume, what))
+    } else {
+        let what = if obstacles.contains("free ports") && !pod.host_ports.is_empty() {
+            let ports: Vec<_> = pod.host_ports.iter().map(u32::to_string).collect();
+            format!(
+                "no node fits, and host port {} is taken",
+                ports.join(" or ")
+            )
+        } else {
+            "no node fits".to_owned()
+        };
+        let advice = ADVICE_BY_OBSTACLE
+            .iter()
+            .find(|(obstacle, _)| obstacles.contains(obstacle))
+            .map_or("See its events", |(_, advice)| advice);
+        let is_node_coming = pod.is_nominated
+            || !context
+                .events(pod, None, &NODE_IS_COMING_REASONS)
+                .is_empty();
+        let grace_ms = if is_node_coming {
+            NEW_NODE_GRACE_MS
+        } else {
+            SCHEDULING_GRACE_MS
+        };
+        let what = with_reason(what, obstacles);
+        let finding = found(ProblemReason::FailedScheduling, what).with_advice(advice);
+        (grace_ms, finding)
+    };
+    (context.now.since_ms(since) >= grace_ms).then_some(finding)
+}
+
+/// Describes the claim that keeps the pod from a node, with its grace period.
+fn describe_unbound_claim(
+    pod: &Pod,
+    obstacles: &str,
+    context: &PodContext<'_>,
+) -> Option<(i64, String)> {
+    let unbound = pod.claims.iter().filter_map(|name| {
+        let key = (context.namespace.to_owned(), name.clone());
+        let claim = context.inventory.claims.get(&key)?;
+        if claim.phase == "Bound" {
+            return None;
+        }
+        let kind = Kind::PersistentVolumeClaim.as_str();
+        let what = format!("{kind} {name} has no volume");
+        match context.warnings.newest_about(kind, &key, &[]) {
+            Some(event) => Some((SCHEDULING_GRACE_MS, with_reason(what, &event.message))),
+            // Many claims are bound only after their pod has a node.
+            None => (obstacles.contains("unbound") || obstacles.contains("persistent volumes"))
+                .then(|| (OTHER_CONTROLLER_GRACE_MS, with_reason(what, obstacles))),
+        }
+    });
+    unbound.min()
+}
