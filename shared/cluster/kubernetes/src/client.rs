@@ -1,6 +1,7 @@
 //! Builds clients of a cluster's API server with deadlines and without automatic retries.
 
-use kube::config::{AuthInfo, NamedAuthInfo};
+use super::proxy::choose_proxy;
+use kube::config::{AuthInfo, ExecAuthCluster, KubeconfigError, NamedAuthInfo};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use std::path::{Path, PathBuf};
@@ -44,6 +45,8 @@ pub enum ClientError {
 }
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Covers the way to the proxy, and from there to the server.
+const PROXY_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Closes connections that hang. The timeout exceeds the deadline of any call, and the minute for
 /// which a watch may be silent.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -53,37 +56,47 @@ const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// # Errors
 /// Returns a [`ClientError`] if the address or the CA is invalid.
 pub fn build_client(access: &ClusterAccess) -> Result<kube::Client, ClientError> {
-    let url = access
-        .url
-        .parse()
-        .map_err(|e: axum::http::uri::InvalidUri| ClientError::Url {
-            url: access.url.clone(),
-            why: e.to_string(),
-        })?;
-    let mut config = kube::Config::new(url);
+    let mut config = config_for_server(&access.url)?;
     config.auth_info.token = (!access.token.is_empty()).then(|| access.token.clone().into());
     if let Some(pem) = &access.ca_pem {
-        let ca = |why: String| ClientError::Ca {
-            url: access.url.clone(),
-            why,
-        };
-        let certificates: Vec<Vec<u8>> = CertificateDer::pem_slice_iter(pem.as_bytes())
-            .map(|der| der.map(|der| der.to_vec()))
-            .collect::<Result<_, _>>()
-            .map_err(|e| ca(e.to_string()))?;
-        if certificates.is_empty() {
-            return Err(ca("it contains no certificate".to_owned()));
-        }
-        config.root_cert = Some(certificates);
+        config.root_cert = Some(parse_ca(&access.url, pem.as_bytes())?);
     }
     build_client_with_timeouts(config)
+}
+
+fn parse_ca(url: &str, pem: &[u8]) -> Result<Vec<Vec<u8>>, ClientError> {
+    let ca = |why: String| ClientError::Ca {
+        url: url.to_owned(),
+        why,
+    };
+    let certificates: Vec<Vec<u8>> = CertificateDer::pem_slice_iter(pem)
+        .map(|der| der.map(|der| der.to_vec()))
+        .collect::<Result<_, _>>()
+        .map_err(|e| ca(e.to_string()))?;
+    if certificates.is_empty() {
+        return Err(ca("it contains no certificate".to_owned()));
+    }
+    Ok(certificates)
+}
+
+fn config_for_server(url: &str) -> Result<kube::Config, ClientError> {
+    let parsed = url
+        .parse()
+        .map_err(|e: axum::http::uri::InvalidUri| ClientError::Url {
+            url: url.to_owned(),
+            why: e.to_string(),
+        });
+    parsed.map(kube::Config::new)
 }
 
 fn build_client_with_timeouts(mut config: kube::Config) -> Result<kube::Client, ClientError> {
     // A write must be sent at most once. Its precondition makes a second copy harmless, but the
     // second answer would be misleading [M2].
     config.default_retry = false;
-    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.connect_timeout = Some(match config.proxy_url {
+        Some(_) => PROXY_CONNECT_TIMEOUT,
+        None => CONNECT_TIMEOUT,
+    });
     config.read_timeout = Some(READ_TIMEOUT);
     config.write_timeout = Some(READ_TIMEOUT);
     config.reset_reader_on_write = true;
@@ -93,6 +106,9 @@ fn build_client_with_timeouts(mut config: kube::Config) -> Result<kube::Client, 
         why: e.to_string(),
     })
 }
+
+/// Enough for more than a thousand clusters with embedded certificates.
+const KUBECONFIG_MIB_MAX: u64 = 16;
 
 /// A kubeconfig, as `kubectl` uses it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -105,12 +121,45 @@ pub struct Kubeconfig {
 
 impl Kubeconfig {
     fn read(&self) -> Result<kube::config::Kubeconfig, ClientError> {
-        let read = self.file.as_ref().map_or_else(
-            kube::config::Kubeconfig::read,
-            kube::config::Kubeconfig::read_from,
-        );
-        read.map_err(|error| ClientError::Kubeconfig {
+        let list = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
+        let file = match (&self.file, list) {
+            (Some(file), _) => file.clone(),
+            (None, Some(list)) => return Self::merge_listed_files(&list),
+            (None, None) => std::env::home_dir()
+                .unwrap_or_default()
+                .join(".kube/config"),
+        };
+        if file
+            .metadata()
+            .is_ok_and(|file| file.len() > KUBECONFIG_MIB_MAX << 20)
+        {
+            return Err(ClientError::Kubeconfig {
+                why: format!("{} is larger than {KUBECONFIG_MIB_MAX} MiB", file.display()),
+            });
+        }
+        kube::config::Kubeconfig::read_from(file).map_err(|error| ClientError::Kubeconfig {
             why: self.describe_error(&error.to_string()),
+        })
+    }
+
+    /// Merges the files of `$KUBECONFIG` as `kubectl` does: it skips those that do not exist, and
+    /// the first value that is not empty wins.
+    fn merge_listed_files(list: &std::ffi::OsStr) -> Result<kube::config::Kubeconfig, ClientError> {
+        let mut merged: Option<kube::config::Kubeconfig> = None;
+        for file in std::env::split_paths(list).filter(|file| file.exists()) {
+            let one = Self {
+                file: Some(file),
+                context: None,
+            };
+            let mut next = one.read()?;
+            next.current_context.take_if(|name| name.is_empty());
+            let both = merged.unwrap_or_default().merge(next);
+            merged = Some(both.map_err(|error| ClientError::Kubeconfig {
+                why: one.describe_error(&error.to_string()),
+            })?);
+        }
+        merged.ok_or_else(|| ClientError::Kubeconfig {
+            why: format!("no file of $KUBECONFIG exists ({})", list.display()),
         })
     }
 
@@ -218,14 +267,51 @@ impl Kubeconfig {
     /// # Errors
     /// Returns an error if the file or its credentials cannot be read.
     pub async fn client(&self) -> Result<kube::Client, ClientError> {
-        let options = kube::config::KubeConfigOptions {
-            context: Some(self.context_name()?),
-            ..Default::default()
+        // The loader of `kube` cannot be used, because it applies its own rules for proxies.
+        let unusable = |why: String| ClientError::Kubeconfig { why };
+        let (name, all) = (self.context_name()?, self.read()?);
+        let no_server = || {
+            unusable(format!(
+                "the context `{name}` names no cluster with a server"
+            ))
         };
-        let config = kube::Config::from_custom_kubeconfig(self.read()?, &options).await;
-        build_client_with_timeouts(config.map_err(|error| ClientError::Kubeconfig {
-            why: error.to_string(),
-        })?)
+        let context = all.contexts.iter().find(|context| context.name == name);
+        let context = context
+            .and_then(|named| named.context.as_ref())
+            .ok_or_else(no_server)?;
+        let cluster = all
+            .clusters
+            .iter()
+            .find(|named| named.name == context.cluster);
+        let cluster = cluster
+            .and_then(|named| named.cluster.as_ref())
+            .ok_or_else(no_server)?;
+        let url = cluster.server.as_deref().ok_or_else(no_server)?;
+        // This conversion reads the CA from its file or from the kubeconfig.
+        let loaded = ExecAuthCluster::try_from(cluster)
+            .map_err(|error: KubeconfigError| unusable(error.to_string()))?;
+        let mut config = config_for_server(url)?;
+        let ca = loaded.certificate_authority_data.as_deref();
+        let ca = ca.filter(|pem| !pem.trim_ascii().is_empty());
+        config.root_cert = ca.map(|pem| parse_ca(url, pem)).transpose()?;
+        config.accept_invalid_certs = cluster.insecure_skip_tls_verify == Some(true);
+        config.tls_server_name.clone_from(&cluster.tls_server_name);
+        let environment = |name: &str| std::env::var(name).ok();
+        config.proxy_url = choose_proxy(
+            &config.cluster_url,
+            cluster.proxy_url.as_deref(),
+            environment,
+        )
+        .map_err(unusable)?;
+        let mut users = all.auth_infos.iter();
+        let user = users.find(|user| Some(&user.name) == context.user.as_ref());
+        config.auth_info = user
+            .and_then(|user| user.auth_info.clone())
+            .unwrap_or_default();
+        if let Some(plugin) = &mut config.auth_info.exec {
+            plugin.cluster = plugin.provide_cluster_info.then_some(loaded);
+        }
+        build_client_with_timeouts(config)
     }
 }
 
@@ -327,6 +413,24 @@ mod tests {
     }
 
     #[test]
+    fn missing_files_in_the_list_are_skipped() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = ["none", "first", "second"].map(|name| folder.path().join(name));
+        std::fs::write(&files[1], "current-context: ''\n").unwrap();
+        std::fs::write(&files[2], "current-context: staging\n").unwrap();
+        let merge = |files| Kubeconfig::merge_listed_files(&std::env::join_paths(files).unwrap());
+        assert_eq!(
+            merge(&files[..]).unwrap().current_context.unwrap(),
+            "staging"
+        );
+        let error = merge(&files[..1]).unwrap_err().to_string();
+        assert!(
+            error.contains("$KUBECONFIG") && error.contains("none"),
+            "{error}"
+        );
+    }
+
+    #[test]
     fn kubeconfig_error_names_line_and_omits_credentials() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("config");
@@ -337,6 +441,7 @@ mod tests {
                 "line 1 has a no-break space",
             ),
             ("", "it has no context"),
+            (&" ".repeat(17 << 20), "larger than 16 MiB"),
         ] {
             std::fs::write(&file, text).unwrap();
             let error = Kubeconfig {

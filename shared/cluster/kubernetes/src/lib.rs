@@ -33,6 +33,7 @@ mod ownership;
 mod patch;
 mod plan;
 mod preconditions;
+mod proxy;
 mod quarantine;
 mod quota;
 mod reader;
