@@ -1,7 +1,6 @@
 //! Publishes one on-call page for each problem that the cluster's API shows, and resolves the page
 //! when the workload has recovered.
 
-use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, PortResult};
@@ -17,13 +16,13 @@ pub(super) struct OpenOnCallPages {
 
 impl OpenOnCallPages {
     /// Publishes the on-call pages in `due` unless their workload already has one, and resolves the
-    /// pages of workloads that no longer have a problem.
+    /// pages of workloads that are healthy again.
     pub async fn update<B: Bus>(
         &mut self,
         bus: &B,
         cluster: &ClusterName,
         due: Vec<ProblemPage>,
-        problems: &[ClusterProblem],
+        is_healthy: impl Fn(&ServiceId) -> bool,
         now: Timestamp,
     ) -> PortResult<()> {
         if !self.has_read {
@@ -41,12 +40,10 @@ impl OpenOnCallPages {
                 self.open.insert(page.workload.clone(), page);
             }
         }
-        let is_over =
-            |workload: &ServiceId| !problems.iter().any(|problem| problem.workload == *workload);
         for workload in self
             .open
             .keys()
-            .filter(|workload| is_over(workload))
+            .filter(|workload| is_healthy(workload))
             .cloned()
             .collect::<Vec<_>>()
         {

@@ -1,11 +1,14 @@
-//! Opens incidents for problems in the cluster's API. They need no telemetry, and end when an
-//! agent's incident names the cause.
+//! Opens incidents for problems in the cluster's API. They need no telemetry, and end when the
+//! workload is healthy again.
+
+mod agents;
 
 use super::first_scan::FirstScan;
 use super::paging::OpenOnCallPages;
 use super::to_json_bytes;
+use agents::AgentIncidents;
 use picket_core::action::Digest;
-use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
+use picket_core::anomaly::{Anomaly, DetectorKind, Direction};
 use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -17,10 +20,15 @@ use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::severity::assess_severity;
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// If agents have telemetry, they get this much time to find the cause first.
+/// If agents have telemetry, they get this much time to open the incident themselves.
 const DIAGNOSIS_GRACE_MS: i64 = 60_000;
+/// If agents have telemetry, nobody is paged before this time, because an agent may still take over.
+const PAGE_GRACE_MS: i64 = 2 * 60_000;
+/// A person is paged for a problem that lasts this long in the hands of an agent, which may have
+/// stopped. A repair and its grading take less.
+const REPAIR_MS_MAX: i64 = 15 * 60_000;
 /// The maximum number of open incidents. If there are more problems, the worst ones get an
 /// incident.
 const INCIDENTS_MAX: usize = 500;
@@ -36,13 +44,9 @@ const API_ANOMALY_SCORE: f64 = 10.0;
 #[derive(Debug, Default)]
 pub(super) struct ProblemIncidents {
     open: BTreeMap<ServiceId, IncidentRecord>,
-    /// The workloads of the agents' open incidents with a known cause.
-    explained: BTreeMap<IncidentId, Vec<ServiceId>>,
-    /// When an agent last resolved an incident with a known cause, for each workload that still has
-    /// a problem.
-    explained_until: BTreeMap<ServiceId, Timestamp>,
-    /// The agents' open incidents that need an operator.
-    escalated: BTreeMap<IncidentId, Incident>,
+    agents: AgentIncidents,
+    /// When this observer first saw each current problem.
+    seen_at: BTreeMap<ServiceId, Timestamp>,
     /// The opening time of the oldest incident from the cluster's API on the bus.
     oldest: Option<Timestamp>,
     first_scan: FirstScan,
@@ -62,8 +66,14 @@ impl ProblemIncidents {
         now: Timestamp,
     ) -> PortResult<()> {
         self.read_incidents(bus, cluster).await?;
-        self.explained_until
-            .retain(|workload, _| problems.iter().any(|problem| problem.workload == *workload));
+        let broken: BTreeSet<&ServiceId> =
+            problems.iter().map(|problem| &problem.workload).collect();
+        self.agents
+            .forget_resolved(|workload| broken.contains(workload), now);
+        self.seen_at.retain(|workload, _| broken.contains(workload));
+        for workload in &broken {
+            self.seen_at.entry((*workload).clone()).or_insert(now);
+        }
         let earlier = |workload: &ServiceId| {
             self.open
                 .get(workload)
@@ -72,45 +82,55 @@ impl ProblemIncidents {
         self.first_scan
             .update(bus, cluster, problems, earlier, self.oldest, now)
             .await?;
-        let is_due = |problem: &&ClusterProblem| {
-            let is_open = self.open.contains_key(&problem.workload);
-            let must_wait = is_seen_by_agents
-                && !self.first_scan.predates_first_scan(&problem.workload)
-                && !is_open
-                && now.since_ms(problem.since) < DIAGNOSIS_GRACE_MS;
-            !must_wait
-                && !self
-                    .explained
-                    .values()
-                    .flatten()
-                    .any(|workload| *workload == problem.workload)
-                && !self.is_resolved_crash(problem)
+        let facts_of = |workload: &ServiceId| facts.and_then(|facts| facts.get(workload));
+        // The pods that replace broken ones show no problem while they start.
+        let is_healthy = |workload: &ServiceId| {
+            !broken.contains(workload)
+                && facts_of(workload).is_none_or(|facts| facts.ready >= facts.desired)
         };
-        let wanted: BTreeMap<&ServiceId, &ClusterProblem> = problems
-            .iter()
-            .filter(is_due)
-            .take(INCIDENTS_MAX)
-            .map(|problem| (&problem.workload, problem))
-            .collect();
-        let mut changed = Vec::new();
-        for (workload, problem) in &wanted {
-            let known = self.open.get(*workload);
+        let mut room = INCIDENTS_MAX.saturating_sub(self.open.len());
+        let (mut changed, mut due) = (Vec::new(), Vec::new());
+        for problem in problems {
+            let workload = &problem.workload;
+            let (known, covering) = (self.open.get(workload), self.agents.covering(problem));
             let was_there_before = self.first_scan.predates_first_scan(workload);
-            let record = incident_for_problem(
-                problem,
-                was_there_before,
-                known,
-                facts.and_then(|facts| facts.get(*workload)),
-                now,
-            );
-            if known != Some(&record) {
+            let is_agents_turn = |grace_ms| {
+                is_seen_by_agents && !was_there_before && now.since_ms(problem.since) < grace_ms
+            };
+            let mut record =
+                incident_for_problem(problem, was_there_before, known, facts_of(workload), now);
+            let is_handled = covering.is_some() || self.agents.is_acting_on(workload);
+            let is_overdue = now.since_ms(self.seen_at[workload]) >= REPAIR_MS_MAX;
+            let has_asked = known.is_some_and(|known| known.needs_person_since.is_some());
+            let is_left_to_person = match is_handled {
+                true => is_overdue,
+                false => has_asked || !is_agents_turn(PAGE_GRACE_MS),
+            };
+            let has_incident = known.is_some()
+                || (room > 0
+                    && covering.is_none()
+                    && !is_agents_turn(DIAGNOSIS_GRACE_MS)
+                    && !self.agents.has_resolved(problem, now));
+            let is_escalated = covering.is_some_and(|agents| agents.needs_person_since.is_some());
+            if record.needs_person_since.is_some()
+                && (has_incident || covering.is_some())
+                && (is_left_to_person || is_escalated)
+            {
+                due.extend(page_for_problem(problem, &record.incident, covering));
+            }
+            if let Some(agents) = covering {
+                record.decision = Some(format!("Continued in incident {}", agents.incident.id));
+            }
+            record.needs_person_since.take_if(|_| !is_left_to_person);
+            if has_incident && known != Some(&record) {
+                room -= usize::from(known.is_none());
                 changed.push(record);
             }
         }
         for record in self
             .open
             .values()
-            .filter(|record| !wanted.contains_key(&record.incident.service))
+            .filter(|record| is_healthy(&record.incident.service))
         {
             let incident = Incident {
                 status: IncidentStatus::Resolved,
@@ -135,56 +155,7 @@ impl ProblemIncidents {
                 IncidentStatus::Resolved => drop(self.open.remove(&workload)),
             }
         }
-        let due = problems
-            .iter()
-            .filter_map(|problem| self.page_for_problem(problem))
-            .collect();
-        self.paging.update(bus, cluster, due, problems, now).await
-    }
-
-    /// Returns true for an OOM kill or crash that an agent's resolved incident already covered, if
-    /// all pods are ready again. The cluster's API keeps showing such a problem for up to an hour.
-    fn is_resolved_crash(&self, problem: &ClusterProblem) -> bool {
-        problem.impact == Impact::AtRisk
-            && matches!(
-                problem.symptom,
-                Some(Symptom::OomKilled | Symptom::CrashLoop)
-            )
-            && self
-                .explained_until
-                .get(&problem.workload)
-                .is_some_and(|until| problem.since <= *until)
-    }
-
-    /// Returns the on-call page for a problem that began after Picket's first scan, if the
-    /// problem's own incident or an agent's incident has severity 1 or 2 and needs an operator.
-    fn page_for_problem(&self, problem: &ClusterProblem) -> Option<ProblemPage> {
-        let workload = &problem.workload;
-        if self.first_scan.predates_first_scan(workload) || problem.impact == Impact::AtRisk {
-            return None;
-        }
-        let own = self
-            .open
-            .get(workload)
-            .filter(|record| record.needs_person_since.is_some())
-            .map(|record| &record.incident);
-        let is_severe =
-            |incident: &&Incident| incident.severity.number() <= PAGING_SEVERITY_THRESHOLD;
-        let agents = self
-            .escalated
-            .values()
-            .find(|incident| incident.services.contains(workload));
-        let incident = own.filter(is_severe).or(agents.filter(is_severe))?;
-        Some(ProblemPage {
-            workload: workload.clone(),
-            incident: incident.id.clone(),
-            severity: incident.severity,
-            summary: problem.summary.clone(),
-            next_step: problem.next_step.clone(),
-            since: problem.since,
-            over_at: None,
-            sent_by_agent: agents.is_some(),
-        })
+        self.paging.update(bus, cluster, due, is_healthy, now).await
     }
 
     /// Reads the agents' incidents, and after a start also those that an earlier observer has left
@@ -212,32 +183,33 @@ impl ProblemIncidents {
                 if is_first && is_open {
                     self.open.insert(incident.service.clone(), record);
                 }
-                continue;
-            }
-            let names_cause = record
-                .diagnosis
-                .as_ref()
-                .is_some_and(|diagnosis| matches!(diagnosis.verdict, Verdict::Cause { .. }));
-            let was_explained = self.explained.remove(&incident.id).is_some();
-            if is_open && names_cause {
-                self.explained
-                    .insert(incident.id.clone(), incident.services.clone());
-            } else if !is_open && (names_cause || was_explained) {
-                self.explained_until.extend(
-                    incident
-                        .services
-                        .iter()
-                        .map(|workload| (workload.clone(), incident.updated_at)),
-                );
-            }
-            if is_open && record.needs_person_since.is_some() {
-                self.escalated.insert(incident.id.clone(), incident.clone());
             } else {
-                self.escalated.remove(&incident.id);
+                self.agents.record(record);
             }
         }
         Ok(())
     }
+}
+
+/// Returns the on-call page for a problem, if its own incident or the agent's incident that covers
+/// it has severity 1 or 2.
+fn page_for_problem(
+    problem: &ClusterProblem,
+    own: &Incident,
+    covering: Option<&IncidentRecord>,
+) -> Option<ProblemPage> {
+    let incident = covering.map_or(own, |record| &record.incident);
+    let severity = incident.severity.more_severe(own.severity);
+    (severity.number() <= PAGING_SEVERITY_THRESHOLD).then(|| ProblemPage {
+        workload: problem.workload.clone(),
+        incident: incident.id.clone(),
+        severity,
+        summary: problem.summary.clone(),
+        next_step: problem.next_step.clone(),
+        since: problem.since,
+        over_at: None,
+        sent_by_agent: covering.is_some_and(|record| record.needs_person_since.is_some()),
+    })
 }
 
 /// Returns the incident of a problem. Keeps its id and its opening time if it is already `known`.

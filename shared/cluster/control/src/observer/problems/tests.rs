@@ -1,5 +1,6 @@
 use super::*;
 use picket_adapters::in_memory::InMemoryBus;
+use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::pages::has_open_page;
 
@@ -45,14 +46,16 @@ async fn update_incidents(
     is_seen: bool,
     later_ms: i64,
 ) {
-    let grave = ServiceFacts {
+    // The pod of `starting` is never ready, even without a problem.
+    let grave = |name: &str| ServiceFacts {
         tier: 1,
         total: 1,
         desired: 1,
+        ready: u32::from(name != "starting" && problems.iter().all(|of| of.workload.name != name)),
         ..ServiceFacts::default()
     };
-    let facts = ["old", "new", "late", "cart"]
-        .map(|name| (ServiceId::new("east", "shop", name), grave.clone()))
+    let facts = ["old", "new", "late", "cart", "starting"]
+        .map(|name| (ServiceId::new("east", "shop", name), grave(name)))
         .into();
     incidents
         .update(
@@ -157,18 +160,18 @@ async fn waits_for_agent_diagnosis_when_telemetry_exists() {
     );
     update_incidents(&mut incidents, &bus, &found, true, DIAGNOSIS_GRACE_MS).await;
     assert_eq!(open_incidents(&bus).await.len(), 1);
+    assert_eq!(
+        published_pages(&bus).await,
+        [],
+        "an agent may still take over"
+    );
+    update_incidents(&mut incidents, &bus, &found, true, PAGE_GRACE_MS).await;
     put_agent_incident(&bus, &found[0], true, false).await;
-    update_incidents(
-        &mut incidents,
-        &bus,
-        &found,
-        true,
-        DIAGNOSIS_GRACE_MS + 5_000,
-    )
-    .await;
-    assert!(
-        open_incidents(&bus).await.is_empty(),
-        "no incident may stay open once an agent's incident names the cause"
+    update_incidents(&mut incidents, &bus, &found, true, PAGE_GRACE_MS + 5_000).await;
+    assert_eq!(
+        open_incidents(&bus).await,
+        [("cart".to_owned(), false)],
+        "the incident needs no person once an agent has taken over, but it is not resolved"
     );
     assert_eq!(
         published_pages(&bus).await,
@@ -182,7 +185,7 @@ async fn waits_for_agent_diagnosis_when_telemetry_exists() {
             .unwrap(),
         "the agent must find the open on-call page, so that it sends no second one"
     );
-    update_incidents(&mut incidents, &bus, &[], true, DIAGNOSIS_GRACE_MS + 10_000).await;
+    update_incidents(&mut incidents, &bus, &[], true, PAGE_GRACE_MS + 10_000).await;
     assert!(
         !has_open_page(&bus, &"east".into(), &services)
             .await
@@ -216,6 +219,18 @@ async fn ignores_oom_kill_that_agent_resolved() {
     bus.put("incident.inc-1", to_json_bytes(&record))
         .await
         .unwrap();
+    update_incidents(
+        &mut incidents,
+        &bus,
+        &[killed(Impact::Down, 0)],
+        true,
+        130_000,
+    )
+    .await;
+    assert!(
+        open_incidents(&bus).await.is_empty() && published_pages(&bus).await.is_empty(),
+        "the old pods of a workload that was just repaired are no new fault"
+    );
     for mut observer in [incidents, ProblemIncidents::default()] {
         update_incidents(
             &mut observer,
@@ -343,4 +358,57 @@ async fn does_not_repeat_agent_page() {
             .unwrap(),
         "an on-call page that an agent sent must count as open"
     );
+}
+
+#[tokio::test]
+async fn stays_quiet_while_an_agent_has_the_fault_but_not_for_ever() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let found = [sample_problem("cart", false)];
+    put_agent_incident(&bus, &found[0], false, false).await;
+    for later_ms in [0, REPAIR_MS_MAX - 1] {
+        update_incidents(&mut incidents, &bus, &found, true, later_ms).await;
+        assert_eq!(published_pages(&bus).await, []);
+    }
+    update_incidents(&mut incidents, &bus, &found, true, REPAIR_MS_MAX).await;
+    assert_eq!(
+        published_pages(&bus).await,
+        [("cart".to_owned(), false, false)]
+    );
+    assert_eq!(open_incidents(&bus).await, []);
+}
+
+#[tokio::test]
+async fn incident_about_waste_hides_no_crash_but_its_action_delays_the_page() {
+    let found = [sample_problem("cart", false)];
+    for is_acting in [false, true] {
+        let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+        let mut waste = incident_for_problem(&found[0], true, None, None, NOW);
+        waste.incident.id = "inc-1".into();
+        waste.incident.anomalies[0].symptom = Symptom::TrafficHigh;
+        waste.entry = is_acting.then(|| "act-1".into());
+        bus.put("incident.inc-1", to_json_bytes(&waste))
+            .await
+            .unwrap();
+        update_incidents(&mut incidents, &bus, &found, true, PAGE_GRACE_MS).await;
+        assert_eq!(
+            open_incidents(&bus).await,
+            [("cart".to_owned(), !is_acting)]
+        );
+        assert_eq!(published_pages(&bus).await.is_empty(), is_acting);
+    }
+}
+
+#[tokio::test]
+async fn incident_and_page_last_until_the_new_pods_are_ready() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let found = [sample_problem("starting", false)];
+    update_incidents(&mut incidents, &bus, &found, false, 0).await;
+    for mut observer in [incidents, ProblemIncidents::default()] {
+        update_incidents(&mut observer, &bus, &[], false, 90_000).await;
+        assert_eq!(open_incidents(&bus).await.len(), 1);
+        assert_eq!(
+            published_pages(&bus).await,
+            [("starting".to_owned(), false, false)]
+        );
+    }
 }

@@ -1,0 +1,87 @@
+//! What the agents' incidents mean for a problem in the cluster's API. One fault is one incident,
+//! and nobody is paged while an agent is dealing with it.
+
+use picket_core::anomaly::Symptom;
+use picket_core::cluster_problem::{ClusterProblem, Impact};
+use picket_core::ids::{IncidentId, ServiceId};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::severity::has_impact;
+use picket_core::time::Timestamp;
+use std::collections::BTreeMap;
+
+/// For this long after an agent's incident has ended, an older problem is taken as its remains. The
+/// old pods are still ending, and a problem stays listed for a minute after it was last seen.
+const AFTERMATH_MS: i64 = 90_000;
+
+/// The incidents of the agents in one cluster.
+#[derive(Debug, Default)]
+pub(super) struct AgentIncidents {
+    open: BTreeMap<IncidentId, IncidentRecord>,
+    /// When an agent last resolved an incident about a failure of each workload.
+    resolved_at: BTreeMap<ServiceId, Timestamp>,
+}
+
+impl AgentIncidents {
+    pub fn record(&mut self, record: IncidentRecord) {
+        let incident = &record.incident;
+        if incident.status == IncidentStatus::Open {
+            self.open.insert(incident.id.clone(), record);
+            return;
+        }
+        let earlier = self.open.remove(&incident.id);
+        if is_about_failure(&record) || earlier.as_ref().is_some_and(is_about_failure) {
+            for workload in &incident.services {
+                let at = self.resolved_at.entry(workload.clone()).or_default();
+                *at = incident.updated_at.max(*at);
+            }
+        }
+    }
+
+    /// Forgets the resolved incidents that can no longer explain a problem.
+    pub fn forget_resolved(&mut self, has_problem: impl Fn(&ServiceId) -> bool, now: Timestamp) {
+        self.resolved_at
+            .retain(|workload, at| now.since_ms(*at) < AFTERMATH_MS || has_problem(workload));
+    }
+
+    /// Returns the open incident that covers a problem, preferring one that needs a person. An
+    /// incident about cost or security covers no failure of the same workload.
+    pub fn covering(&self, problem: &ClusterProblem) -> Option<&IncidentRecord> {
+        let has_symptom = |record: &IncidentRecord| {
+            let mut anomalies = record.incident.anomalies.iter();
+            anomalies.any(|anomaly| Some(anomaly.symptom) == problem.symptom)
+        };
+        self.about(&problem.workload)
+            .filter(|record| is_about_failure(record) || has_symptom(record))
+            .max_by_key(|record| record.needs_person_since.is_some())
+    }
+
+    /// Returns true if an agent has proposed an action for the workload and needs no help with it.
+    pub fn is_acting_on(&self, workload: &ServiceId) -> bool {
+        self.about(workload)
+            .any(|record| record.entry.is_some() && record.needs_person_since.is_none())
+    }
+
+    /// Returns true if a problem is what remains of an incident that an agent has resolved. The
+    /// cluster's API shows an OOM kill or a crash for up to an hour after all pods are ready again.
+    pub fn has_resolved(&self, problem: &ClusterProblem, now: Timestamp) -> bool {
+        let is_old_crash = problem.impact == Impact::AtRisk
+            && matches!(
+                problem.symptom,
+                Some(Symptom::OomKilled | Symptom::CrashLoop)
+            );
+        self.resolved_at.get(&problem.workload).is_some_and(|at| {
+            problem.since <= *at && (is_old_crash || now.since_ms(*at) < AFTERMATH_MS)
+        })
+    }
+
+    fn about(&self, workload: &ServiceId) -> impl Iterator<Item = &IncidentRecord> {
+        let records = self.open.values();
+        records.filter(move |record| record.incident.services.contains(workload))
+    }
+}
+
+fn is_about_failure(record: &IncidentRecord) -> bool {
+    let mut anomalies = record.incident.anomalies.iter();
+    anomalies.any(|anomaly| has_impact(anomaly.symptom))
+}
