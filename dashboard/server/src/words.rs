@@ -79,6 +79,10 @@ pub fn describe_abstention(why: &Abstention) -> String {
         Abstention::Stale => "the evidence is too old".to_owned(),
         Abstention::AwaitingOpinion => "waiting for the models' opinions".to_owned(),
         Abstention::LeftToPerson => "Picket has no remedy for this problem".to_owned(),
+        Abstention::Offered { cause, .. } => format!(
+            "{} is likely but not certain, so its remedy needs approval",
+            cause_label(*cause)
+        ),
     }
 }
 
@@ -153,7 +157,7 @@ pub fn entry_state_view(of: EntryState, helped: Option<bool>) -> State {
     let (words, tone) = match of {
         EntryState::Denied => ("denied", Tone::Quiet),
         EntryState::Shadowed => ("shadowed: recorded only", Tone::Quiet),
-        EntryState::Queued => ("queued for the lease", Tone::Quiet),
+        EntryState::Queued => ("queued", Tone::Quiet),
         EntryState::AwaitingApproval => ("needs your approval", Tone::Asks),
         EntryState::Approved => ("approved", Tone::Acting),
         EntryState::Permitted => ("permitted", Tone::Acting),

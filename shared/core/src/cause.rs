@@ -34,7 +34,7 @@ pub enum Cause {
     OverRequested,
     /// The service receives no requests.
     IdleService,
-    /// Picket scaled the idle service to zero, and requests have resumed.
+    /// The service was scaled to zero, and other services call it.
     ScaledToZero,
     /// A workload shows signs of an intrusion.
     SuspiciousWorkload,

@@ -36,7 +36,7 @@ pub struct CandidateCause {
     pub probability: f64,
 }
 
-/// Why Picket proposes no action.
+/// Why Picket does not act by itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "reason", rename_all = "snake_case")]
 pub enum Abstention {
@@ -75,6 +75,9 @@ pub enum Abstention {
     },
     /// The problem is known, but Picket has no remedy for it.
     LeftToPerson,
+    /// One cause leads, but is too uncertain to act on. Its remedy is cheap, so Picket offers it
+    /// for approval.
+    Offered { cause: Cause, action: Action },
 }
 
 /// A validated diagnosis or an abstention with its reason.
@@ -135,4 +138,22 @@ pub enum Verdict {
         /// Why Picket proposes nothing.
         why: Abstention,
     },
+}
+
+impl Verdict {
+    /// Returns the action that follows or is offered, with the cause that it would remove.
+    #[must_use]
+    pub const fn remedy(&self) -> Option<(Cause, &Action)> {
+        match self {
+            Self::Cause {
+                cause,
+                action: Some(action),
+                ..
+            }
+            | Self::Abstained {
+                why: Abstention::Offered { cause, action },
+            } => Some((*cause, action)),
+            _ => None,
+        }
+    }
 }

@@ -33,6 +33,10 @@ impl IncidentRecord {
     /// Prefix of the topics of all incidents.
     pub const TOPIC_PREFIX: &'static str = "incident.";
 
+    /// Prefix of the topics on which agents publish a `ProblemPage` about an incident, followed by
+    /// its id. Such a page ends with its incident.
+    pub const PAGE_TOPIC_PREFIX: &'static str = "incident-page.";
+
     /// Prefix of the ids of incidents that an observer opened, based on what the cluster's API
     /// shows.
     pub const API_ID_PREFIX: &'static str = "api-";

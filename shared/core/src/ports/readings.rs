@@ -13,6 +13,9 @@ pub struct Readings {
     pub memory_working_set_max_bytes: Option<f64>,
     /// CPU request, in cores.
     pub cpu_request_cores: Option<f64>,
+    /// CPU limit, in cores.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_limit_cores: Option<f64>,
     /// 95th percentile of CPU use in the window, in cores.
     pub cpu_p95_cores: Option<f64>,
     /// Current CPU use as a share of the limit, 0..1.
@@ -29,6 +32,17 @@ pub struct Readings {
     /// zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas_before_zero: Option<u32>,
+    /// The number of replicas that the observer saw before the service was scaled to zero, by
+    /// whomever. Set only while it is at zero.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicas_last_seen: Option<u32>,
+    /// True while containers keep crashing that did so when the observer first saw the service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_crashing_before: bool,
+    /// Since when its requests have been slow or failing without a break. `None` if they are not
+    /// now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub degraded_since: Option<Timestamp>,
     /// Requests per second now.
     pub request_rate: Option<f64>,
     /// Baseline of the requests per second.
@@ -67,6 +81,18 @@ pub struct Readings {
     /// reports in ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests_reported: Option<(Timestamp, i64)>,
+    /// The usual time between two reports of request metrics in the cluster. Spans may arrive more
+    /// often.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metrics_interval_ms: Option<i64>,
+}
+
+impl Readings {
+    /// Returns true if the service has no replicas, and Picket did not take them.
+    #[must_use]
+    pub fn is_stopped_by_others(&self) -> bool {
+        self.replicas_desired == Some(0) && self.replicas_before_zero.is_none()
+    }
 }
 
 /// One of several containers of a workload's pods.

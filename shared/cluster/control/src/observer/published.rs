@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 /// Unchanged values are republished, because the bus deletes them after a week.
 const REPUBLISH_INTERVAL_MS: i64 = 5 * 86_400_000;
 const CONCURRENT_PUTS: usize = 64;
+/// The kubelet, too, forgets the crashes of a container that has run for this long.
+const CRASH_MEMORY_MS: i64 = 10 * 60_000;
 
 /// Publishes the state of each service on the bus, and remembers what it last published and when.
 #[derive(Debug, Default)]
@@ -102,23 +104,23 @@ impl ServicePublisher {
         facts: &ClusterFacts,
         readings: &BTreeMap<ServiceId, Readings>,
     ) -> Vec<PublishedService> {
-        let is_known = |service: &ServiceId,
-                        known: &picket_core::facts::ServiceFacts,
-                        sizes: Option<&Readings>| {
-            self.services.get(service).is_some_and(|(at, put)| {
+        let new = facts.services.iter().filter_map(|(service, known)| {
+            let last = self.services.get(service);
+            let readings = with_history(
+                readings.get(service).cloned().unwrap_or_default(),
+                last.map(|(_, put)| &put.readings),
+                facts.echo,
+            );
+            let is_known = last.is_some_and(|(at, put)| {
                 facts.echo.since_ms(*at) < REPUBLISH_INTERVAL_MS
                     && put.facts.as_ref() == Some(known)
-                    && Some(&put.readings) == sizes
+                    && put.readings == readings
+            });
+            (!is_known).then(|| PublishedService {
+                service: service.clone(),
+                facts: Some(known.clone()),
+                readings,
             })
-        };
-        let new = facts
-            .services
-            .iter()
-            .filter(|(service, known)| !is_known(service, known, readings.get(*service)));
-        let new = new.map(|(service, known)| PublishedService {
-            service: service.clone(),
-            facts: Some(known.clone()),
-            readings: readings.get(service).cloned().unwrap_or_default(),
         });
         let gone = self
             .services
@@ -130,5 +132,58 @@ impl ServicePublisher {
             readings: Readings::default(),
         });
         new.chain(gone).collect()
+    }
+}
+
+/// Adds what only a comparison with the `last` published readings shows.
+fn with_history(readings: Readings, last: Option<&Readings>, now: Timestamp) -> Readings {
+    let replicas = last.and_then(|last| {
+        let running = last.replicas_desired.filter(|replicas| *replicas > 0);
+        running.or(last.replicas_last_seen)
+    });
+    let is_crashing = readings.pods.is_some_and(|pods| {
+        let crashed_at = pods.current.merge(pods.old).crashed_at;
+        crashed_at.is_some_and(|at| now.since_ms(at) < CRASH_MEMORY_MS)
+    });
+    Readings {
+        replicas_last_seen: replicas.filter(|_| readings.replicas_desired == Some(0)),
+        was_crashing_before: is_crashing && last.is_none_or(|last| last.was_crashing_before),
+        ..readings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::pods::WorkloadPods;
+
+    /// Publishes each of `states` in turn, and returns the last result.
+    fn after(states: &[(u32, Option<i64>)]) -> Readings {
+        let next = |last: Option<Readings>, (replicas, crashed_at): &(u32, Option<i64>)| {
+            let mut pods = WorkloadPods::default();
+            pods.current.crashed_at = crashed_at.map(Timestamp);
+            let readings = Readings {
+                replicas_desired: Some(*replicas),
+                pods: Some(pods),
+                ..Readings::default()
+            };
+            Some(with_history(readings, last.as_ref(), Timestamp(0)))
+        };
+        states.iter().fold(None, next).unwrap()
+    }
+
+    #[test]
+    fn remembers_replicas_while_at_zero() {
+        let seen = |states: &[_]| after(states).replicas_last_seen;
+        assert_eq!(seen(&[(3, None), (0, None), (0, None)]), Some(3));
+        assert_eq!(seen(&[(3, None), (0, None), (1, None)]), None);
+    }
+
+    #[test]
+    fn tells_old_crashes_from_new_ones() {
+        let is_old = |states: &[_]| after(states).was_crashing_before;
+        assert!(is_old(&[(1, Some(-9)), (1, Some(0))]));
+        assert!(!is_old(&[(1, None), (1, Some(0))]));
+        assert!(!is_old(&[(1, Some(-CRASH_MEMORY_MS)), (1, Some(0))]));
     }
 }
