@@ -64,8 +64,12 @@ pub(crate) fn warnings_for_approver(action: &Action, context: &DiagnosisContext)
     let risks: Vec<_> = risks.iter().map(ToString::to_string).collect();
     let approval =
         (!risks.is_empty()).then(|| format!("This needs approval: {}.", risks.join("; ")));
+    let stopped = readings
+        .is_stopped_by_others()
+        .then(|| "This needs approval: someone may have stopped it on purpose.".to_owned());
     approval
         .into_iter()
+        .chain(stopped)
         .chain(blocked)
         .chain(reverted)
         .fold(String::new(), |all, one| all + " " + &one)

@@ -2,6 +2,8 @@
 //! knowledge base and validates the best candidates. The result is a cause with a remedy, or an
 //! abstention with its reason.
 
+mod offer;
+
 use crate::calibration::Calibrator;
 use crate::circumstances::{
     reason_to_wait, unsupported_workload_kind_reason, warnings_for_approver,
@@ -28,6 +30,7 @@ use picket_core::ids::DocumentId;
 use picket_core::incident::Incident;
 use picket_core::knowledge::Passage;
 use picket_core::ports::{DiagnosisContext, DiagnosticEngine, PortResult};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Maximum number of candidates listed in a diagnosis.
@@ -208,11 +211,7 @@ impl EvidenceEngine {
         for index in sure.into_iter().take(VALIDATED_CANDIDATES_MAX) {
             assign_evidence_ids(&mut weighed[index].evidence);
             let chosen = &weighed[index];
-            let protected = context
-                .facts
-                .as_ref()
-                .and_then(|f| f.services.get(&chosen.service))
-                .is_some_and(|s| s.protected);
+            let protected = is_protected(chosen, context);
             let action = if protected {
                 None
             } else {
@@ -252,6 +251,9 @@ impl EvidenceEngine {
                 // Skip this candidate without giving a reason.
                 Err(HypothesisRejection::NoCause | HypothesisRejection::Uncited) => {}
             }
+        }
+        if let Some(offer) = self.offer_cheap_remedy(incident, context, calibrator, weighed)? {
+            return Ok(offer);
         }
         let why = against.unwrap_or_else(|| self.abstention_reason(calibrator, weighed));
         Ok(Self::abstain(incident, context, calibrator, weighed, why))
@@ -468,7 +470,7 @@ fn build_diagnosis(
         .take(CITED_PASSAGES_MAX);
     evidence.extend(
         find_post_mortem(chosen, action.as_ref(), context).map(|post_mortem| Evidence {
-            id: format!("e{}", evidence.len() + 1),
+            id: String::new(),
             source: EvidenceSource::Knowledge,
             text: describe_post_mortem(post_mortem),
             weight: 0.0,
@@ -477,13 +479,14 @@ fn build_diagnosis(
     );
     for passage in supporting {
         evidence.push(Evidence {
-            id: format!("e{}", evidence.len() + 1),
+            id: String::new(),
             source: EvidenceSource::Knowledge,
             text: crate::team::citation_text(passage),
             weight: 0.0,
             at: context.now,
         });
     }
+    assign_evidence_ids(&mut evidence);
     let mut ranking = vec![chosen.to_candidate()];
     ranking.extend(
         weighed
@@ -520,7 +523,20 @@ fn build_diagnosis(
     }
 }
 
-fn assign_evidence_ids(evidence: &mut [Evidence]) {
+fn is_protected(chosen: &ScoredCause, context: &DiagnosisContext) -> bool {
+    let facts = context.facts.as_ref();
+    facts.is_some_and(|facts| {
+        facts
+            .services
+            .get(&chosen.service)
+            .is_some_and(|s| s.protected)
+    })
+}
+
+/// Numbers the evidence, and removes texts that it already contains.
+fn assign_evidence_ids(evidence: &mut Vec<Evidence>) {
+    let mut texts = BTreeSet::new();
+    evidence.retain(|one| texts.insert(one.text.clone()));
     for (index, one) in evidence.iter_mut().enumerate() {
         one.id = format!("e{}", index + 1);
     }

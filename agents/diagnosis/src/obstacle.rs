@@ -41,6 +41,13 @@ pub(crate) fn why_remedy_would_fail(
         {
             Some("it has several containers, and it is unknown which one was killed".to_owned())
         }
+        Cause::MemoryLimitTooLow
+            if readings.pods.is_some_and(|pods| {
+                pods.old.oom_killed_at.is_some() && pods.current.oom_killed_at.is_none()
+            }) =>
+        {
+            Some("only pods that are being replaced were killed".to_owned())
+        }
         Cause::OverRequested if !readings.containers.is_empty() => {
             Some("it has several containers, and what each of them uses is not known".to_owned())
         }

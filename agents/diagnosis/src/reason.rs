@@ -40,6 +40,8 @@ pub struct ScoredCause {
     pub main_reason: Option<String>,
     /// The symptoms that this cause is based on.
     pub key: BTreeSet<(ServiceId, Symptom)>,
+    /// Whether all of its required evidence is present.
+    pub is_confirmed: bool,
 }
 
 impl ScoredCause {
@@ -171,11 +173,31 @@ fn score_cause_on_service<'a>(
             .or_insert_with(|| observer.observe(sign))
             .clone()
     };
+    // Without pods, nothing in them can be at fault, whatever telemetry suggests.
+    let has_no_pods = answer(DiagnosticSign::ScaledToZero).present == Some(true);
+    if has_no_pods && !profile.standalone && cause != Cause::ScaledToZero {
+        return None;
+    }
+    let mut is_confirmed = true;
+    for (place, group) in profile.key.iter().enumerate() {
+        let seen: Vec<_> = group.iter().map(|sign| answer(*sign).present).collect();
+        if !seen.contains(&Some(true)) {
+            is_confirmed = false;
+            // A cause for which the data is missing is no candidate. A cheap remedy may still be
+            // offered on the first group alone.
+            if seen.contains(&None) && !(place > 0 && weights::has_cheap_remedy(cause)) {
+                return None;
+            }
+        }
+    }
     let mut score = profile.prior;
-    let mut evidence = Vec::new();
+    let mut evidence: Vec<Evidence> = Vec::new();
     let mut add = |weight: f64, text: String, source: EvidenceSource, at| {
         score += weight;
-        if weight.abs() >= EVIDENCE_WEIGHT_MIN {
+        // One observation can satisfy two signs.
+        if let Some(same) = evidence.iter_mut().find(|e| e.text == text) {
+            same.weight += weight;
+        } else if weight.abs() >= EVIDENCE_WEIGHT_MIN {
             evidence.push(Evidence {
                 id: String::new(),
                 source,
@@ -234,6 +256,7 @@ fn score_cause_on_service<'a>(
         evidence,
         main_reason: main_reason(profile, answers),
         key,
+        is_confirmed,
     })
 }
 
@@ -403,8 +426,13 @@ fn probability_and_strongest_rival(
     }
     let mine = odds(own.score);
     let all = mine + others + odds(weights::UNKNOWN_CAUSE_SCORE);
+    let most = if own.is_confirmed {
+        weights::CONFIDENCE_MAX
+    } else {
+        weights::UNCONFIRMED_CONFIDENCE_MAX
+    };
     (
-        (mine / all).min(weights::CONFIDENCE_MAX),
+        (mine / all).min(most),
         strongest.map(|(cause, theirs)| (cause, theirs / all)),
     )
 }
@@ -424,7 +452,7 @@ pub const fn cause_description(cause: Cause) -> &'static str {
         Cause::SlowDependency => "a slow dependency",
         Cause::OverRequested => "resource requests far above use",
         Cause::IdleService => "idleness",
-        Cause::ScaledToZero => "a scale to zero whose reason has gone",
+        Cause::ScaledToZero => "a scale to zero although the service is called",
         Cause::SuspiciousWorkload => "behaviour of an intruder",
     }
 }

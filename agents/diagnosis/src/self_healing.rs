@@ -3,8 +3,8 @@
 use crate::engine::EngineSettings;
 use crate::intervals::{reporting_interval_ms, window_for_reports_ms};
 use crate::signs::{
-    SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS, is_independent_of_request_metrics,
-    latest_change_before,
+    HIGH_TRAFFIC_RATIO, SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS,
+    is_independent_of_request_metrics, latest_change_before,
 };
 use crate::size::default_remedy_for;
 use picket_core::anomaly::Symptom;
@@ -43,8 +43,18 @@ const REPORTS_BEFORE_BLAMING_ROLLOUT: i64 = 7;
 /// A cache that fills slowly shows no trend before then.
 const ROLLOUT_GRACE_IF_REPORTS_ARE_RARE_MS: i64 = 180_000;
 /// Minimum duration of high load before it can be blamed, for a service with a long reporting
-/// interval. A load peak takes minutes to pass, however often the service reports.
-const SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS: i64 = 400_000;
+/// interval: a peak of two minutes, a report that shows its end, and time for that to arrive.
+const SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS: i64 = 200_000;
+/// Replaces `SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS` if spans show the load, and so its end, at once.
+const SUSTAINED_LOAD_IN_SPANS_MS: i64 = 135_000;
+/// New pods may be slow or fail for this long while they warm up, however late they start.
+const WARM_UP_MS: i64 = 30_000;
+/// A release that does severe harm for this long without a break gets no more time to settle.
+const SEVERE_HARM_PATIENCE_MS: i64 = 45_000;
+/// Harm is severe if this share of requests fails in addition, or if they take this many times as
+/// long as usual.
+const SEVERE_ERROR_SHARE: f64 = 0.1;
+const SEVERE_LATENCY_FACTOR: f64 = 2.0;
 /// Load below this multiple of the usual load no longer counts as a surge.
 const SURGE_RATIO_MIN: f64 = 1.2;
 
@@ -64,6 +74,21 @@ pub fn self_healing_reason(
         .or_else(|| reason_to_wait_for_load_to_fall(incident, context, leading))
         .or_else(|| reason_to_wait_for_recent_rollout(incident, context, leading, settings))
         .or_else(|| reason_to_wait_for_recovery(incident, context, leading))
+        .or_else(|| reason_to_wait_for_warm_up(incident, context, leading))
+}
+
+fn reason_to_wait_for_warm_up(
+    incident: &Incident,
+    context: &DiagnosisContext,
+    leading: Option<Cause>,
+) -> Option<String> {
+    let since = context.readings.get(&incident.service)?.degraded_since?;
+    (leading == Some(Cause::BadDeployment) && context.now.since_ms(since) < WARM_UP_MS).then(|| {
+        format!(
+            "the new pods of {} may still be warming up",
+            incident.service.name
+        )
+    })
 }
 
 /// Returns a reason to wait if no symptom was seen recently. Ignores OOM kills and crash loops,
@@ -127,7 +152,9 @@ fn reason_to_wait_for_load_to_fall(
     else {
         // The latest metrics already show more load, but the detector needs a few more measurement
         // windows to confirm it.
-        return leading.map(|_| "the load has only just risen and may fall again".to_owned());
+        let has_peaked = |service| has_unconfirmed_load_peak(service, incident, context);
+        return (leading.is_some() || incident.services.iter().any(has_peaked))
+            .then(|| "the load has only just risen and may fall again".to_owned());
     };
     let name = &loaded.service.name;
     if !incident.anomalies.iter().any(|a| has_impact(a.symptom)) {
@@ -156,6 +183,8 @@ fn reason_to_wait_for_load_to_fall(
     let since_ms = context.now.since_ms(loaded.onset);
     let least_ms = if reports_rarely(&loaded.service, context) {
         SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS
+    } else if readings.metrics_interval_ms >= Some(LONG_REPORTING_INTERVAL_MS) {
+        SUSTAINED_LOAD_IN_SPANS_MS
     } else {
         SUSTAINED_TRAFFIC_MIN_MS
     };
@@ -172,6 +201,45 @@ fn reason_to_wait_for_load_to_fall(
             "the load on {name} has been high for only {} s and may fall again",
             since_ms / 1000
         )
+    })
+}
+
+/// Returns true if a recent report of a young incident shows high load. A short peak may end before
+/// enough reports confirm it.
+fn has_unconfirmed_load_peak(
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> bool {
+    let peak_ratio = context.readings.get(service).and_then(|r| {
+        let share_of_peak = r.receding.request_rate.filter(|share| *share > 0.0);
+        let usual = r.request_rate_usual.filter(|usual| *usual > 0.0)?;
+        Some(r.request_rate? / share_of_peak.unwrap_or(1.0) / usual)
+    });
+    reports_rarely(service, context)
+        && context.now.since_ms(incident.onset) < 2 * SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS
+        && peak_ratio.is_some_and(|ratio| ratio >= HIGH_TRAFFIC_RATIO)
+}
+
+/// Returns true if the service's own requests have failed or been slow, severely and without a
+/// break, for longer than new pods need to warm up. Its baseline shows that the old pods did
+/// better.
+fn has_lasting_severe_harm(
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> bool {
+    let since = context.readings.get(service).and_then(|r| r.degraded_since);
+    let mut own = incident.anomalies.iter().filter(|a| &a.service == service);
+    own.any(|a| {
+        let is_severe = match a.symptom {
+            Symptom::ErrorRateHigh => a.value >= a.expected + SEVERE_ERROR_SHARE,
+            Symptom::LatencyHigh => a.value >= a.expected * SEVERE_LATENCY_FACTOR,
+            _ => false,
+        };
+        is_severe
+            && a.alert_level().is_none()
+            && since.is_some_and(|since| a.last_seen.since_ms(since) >= SEVERE_HARM_PATIENCE_MS)
     })
 }
 
@@ -215,6 +283,9 @@ fn reason_to_wait_for_recent_rollout(
             && !symptoms.contains(&Symptom::CrashLoop);
         let age_ms = context.now.since_ms(change.at);
         let grace_ms = match (moving, symptoms.contains(&Symptom::CrashLoop)) {
+            (_, false) if has_lasting_severe_harm(service, incident, context) => {
+                settings.rollout_grace_ms
+            }
             (true, _) => reported_ms(settings.rollout_settles_ms, 1),
             // A container that does not start will not get better with time.
             (false, true) => settings
@@ -294,7 +365,7 @@ pub(crate) fn manual_rollback_reason(
     if repeats_rollback(cause, service, context) {
         return Some("it has already been rolled back".to_owned());
     }
-    if cause != Cause::BadDeployment {
+    if cause != Cause::BadDeployment || has_lasting_severe_harm(service, incident, context) {
         return None;
     }
     let complaint = |symptom| {

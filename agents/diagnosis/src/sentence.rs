@@ -120,6 +120,14 @@ pub fn describe_abstention(
         Abstention::AwaitingOpinion => "models are still reviewing my diagnosis".to_owned(),
         Abstention::TooEarly { why } => why.clone(),
         Abstention::LeftToPerson => "there is no remedy for it in the catalogue".to_owned(),
+        Abstention::Offered { cause, action } => {
+            let cause = cause_clause(*cause, &action.service);
+            let action = action.sentence();
+            return format!(
+                "{subject} {harm}, probably because {cause}; I am not sure, so I propose to \
+                 {action} only with approval."
+            );
+        }
     };
     format!("{subject} {harm}; I change nothing, because {reason}.")
 }
@@ -190,7 +198,7 @@ fn cause_clause(cause: Cause, service: &ServiceId) -> String {
         Cause::OverRequested => format!("{name} requests far more than it uses"),
         Cause::IdleService => format!("{name} gets no requests"),
         Cause::ScaledToZero => {
-            format!("{name} was scaled to zero while it was idle, and gets requests again")
+            format!("{name} was scaled to zero, and other services call it")
         }
         Cause::SuspiciousWorkload => format!("a workload of {name} shows signs of an intrusion"),
     }

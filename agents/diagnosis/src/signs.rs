@@ -4,6 +4,7 @@
 //! Most durations in these modules are minimums: for a service that reports rarely, they are
 //! extended to one or more of its reporting intervals.
 
+mod coverage;
 mod graph;
 mod observation;
 mod resources;
@@ -11,9 +12,11 @@ mod rollouts;
 mod traffic;
 
 pub use observation::Observation;
+pub(crate) use resources::{CPU_THROTTLED_SHARE, CPU_THROTTLED_SHARE_HEAVY};
 pub use rollouts::{
     RECENT_ROLLOUT_AGE_MAX_MS, SUSPICIOUS_ROLLOUT_AGE_MAX_MS, latest_change_before,
 };
+pub(crate) use traffic::HIGH_TRAFFIC_RATIO;
 pub use traffic::{SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS};
 
 use crate::intervals::window_for_reports_ms;
@@ -40,10 +43,9 @@ pub enum DiagnosticSign {
     CallersComplain,
     /// Its callers see slow calls to it.
     CallersSlow,
-    /// The service reports no request metrics.
-    Unmeasured,
-    /// Its requests wait for a connection. Without pool metrics, only unusually low CPU usage shows
-    /// this.
+    /// The service reports its own requests.
+    MeasuresRequests,
+    /// Its requests wait for a connection.
     RequestsWait,
     /// Only pods on one node have exhausted their connection pools.
     OneNodeOnly,
@@ -69,9 +71,12 @@ pub enum DiagnosticSign {
     /// It has had more requests than usual for some time.
     TrafficSustained,
     NoTraffic,
-    /// Picket scaled it to zero, and its replicas have not been changed since.
+    /// It should have no replicas.
     ScaledToZero,
+    /// Its CPU use is near the limit, or the limit throttles its bursts.
     CpuNearLimit,
+    /// Its CPU limit throttles it most of the time.
+    CpuThrottled,
     /// Its CPU use is well below the limit.
     CpuModest,
     /// No other service showed an anomaly before this one.
@@ -129,6 +134,7 @@ pub struct DiagnosticSignEvaluator<'a> {
     context: &'a DiagnosisContext,
     service: &'a ServiceId,
     readings: Option<&'a Readings>,
+    callers: BTreeSet<ServiceId>,
     callees: BTreeSet<ServiceId>,
     related: BTreeSet<ServiceId>,
 }
@@ -148,15 +154,14 @@ impl<'a> DiagnosticSignEvaluator<'a> {
                 .filter(|(caller, _)| caller == service)
                 .map(|(_, callee)| callee.clone()),
         );
-        let related = callers_of(service, incident, context)
-            .into_iter()
-            .chain(callees_of(service, incident, context))
-            .collect();
+        let callers = callers_of(service, incident, context);
+        let related = &callers | &callees_of(service, incident, context);
         Self {
             incident,
             context,
             service,
             readings: context.readings.get(service),
+            callers,
             callees,
             related,
         }
@@ -203,14 +208,23 @@ impl<'a> DiagnosticSignEvaluator<'a> {
         window_for_reports_ms(least_ms, reports, self.service, self.context)
     }
 
+    /// Checks a sign. It counts as absent only if Picket has the data that would show it.
     #[must_use]
     pub fn observe(&self, sign: DiagnosticSign) -> Observation {
+        let seen = self.look_for(sign);
+        match self.missing_data_for(sign) {
+            Some(what) if seen.present == Some(false) => self.observation_without_data(what),
+            _ => seen,
+        }
+    }
+
+    fn look_for(&self, sign: DiagnosticSign) -> Observation {
         match sign {
             DiagnosticSign::Shows(symptom) => self.observe_symptom(symptom),
             DiagnosticSign::Degraded => self.observe_degradation(),
             DiagnosticSign::CallersComplain => self.observe_slow_or_failing_inbound_calls(),
             DiagnosticSign::CallersSlow => self.observe_slow_inbound_calls(),
-            DiagnosticSign::Unmeasured => self.observe_missing_request_metrics(),
+            DiagnosticSign::MeasuresRequests => self.observe_request_metrics(),
             DiagnosticSign::RequestsWait => self.observe_requests_waiting(),
             DiagnosticSign::OneNodeOnly => self.observe_full_pools_on_one_node(),
             DiagnosticSign::CalleeUnhealthy => self.observe_unhealthy_callee(),
@@ -231,6 +245,7 @@ impl<'a> DiagnosticSignEvaluator<'a> {
             DiagnosticSign::NoTraffic => self.observe_no_traffic(),
             DiagnosticSign::ScaledToZero => self.observe_scaled_to_zero(),
             DiagnosticSign::CpuNearLimit => self.observe_cpu_near_limit(),
+            DiagnosticSign::CpuThrottled => self.observe_cpu_throttled(),
             DiagnosticSign::CpuModest => self.observe_low_cpu_use(),
             DiagnosticSign::FirstToShow => self.observe_earliest_onset(),
             DiagnosticSign::SpreadUnrelated => self.observe_unrelated_services_deviating(),

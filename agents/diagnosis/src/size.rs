@@ -3,9 +3,11 @@
 
 use crate::circumstances::unsupported_workload_kind_reason;
 use crate::obstacle::{killed_container, why_remedy_would_fail};
+use crate::signs::{CPU_THROTTLED_SHARE, CPU_THROTTLED_SHARE_HEAVY};
 use picket_core::action::{Action, Remediation};
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
+use picket_core::incident::ChangeKind;
 use picket_core::limits::SCALE_FACTOR_MAX;
 use picket_core::ports::{DiagnosisContext, Readings};
 
@@ -20,8 +22,10 @@ const MEMORY_GROWTH_FACTOR_MIN: f64 = 1.5;
 /// Target CPU use per replica, as a share of its limit.
 const TARGET_CPU_UTILISATION: f64 = 0.6;
 /// One action multiplies the replica count by at most this, so that a wrong measurement cannot more
-/// than double the cost.
+/// than double the cost. Heavy throttling confirms a request rate that calls for more.
 const REPLICA_GROWTH_FACTOR_MAX: u32 = 2;
+/// Minimum factor for the replicas of a throttled service. Its CPU use understates its demand.
+const THROTTLED_GROWTH_FACTOR_MIN: f64 = 1.5;
 /// Minimum factor for expanding a volume.
 const VOLUME_GROWTH_FACTOR_MIN: f64 = 1.5;
 /// An expanded volume should have room for this many seconds of growth at the current rate.
@@ -69,7 +73,11 @@ pub fn remedy_for(
         Cause::MemoryLimitTooLow => higher_memory_limit(readings?, service, object)?,
         Cause::MemoryLeak | Cause::StuckProcess => Remediation::RolloutRestart,
         Cause::BadDeployment | Cause::CrashLoop => rollback_remediation(readings?)?,
-        Cause::LoadSurge => sized(|r, _| scale_up(r))?,
+        Cause::LoadSurge => {
+            let mut changes = context.changes.iter();
+            let has_acted = changes.any(|c| c.service == *service && c.kind == ChangeKind::Picket);
+            scale_up(readings?, has_acted)?
+        }
         Cause::DiskFilling => larger_volume(readings?, object)?,
         Cause::CertificateExpiring => certificate_renewal(readings, object)?,
         Cause::SlowDependency => return None,
@@ -147,30 +155,40 @@ fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
     Some(Remediation::Rollback { to_revision })
 }
 
-fn more_replicas(readings: &Readings) -> Option<Remediation> {
+/// `has_acted` means that Picket may have added replicas already. The usual request rate then no
+/// longer belongs to their number, so CPU decides alone if it is known.
+fn more_replicas(readings: &Readings, has_acted: bool) -> Option<Remediation> {
     let from = readings.replicas_desired.filter(|n| *n > 0)?;
+    let throttled = filter_finite_positive(readings.cpu_throttled).unwrap_or(0.0);
+    let by_throttling = (throttled >= CPU_THROTTLED_SHARE)
+        .then(|| (1.0 / (1.0 - throttled)).max(THROTTLED_GROWTH_FACTOR_MIN));
+    let by_cpu = filter_finite_positive(readings.cpu_utilization)
+        .map(|used| used / TARGET_CPU_UTILISATION)
+        .into_iter()
+        .chain(by_throttling)
+        .reduce(f64::max)
+        .map(|ratio| ratio.min(f64::from(REPLICA_GROWTH_FACTOR_MAX)));
+    let most = if throttled >= CPU_THROTTLED_SHARE_HEAVY {
+        SCALE_FACTOR_MAX
+    } else {
+        REPLICA_GROWTH_FACTOR_MAX
+    };
     let by_rate = filter_finite_positive(readings.request_rate)
         .zip(filter_finite_positive(readings.request_rate_usual))
-        .map(|(now, usual)| now / usual);
-    let by_cpu =
-        filter_finite_positive(readings.cpu_utilization).map(|used| used / TARGET_CPU_UTILISATION);
-    let ratio = by_rate.into_iter().chain(by_cpu).fold(f64::NAN, f64::max);
-    if ratio.is_nan() {
-        return None;
-    }
-    let wanted = (f64::from(from) * ratio - 1e-6)
-        .ceil()
-        .min(f64::from(u32::MAX / REPLICA_GROWTH_FACTOR_MAX)) as u32;
+        .filter(|_| !has_acted || by_cpu.is_none())
+        .map(|(now, usual)| (now / usual).min(f64::from(most)));
+    let ratio = by_rate.into_iter().chain(by_cpu).reduce(f64::max)?;
+    let wanted = (f64::from(from) * ratio - 1e-6).ceil() as u32;
     Some(Remediation::Scale {
-        replicas: wanted.clamp(from + 1, (from * REPLICA_GROWTH_FACTOR_MAX).max(from + 1)),
+        replicas: wanted.max(from.saturating_add(1)),
         from,
     })
 }
 
 /// Scales the service. If an autoscaler controls the replicas, raises its maximum instead, but only
 /// once the maximum is reached; until then the autoscaler can still scale by itself.
-fn scale_up(readings: &Readings) -> Option<Remediation> {
-    let more = more_replicas(readings)?;
+fn scale_up(readings: &Readings, has_acted: bool) -> Option<Remediation> {
+    let more = more_replicas(readings, has_acted)?;
     let (Some(autoscaler), Remediation::Scale { replicas, from }) = (&readings.autoscaler, &more)
     else {
         return Some(more);
@@ -183,14 +201,15 @@ fn scale_up(readings: &Readings) -> Option<Remediation> {
     })
 }
 
-/// Restores the previous number of replicas, limited to what one action may add to a
-/// service without replicas.
+/// Restores the previous number of replicas, or one if that is unknown. More than
+/// `SCALE_FACTOR_MAX` need approval, which Picket asks for only if someone else set zero.
 fn scale_up_from_zero(readings: &Readings) -> Option<Remediation> {
-    let before = readings
+    let by_picket = readings
         .replicas_before_zero
-        .filter(|_| readings.replicas_desired == Some(0))?;
-    Some(Remediation::Scale {
-        replicas: before.clamp(1, SCALE_FACTOR_MAX),
+        .map(|n| n.min(SCALE_FACTOR_MAX));
+    let before = by_picket.or(readings.replicas_last_seen);
+    (readings.replicas_desired == Some(0)).then_some(Remediation::Scale {
+        replicas: before.unwrap_or(1).max(1),
         from: 0,
     })
 }
@@ -503,7 +522,7 @@ mod tests {
                 "{before}"
             );
         }
-        assert_eq!((back(0, None), back(2, Some(3))), (None, None));
+        assert_eq!(back(2, Some(3)), None);
         assert_eq!(
             remediation_for_readings(
                 Cause::CertificateExpiring,

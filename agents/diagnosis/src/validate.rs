@@ -58,6 +58,28 @@ pub fn validate_hypothesis(
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Result<Vec<DocumentId>, HypothesisRejection> {
+    validate(
+        hypothesis,
+        action,
+        evidence,
+        passages,
+        incident,
+        context,
+        usize::MAX,
+    )
+}
+
+/// Like [`validate_hypothesis`], but requires only the first `groups` groups of the cause's
+/// required evidence.
+pub(crate) fn validate(
+    hypothesis: &Hypothesis,
+    action: Option<&Action>,
+    evidence: &[Evidence],
+    passages: &[Passage],
+    incident: &Incident,
+    context: &DiagnosisContext,
+    groups: usize,
+) -> Result<Vec<DocumentId>, HypothesisRejection> {
     let cause = hypothesis.cause.ok_or(HypothesisRejection::NoCause)?;
     check_citations(hypothesis, evidence)?;
     let contradicted = |why: String| Err(HypothesisRejection::Contradicted(why));
@@ -71,7 +93,7 @@ pub fn validate_hypothesis(
     if !is_part_of_incident(service, incident) {
         return contradicted(format!("{service} is not part of the incident"));
     }
-    check_required_evidence(cause, service, incident, context)?;
+    check_required_evidence(cause, groups, service, incident, context)?;
     if !cause_profile(cause).standalone {
         check_call_path(cause, service, incident, context)?;
         check_onset_order(service, incident, context)?;
@@ -130,12 +152,13 @@ fn is_part_of_incident(service: &ServiceId, incident: &Incident) -> bool {
 
 fn check_required_evidence(
     cause: Cause,
+    groups: usize,
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Result<(), HypothesisRejection> {
     let observer = DiagnosticSignEvaluator::new(service, incident, context);
-    for group in cause_profile(cause).key {
+    for group in cause_profile(cause).key.iter().take(groups) {
         let seen: Vec<_> = group.iter().map(|sign| observer.observe(*sign)).collect();
         if !seen.iter().any(|s| s.present == Some(true)) {
             let missing: Vec<_> = seen.into_iter().map(|s| s.text).collect();

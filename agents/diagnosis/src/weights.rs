@@ -42,6 +42,9 @@ pub const UNEXPLAINED_PENALTY_CAP: f64 = -4.0;
 pub const SOFTMAX_TEMPERATURE: f64 = 1.2;
 /// Upper bound for the confidence of a diagnosis, because telemetry never proves a cause.
 pub const CONFIDENCE_MAX: f64 = 0.99;
+/// Replaces [`CONFIDENCE_MAX`] while required evidence is missing. The cause then leads only
+/// because the others do not fit, and so may a cause outside the catalogue.
+pub const UNCONFIRMED_CONFIDENCE_MAX: f64 = 0.75;
 
 /// The log-odds that one condition of a service, such as a recent rollout, adds to a cause's score
 /// when it holds and when it does not.
@@ -88,10 +91,10 @@ pub struct CauseProfile {
 }
 
 use DiagnosticSign::{
-    CalleeUnhealthy, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, Degraded, FirstToShow,
-    KnownPeer, MemoryForecast, MemoryRampLong, MemoryRampShort, NoTraffic, OneNodeOnly,
-    OwnResourceProblem, RequestsWait, RolloutJustBefore, RolloutRecent, ScaledToZero,
-    SeriousFinding, Shows, SpreadUnrelated, TrafficAbove, TrafficSustained, Unmeasured,
+    CalleeUnhealthy, CallersComplain, CallersSlow, CpuModest, CpuNearLimit, CpuThrottled, Degraded,
+    FirstToShow, KnownPeer, MeasuresRequests, MemoryForecast, MemoryRampLong, MemoryRampShort,
+    NoTraffic, OneNodeOnly, OwnResourceProblem, RequestsWait, RolloutJustBefore, RolloutRecent,
+    ScaledToZero, SeriousFinding, Shows, SpreadUnrelated, TrafficAbove, TrafficSustained,
     WorkingSetAtLimit,
 };
 use Symptom as S;
@@ -114,6 +117,16 @@ pub const fn cause_profile(cause: Cause) -> &'static CauseProfile {
         Cause::ScaledToZero => &SCALED_TO_ZERO,
         Cause::SuspiciousWorkload => &SUSPICIOUS_WORKLOAD,
     }
+}
+
+/// Returns true if the cause's remedy, a restart or more replicas, does little harm when the
+/// diagnosis is wrong.
+#[must_use]
+pub const fn has_cheap_remedy(cause: Cause) -> bool {
+    matches!(
+        cause,
+        Cause::StuckProcess | Cause::MemoryLeak | Cause::LoadSurge
+    )
 }
 
 const MEMORY_LIMIT_TOO_LOW: CauseProfile = CauseProfile {
@@ -180,6 +193,8 @@ const BAD_DEPLOYMENT: CauseProfile = CauseProfile {
         symptom_weights(S::ErrorRateHigh, MODERATE_WEIGHT, -WEAK_WEIGHT),
         symptom_weights(S::LatencyHigh, WEAK_WEIGHT, ZERO_WEIGHT),
         sign_weights(CallersComplain, WEAK_WEIGHT, ZERO_WEIGHT),
+        // The release lowered the CPU limit, or needs more CPU.
+        sign_weights(CpuThrottled, MODERATE_WEIGHT, ZERO_WEIGHT),
         // Pods of a bad deployment run; if they do not start, it is a crash loop.
         symptom_weights(S::CrashLoop, -DECISIVE_WEIGHT, WEAK_WEIGHT),
         symptom_weights(S::OomKilled, -MODERATE_WEIGHT, ZERO_WEIGHT),
@@ -281,14 +296,22 @@ const STUCK_PROCESS: CauseProfile = CauseProfile {
 const SLOW_DEPENDENCY: CauseProfile = CauseProfile {
     prior: CONFUSABLE_PRIOR_LOG_ODDS,
     rows: &[
-        sign_weights(CallersSlow, STRONG_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(
+            CallersSlow,
+            STRONG_WEIGHT + MODERATE_WEIGHT + WEAK_WEIGHT,
+            -DECISIVE_WEIGHT,
+        ),
         // This cause applies only to services without request metrics. If a service's metrics
         // showed it to be fast, the network would be at fault. If they showed it to be slow, the
         // reason for that would still be unknown.
-        sign_weights(Unmeasured, MODERATE_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(
+            MeasuresRequests,
+            -DECISIVE_WEIGHT - STRONG_WEIGHT,
+            ZERO_WEIGHT,
+        ),
         // A problem of the service itself is a better explanation.
         sign_weights(OwnResourceProblem, -STRONG_WEIGHT, MODERATE_WEIGHT),
-        sign_weights(CalleeUnhealthy, -STRONG_WEIGHT, WEAK_WEIGHT),
+        sign_weights(CalleeUnhealthy, -STRONG_WEIGHT, ZERO_WEIGHT),
         sign_weights(TrafficAbove, -MODERATE_WEIGHT, WEAK_WEIGHT),
         sign_weights(RolloutRecent, -STRONG_WEIGHT, WEAK_WEIGHT),
         // Picket does not blame external services.
@@ -296,7 +319,7 @@ const SLOW_DEPENDENCY: CauseProfile = CauseProfile {
         sign_weights(SpreadUnrelated, -DECISIVE_WEIGHT, WEAK_WEIGHT),
         sign_weights(FirstToShow, WEAK_WEIGHT, -WEAK_WEIGHT),
     ],
-    key: &[&[CallersSlow]],
+    key: &[&[CallersSlow], &[KnownPeer]],
     explains: &[],
     standalone: false,
 };
@@ -361,9 +384,7 @@ const IDLE_SERVICE: CauseProfile = CauseProfile {
 const SCALED_TO_ZERO: CauseProfile = CauseProfile {
     prior: PRIOR_LOG_ODDS,
     rows: &[
-        // Applies only if Picket scaled the service to zero. Picket never undoes an operator's
-        // scaling.
-        sign_weights(ScaledToZero, STRONG_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(ScaledToZero, DECISIVE_WEIGHT, -DECISIVE_WEIGHT),
         // A service that nothing calls should stay at zero replicas.
         sign_weights(CallersComplain, STRONG_WEIGHT, -DECISIVE_WEIGHT),
     ],

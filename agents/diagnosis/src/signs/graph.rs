@@ -170,7 +170,7 @@ impl<'a> DiagnosticSignEvaluator<'a> {
         })
     }
 
-    fn first_onset(&self) -> Option<Timestamp> {
+    pub(super) fn first_onset(&self) -> Option<Timestamp> {
         self.incident
             .anomalies
             .iter()

@@ -18,6 +18,10 @@ const FORECAST_MEMORY_RISE_MIN_REPORTS: i64 = 6;
 /// `LOW_CPU_SHARE_OF_LIMIT`.
 const HIGH_CPU_SHARE_OF_LIMIT: f64 = 0.8;
 const LOW_CPU_SHARE_OF_LIMIT: f64 = 0.6;
+/// A CPU limit that throttles this share of the periods slows requests down, however low the
+/// average use is. At `CPU_THROTTLED_SHARE_HEAVY`, no burst of an idle program explains it.
+pub(crate) const CPU_THROTTLED_SHARE: f64 = 0.1;
+pub(crate) const CPU_THROTTLED_SHARE_HEAVY: f64 = 0.5;
 /// The working set counts as at the memory limit at or above this share of it.
 const FULL_MEMORY_SHARE_OF_LIMIT: f64 = 0.9;
 
@@ -74,6 +78,12 @@ impl DiagnosticSignEvaluator<'_> {
         let name = &self.service.name;
         let long_ms =
             self.memory_rise_threshold_ms(LEAK_MEMORY_RISE_MIN_MS, LEAK_MEMORY_RISE_MIN_REPORTS);
+        if self
+            .readings
+            .is_none_or(|r| r.memory_working_set_max_bytes.is_none())
+        {
+            return self.observation_without_data("the memory");
+        }
         let short = self
             .earliest_anomaly_with_symptom(Symptom::OomKilled)
             .is_some()
@@ -103,13 +113,19 @@ impl DiagnosticSignEvaluator<'_> {
         let Some((used, limit)) = both else {
             return self.observation_without_data("working set and limit");
         };
+        let is_full = used >= FULL_MEMORY_SHARE_OF_LIMIT * limit;
+        // The API knows that the limit was reached, so the samples have missed the peak.
+        let pods = self.readings.and_then(|r| r.pods);
+        if !is_full && pods.is_some_and(|pods| pods.current.oom_killed_at.is_some()) {
+            return self.observation_without_data("the peak of the working set");
+        }
         let figures = format!(
             "{:.0} of {:.0} MiB",
             used / 1_048_576.0,
             limit / 1_048_576.0
         );
         self.observation_from_condition(
-            used >= FULL_MEMORY_SHARE_OF_LIMIT * limit,
+            is_full,
             EvidenceSource::Facts,
             None,
             format!("the working set of {name} reaches its limit: {figures}"),
@@ -119,8 +135,11 @@ impl DiagnosticSignEvaluator<'_> {
 
     pub(super) fn observe_cpu_near_limit(&self) -> Observation {
         let name = &self.service.name;
+        if let Some(share) = self.cpu_throttled().filter(|s| *s >= CPU_THROTTLED_SHARE) {
+            return self.throttling_observation(true, share);
+        }
         let figures = self.cpu_utilization().map_or_else(
-            || "no current reading".to_owned(),
+            || "above its baseline".to_owned(),
             |u| format!("{:.0} % of its limit", u * 100.0),
         );
         let near = self.cpu_utilization().map_or_else(
@@ -146,11 +165,27 @@ impl DiagnosticSignEvaluator<'_> {
         .with_measured_values(&figures)
     }
 
+    pub(super) fn observe_cpu_throttled(&self) -> Observation {
+        self.cpu_throttled().map_or_else(
+            || self.observation_without_data("CPU throttling"),
+            |share| self.throttling_observation(share >= CPU_THROTTLED_SHARE_HEAVY, share),
+        )
+    }
+
+    fn throttling_observation(&self, is_present: bool, share: f64) -> Observation {
+        let (name, percent) = (&self.service.name, share * 100.0);
+        let text = format!("the CPU limit throttles {name} {percent:.0} % of the time");
+        self.build_observation(is_present, text, EvidenceSource::Facts, None)
+    }
+
     pub(super) fn observe_low_cpu_use(&self) -> Observation {
         let name = &self.service.name;
         let high = self
             .earliest_anomaly_with_symptom(Symptom::CpuHigh)
-            .is_some();
+            .is_some()
+            || self
+                .cpu_throttled()
+                .is_some_and(|share| share >= CPU_THROTTLED_SHARE_HEAVY);
         let modest = match self.cpu_utilization() {
             Some(used) => Some(used < LOW_CPU_SHARE_OF_LIMIT && !high),
             None if high => Some(false),
@@ -174,16 +209,8 @@ impl DiagnosticSignEvaluator<'_> {
         let name = &self.service.name;
         if let Some(pool) = self.earliest_anomaly_with_symptom(Symptom::ConnectionsSaturated) {
             self.observation_from_anomaly(pool, format!("requests to {name} wait for a connection"))
-        } else if self.readings.is_some_and(|r| r.pools_full.is_some()) {
-            self.absent_observation(format!("{name} has connections left"))
-        } else if self.cpu_utilization().is_some()
-            && self
-                .earliest_anomaly_with_symptom(Symptom::CpuLow)
-                .is_none()
-        {
-            self.absent_observation(format!("CPU of {name} is as busy as usual"))
         } else {
-            self.observation_without_data("a connection pool")
+            self.absent_observation(format!("{name} has connections left"))
         }
     }
 
@@ -219,6 +246,10 @@ impl DiagnosticSignEvaluator<'_> {
 
     fn memory_rise_threshold_ms(&self, least_ms: i64, reports: i64) -> i64 {
         window_for_container_samples_ms(least_ms, reports, self.service, self.context)
+    }
+
+    fn cpu_throttled(&self) -> Option<f64> {
+        self.readings?.cpu_throttled.filter(|v| v.is_finite())
     }
 
     fn cpu_utilization(&self) -> Option<f64> {

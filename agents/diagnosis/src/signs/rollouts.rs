@@ -15,7 +15,8 @@ pub const SUSPICIOUS_ROLLOUT_AGE_MAX_MS: i64 = 120_000;
 /// A rollout at most this long before the first symptom is still a possible cause.
 pub const RECENT_ROLLOUT_AGE_MAX_MS: i64 = 600_000;
 /// A revision created within this time after one of Picket's actions is attributed to that action.
-const OWN_ACTION_TO_REVISION_MAX_MS: i64 = 60_000;
+/// Telemetry may show it only once its first pod has started.
+const OWN_ACTION_TO_REVISION_MAX_MS: i64 = 120_000;
 /// Maximum length of a change's summary. It quotes versions from telemetry, which can be long, and
 /// the coordinator limits the length of the diagnosis sentence.
 const SUMMARY_CHARS_MAX: usize = 120;

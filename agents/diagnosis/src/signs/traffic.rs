@@ -5,24 +5,24 @@ use picket_core::anomaly::Symptom;
 use picket_core::evidence::EvidenceSource;
 
 /// Traffic that has been high for this long counts as sustained, not as a brief spike.
-pub const SUSTAINED_TRAFFIC_MIN_MS: i64 = 35_000;
-pub const SUSTAINED_TRAFFIC_MIN_REPORTS: i64 = 8;
+pub const SUSTAINED_TRAFFIC_MIN_MS: i64 = 40_000;
+pub const SUSTAINED_TRAFFIC_MIN_REPORTS: i64 = 3;
 /// At this multiple of the usual traffic it counts as high; a surge is over below
 /// `SURGE_OVER_TRAFFIC_RATIO`.
-const HIGH_TRAFFIC_RATIO: f64 = 1.5;
+pub(crate) const HIGH_TRAFFIC_RATIO: f64 = 1.5;
 const SURGE_OVER_TRAFFIC_RATIO: f64 = 1.2;
 /// With fewer requests per second, a service counts as unused.
 const IDLE_REQUESTS_PER_SECOND: f64 = 0.01;
 
 impl DiagnosticSignEvaluator<'_> {
-    pub(super) fn observe_missing_request_metrics(&self) -> Observation {
+    pub(super) fn observe_request_metrics(&self) -> Observation {
         let name = &self.service.name;
         self.observation_from_condition(
-            self.readings.is_none_or(|r| r.request_rate.is_none()),
+            self.readings.is_some_and(|r| r.request_rate.is_some()),
             EvidenceSource::Graph,
             None,
-            format!("{name} does not measure its own requests"),
             format!("{name} measures its own requests"),
+            format!("{name} does not count its own requests"),
         )
     }
 
@@ -74,23 +74,22 @@ impl DiagnosticSignEvaluator<'_> {
 
     pub(super) fn observe_scaled_to_zero(&self) -> Observation {
         let name = &self.service.name;
-        let before = self
-            .readings
-            .filter(|r| r.replicas_desired == Some(0))
-            .and_then(|r| r.replicas_before_zero);
+        let by_picket = self.readings.and_then(|r| r.replicas_before_zero);
         self.observation_from_condition(
-            before.is_some(),
+            self.readings.is_some_and(|r| r.replicas_desired == Some(0)),
             EvidenceSource::Facts,
             None,
-            format!(
-                "{name} has no replicas since picket scaled it from {} to zero",
-                before.unwrap_or_default()
+            by_picket.map_or_else(
+                || format!("{name} has no replicas, and Picket did not take them"),
+                |before| {
+                    format!("{name} has no replicas since picket scaled it from {before} to zero")
+                },
             ),
-            format!("picket has not scaled {name} to zero"),
+            format!("{name} is not scaled to zero"),
         )
     }
 
-    fn traffic_ratio(&self) -> Option<f64> {
+    pub(super) fn traffic_ratio(&self) -> Option<f64> {
         let readings = self.readings?;
         let (now, usual) = (readings.request_rate?, readings.request_rate_usual?);
         (usual > IDLE_REQUESTS_PER_SECOND && now.is_finite()).then(|| now / usual)

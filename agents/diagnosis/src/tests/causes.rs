@@ -352,22 +352,8 @@ fn scales_up_from_zero_when_called_again() {
             from: 0
         })
     );
-    for (desired, before, why) in [
-        (0, None, "a person did it"),
-        (2, Some(3), "it is back already"),
-    ] {
-        let diagnosis = asleep(desired, before).diagnose();
-        assert!(
-            !matches!(
-                &diagnosis.verdict,
-                Verdict::Cause {
-                    cause: Cause::ScaledToZero,
-                    ..
-                }
-            ),
-            "{why}: {diagnosis:?}"
-        );
-    }
+    let back_already = asleep(2, Some(3)).diagnose();
+    assert_eq!(back_already.verdict.remedy(), None);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod circumstances;
 mod injection;
 mod knowledge;
 mod models;
+mod real_pods;
 mod structure;
 mod team;
 
@@ -204,6 +205,9 @@ impl IncidentScene {
             diagnosis.evidence.len(),
             "evidence ids must be unique"
         );
+        let texts: std::collections::BTreeSet<_> =
+            diagnosis.evidence.iter().map(|e| &e.text).collect();
+        assert_eq!(texts.len(), ids.len(), "{:#?}", diagnosis.evidence);
         diagnosis
     }
 

@@ -50,9 +50,9 @@ fn waits_minutes_for_load_peak_despite_frequent_reports() {
             })
     };
     for every_ms in [10_000, 30_000, 60_000] {
-        let early = surge(360, every_ms).expect_abstention();
+        let early = surge(250, every_ms).expect_abstention();
         assert!(matches!(early, Abstention::SelfHealing { .. }), "{early:?}");
-        let late = surge(560, every_ms).diagnose().verdict;
+        let late = surge(270, every_ms).diagnose().verdict;
         assert!(matches!(late, Verdict::Cause { .. }), "{late:?}");
     }
 }
@@ -217,10 +217,10 @@ fn long_reporting_interval_extends_rollout_grace_period() {
         })
     };
     assert!(
-        matches!(load(500).expect_abstention(), Abstention::SelfHealing { why } if why.contains("may fall again"))
+        matches!(load(250).expect_abstention(), Abstention::SelfHealing { why } if why.contains("may fall again"))
     );
     assert!(matches!(
-        load(560).diagnose().verdict,
+        load(270).diagnose().verdict,
         Verdict::Cause {
             cause: Cause::LoadSurge,
             ..
