@@ -1,9 +1,12 @@
-//! Pages people about workload problems that the observer finds through the Kubernetes API.
+//! Takes pages from the bus to the channels: those of the observer, and those of the agents.
 
 use picket_chatops::bridge::problems::{ProblemsView, WorkloadProblem};
-use picket_core::ids::ClusterName;
+use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, Notifier, PortResult};
+use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,26 +54,84 @@ async fn send_unsent_pages<B: Bus, N: Notifier>(
 pub fn watch_pages<B: Bus + 'static>(bus: B) -> ProblemsView {
     let (sender, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
-        let (mut revision, mut pages) = (0, BTreeMap::new());
+        let mut pages = PublishedPages::default();
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         while !sender.is_closed() {
             ticks.tick().await;
             // Errors are ignored here, because the dashboard reports a bus that does not answer.
-            for update in bus
-                .latest(ProblemPage::TOPIC_PREFIX, revision)
-                .await
-                .unwrap_or_default()
-            {
-                revision = revision.max(update.revision);
-                if let Ok(page) = serde_json::from_slice::<ProblemPage>(&update.value) {
-                    pages.insert(update.topic, page_to_problem(page));
-                }
+            if pages.refresh(&bus).await.is_ok() {
+                sender.send_replace(pages.problems());
             }
-            sender.send_replace(pages.values().cloned().collect());
         }
     });
     Arc::new(move || receiver.borrow().clone())
+}
+
+/// The newest pages about each workload.
+#[derive(Default)]
+struct PublishedPages {
+    of_observers: BTreeMap<ServiceId, ProblemPage>,
+    /// The open pages of agents. Each ends with its incident, also if its agent has restarted.
+    of_agents: BTreeMap<IncidentId, ProblemPage>,
+    ended: BTreeMap<ServiceId, ProblemPage>,
+    /// The last revisions read of observers' pages, agents' pages and incidents.
+    revisions: [u64; 3],
+}
+
+impl PublishedPages {
+    async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
+        let [observers, agents, incidents] = self.revisions;
+        // Pages are read before incidents, so that the end of a known page is never missed.
+        let values = [
+            bus.latest(ProblemPage::TOPIC_PREFIX, observers).await?,
+            bus.latest(IncidentRecord::PAGE_TOPIC_PREFIX, agents)
+                .await?,
+            bus.latest(IncidentRecord::TOPIC_PREFIX, incidents).await?,
+        ];
+        for (revision, values) in self.revisions.iter_mut().zip(&values) {
+            *revision = values.iter().map(|v| v.revision).fold(*revision, u64::max);
+        }
+        let pages = |source: usize| {
+            let values = values[source].iter();
+            values.filter_map(|value| serde_json::from_slice::<ProblemPage>(&value.value).ok())
+        };
+        self.of_observers
+            .extend(pages(0).map(|page| (page.workload.clone(), page)));
+        self.of_agents
+            .extend(pages(1).map(|page| (page.incident.clone(), page)));
+        for value in &values[2] {
+            if let Ok(IncidentRecord { incident, .. }) = serde_json::from_slice(&value.value)
+                && incident.status == IncidentStatus::Resolved
+            {
+                self.end(&incident.id, incident.updated_at);
+            }
+        }
+        Ok(())
+    }
+
+    fn end(&mut self, incident: &IncidentId, at: Timestamp) {
+        if let Some(mut page) = self.of_agents.remove(incident) {
+            page.over_at = Some(at);
+            self.ended.insert(page.workload.clone(), page);
+        }
+    }
+
+    /// Returns one problem for each workload. It lasts while any page about the workload is open.
+    fn problems(&self) -> Vec<WorkloadProblem> {
+        // The observer repeats an agent's page for each broken workload of the incident.
+        let is_new = |page: &&ProblemPage| {
+            page.over_at.is_some() || !self.of_agents.contains_key(&page.incident)
+        };
+        let observers = self.of_observers.values().filter(is_new);
+        let all = self
+            .ended
+            .values()
+            .chain(observers)
+            .chain(self.of_agents.values());
+        let newest: BTreeMap<_, _> = all.map(|page| (&page.workload, page)).collect();
+        newest.into_values().cloned().map(page_to_problem).collect()
+    }
 }
 
 fn page_to_problem(page: ProblemPage) -> WorkloadProblem {
@@ -99,10 +160,8 @@ fn page_to_problem(page: ProblemPage) -> WorkloadProblem {
 mod tests {
     use super::*;
     use picket_adapters::in_memory::InMemoryBus;
-    use picket_core::ids::ServiceId;
     use picket_core::ports::PortError;
     use picket_core::severity::Severity;
-    use picket_core::time::Timestamp;
     use std::sync::Mutex;
 
     /// A pager that is down until `is_up` is set.
@@ -124,6 +183,39 @@ mod tests {
                 .unwrap()
                 .push((key.to_owned(), text.to_owned()));
             Ok(())
+        }
+    }
+
+    #[tokio::test]
+    async fn page_of_an_agent_is_one_problem_until_its_incident_ends() {
+        let (bus, mut pages) = (InMemoryBus::default(), PublishedPages::default());
+        let page = ProblemPage {
+            workload: ServiceId::new("east", "shop", "cart"),
+            incident: "inc-1".into(),
+            severity: Severity::Three,
+            summary: "cart slowed".into(),
+            next_step: "look".into(),
+            since: Timestamp(1),
+            over_at: None,
+            sent_by_agent: true,
+        };
+        let topic = format!("{}inc-1", IncidentRecord::PAGE_TOPIC_PREFIX);
+        bus.put(&topic, serde_json::to_vec(&page).unwrap())
+            .await
+            .unwrap();
+        for (status, is_over) in [("open", false), ("resolved", true)] {
+            let record = serde_json::json!({"incident": {
+                "id": "inc-1", "agent": "sre", "fingerprint": "f", "service": page.workload,
+                "services": [], "severity": 3, "opened_at": 1, "onset": 1, "updated_at": 2,
+                "status": status, "anomalies": [], "subgraph": [],
+            }});
+            let topic = IncidentRecord::topic(&page.incident);
+            bus.put(&topic, record.to_string().into_bytes())
+                .await
+                .unwrap();
+            pages.refresh(&bus).await.unwrap();
+            let problems: Vec<_> = pages.problems().iter().map(|p| p.is_over).collect();
+            assert_eq!(problems, [is_over]);
         }
     }
 

@@ -1,32 +1,33 @@
 //! Diagnoses incidents, proposes actions, and follows them in the ledger.
 
-use crate::case::{NextStep, is_incident_open};
+mod ledger;
+mod paging;
+
+use crate::case::NextStep;
 use crate::cluster::ClusterView;
 use crate::denials::DenialHistory;
-use crate::experience::{PostMortemStore, build_post_mortem};
+use crate::experience::PostMortemStore;
 use crate::ledger_symptoms::retain_symptoms_known_to_old_nodes;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
-use picket_core::action::{Action, Remediation};
+use picket_core::action::{Action, RemediationKind};
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
-use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::{ClusterName, IncidentId};
-use picket_core::incident::{ChangeEvent, ChangeKind, Incident};
+use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::pages::has_open_page;
 use picket_core::ports::{
-    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortError, PortResult,
-    SafetyPolicyEngine,
+    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::proposal::Proposal;
 use picket_core::revisions::proposal_severity;
+use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_detection::IncidentEvent;
 use std::collections::BTreeMap;
 
-/// How long the agent remembers Picket's own actions.
-const OWN_ACTION_RETENTION_MS: i64 = 15 * 60_000;
+/// Each denied proposal is a ledger entry, and a cooldown lasts minutes.
+const COOLDOWN_RETRY_DELAY_MS: i64 = 60_000;
 
 /// The inputs that all agents of a process share in one step.
 #[derive(Copy, Clone)]
@@ -46,6 +47,20 @@ impl StepInputs<'_> {
             self.now.since_ms(view.metrics_complete_until(self.now))
         });
         self.status.now.plus_ms(-age_ms)
+    }
+
+    /// Returns true if the fault that a further step would repair shows in the current pods. An
+    /// incident also contains symptoms from before the last step.
+    fn shows_fault_for(self, action: &Action) -> bool {
+        let service = &action.service;
+        self.clusters.get(&service.cluster).is_some_and(|view| {
+            if action.kind() == RemediationKind::SetMemoryLimit {
+                let pods = view.readings(service).and_then(|known| known.pods);
+                pods.is_some_and(|pods| pods.current.oom_killed_at.is_some())
+            } else {
+                view.degraded_since(service).is_some()
+            }
+        })
     }
 
     /// Returns the evidence time for refreshing an approved proposal. It advances only while
@@ -128,11 +143,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             }
             IncidentEvent::Resolved(incident) => {
                 if let Some(case) = self.cases.get_mut(&id) {
-                    case.incident = incident;
+                    case.resolve(incident);
                 }
             }
         }
-        self.publish_case(&id).await
+        self.publish_case(&id).await?;
+        if let Some(case) = self.cases.get(&id).filter(|case| !case.is_open())
+            && let Some(entry) = case.queued_entry()
+        {
+            self.withdraw(entry, &case.incident.service, now).await?;
+        }
+        Ok(())
     }
 
     /// Processes the changed ledger entries, then diagnoses the incidents that are due.
@@ -219,49 +240,34 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         };
         case.next_at = now.plus_ms(self.settings.again_ms);
         // Each new diagnosis may find another cause and therefore another remedy.
-        let step = denied.map_or_else(|| case.next_step(&diagnosis), NextStep::Abstain);
-        // Stale evidence does not replace an earlier diagnosis, which stays valid until the agent
-        // sees something new.
-        let is_stale = matches!(
-            diagnosis.verdict,
-            Verdict::Abstained {
-                why: Abstention::Stale
+        let step = match denied.map_or_else(|| case.next_step(&diagnosis), NextStep::Abstain) {
+            NextStep::Propose(action)
+                if case.has_taken(action.kind()) && !round.shows_fault_for(&action) =>
+            {
+                NextStep::Abstain("the fault has not shown since the last action".to_owned())
             }
-        );
-        if !is_stale || case.diagnosis.is_none() {
-            case.diagnosis = Some(diagnosis);
-        }
-        match step {
-            NextStep::Abstain(why) => case.decision = Some(format!("abstained: {why}")),
-            NextStep::Exhausted(why) => {
-                case.decision = Some(why);
-                case.give_up();
-            }
-            NextStep::Propose(action) => match self.reason_to_wait(id, &action, round) {
+            step => step,
+        };
+        case.record_diagnosis(diagnosis, &step, now);
+        if let NextStep::Propose(action) = step {
+            match self.reason_to_wait(id, &action, round) {
                 Some(why) => {
                     if let Some(case) = self.cases.get_mut(id) {
                         case.decision = Some(why);
                     }
                 }
                 None => self.propose(id, action, round).await?,
-            },
+            }
         }
-        self.publish_and_page(id, now).await
+        self.publish_and_page(id, round).await
     }
 
     /// Returns the reason if an operator has denied the remedy.
     fn denial_reason(&self, incident: &Incident, diagnosis: &Diagnosis) -> Option<String> {
-        let Verdict::Cause {
-            cause,
-            action: Some(action),
-            ..
-        } = &diagnosis.verdict
-        else {
-            return None;
-        };
+        let (cause, action) = diagnosis.verdict.remedy()?;
         let denied = self
             .denials
-            .is_denied_for(incident, *cause, action, |other| {
+            .is_denied_for(incident, cause, action, |other| {
                 self.cases.contains_key(other)
             });
         denied.then(|| format!("an operator denied this remedy: {}", action.sentence()))
@@ -304,32 +310,36 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let Some(case) = self.cases.get(id) else {
             return Ok(());
         };
-        let Some(Diagnosis {
-            verdict: Verdict::Cause { cause, .. },
-            confidence,
-            sentence,
-            ..
-        }) = &case.diagnosis
-        else {
+        let Some(diagnosis) = &case.diagnosis else {
+            return Ok(());
+        };
+        let Some((cause, _)) = diagnosis.verdict.remedy() else {
             return Ok(());
         };
         let view = round.clusters.get(&action.service.cluster);
         let readings = view.and_then(|v| v.readings(&action.service));
         let saving = readings.and_then(|r| (self.profile.monthly_saving_usd)(&action, r));
+        let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
+            || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
+        let mut severity = proposal_severity(case.proposal_severity(cause), &action, readings);
+        if is_offer {
+            // The coordinator requires approval for severity 2 in every phase (I7).
+            severity = severity.more_severe(Severity::Two);
+        }
         let proposal = Proposal {
             id: format!("{id}-{}-{}", self.nonce, case.proposals + 1).into(),
             agent: self.profile.kind,
             incident: id.clone(),
-            cause: *cause,
-            severity: proposal_severity(case.proposal_severity(*cause), &action, readings),
-            confidence: *confidence,
+            cause,
+            severity,
+            confidence: diagnosis.confidence,
             services_degraded: case.degraded_service_count(),
             evidence_echo: round.evidence_time(&action),
             symptoms: retain_symptoms_known_to_old_nodes(case.incident.symptoms()),
             action,
             replay: self.settings.replay,
             monthly_saving_usd: saving,
-            sentence: sentence.clone(),
+            sentence: diagnosis.sentence.clone(),
         };
         let early = view
             .and_then(ClusterView::facts)
@@ -355,6 +365,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         match answer {
             Answer::Decided { entry, decision } => {
                 case.proposals += 1;
+                case.is_offer = is_offer;
                 // A denied proposal does not count as an attempt.
                 case.attempts += u32::from(!matches!(decision, Decision::Denied { .. }));
                 case.entry = Some(entry);
@@ -410,160 +421,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     | L::DeniedBefore
             )
         });
+        let mut delay_ms = 2 * self.settings.again_ms;
         if violations.iter().any(|v| v.rule == LimitRule::Cooldown) {
             case.mark_cooldown();
+            delay_ms = delay_ms.max(COOLDOWN_RETRY_DELAY_MS);
         }
         if passing && case.attempts < self.settings.attempts_max {
-            case.next_at = now.plus_ms(2 * self.settings.again_ms);
+            case.wait_for_limit(now.plus_ms(delay_ms));
         } else {
             case.give_up();
         }
         Ok(())
-    }
-
-    /// Publishes the state of an incident, and pages the on-call engineer if necessary.
-    async fn publish_and_page(&mut self, id: &IncidentId, now: Timestamp) -> PortResult<()> {
-        let may_page = !self.settings.replay && !self.profile.patient;
-        let page_after_ms = self.settings.page_after_ms;
-        let Some(case) = self.cases.get_mut(id) else {
-            return Ok(());
-        };
-        let needs_person = may_page && case.needs_operator(now, page_after_ms);
-        if needs_person {
-            case.needs_person_since.get_or_insert(now);
-        }
-        // Publish first, so that the dashboard shows the case even if the pager is unavailable.
-        self.publish_case(id).await?;
-        let Some(case) = self
-            .cases
-            .get(id)
-            .filter(|case| needs_person && !case.paged)
-        else {
-            return Ok(());
-        };
-        let text = case.page_text();
-        let (service, services) = (
-            case.incident.service.clone(),
-            case.incident.services.clone(),
-        );
-        if !has_open_page(&self.ports.bus, &service.cluster, &services).await? {
-            // Receivers treat pages with the same key as one page.
-            self.ports
-                .notifier
-                .notify(&format!("{id}|{service}"), &text)
-                .await?;
-        }
-        if let Some(case) = self.cases.get_mut(id) {
-            case.paged = true;
-        }
-        Ok(())
-    }
-
-    async fn follow_ledger(
-        &mut self,
-        entries: &[LedgerEntry],
-        round: StepInputs<'_>,
-    ) -> PortResult<()> {
-        let now = round.now;
-        for entry in entries.iter().filter(|e| e.state == EntryState::Claimed) {
-            let action = entry.work.action();
-            let kind = match action.remediation {
-                Remediation::Rollback { .. } => ChangeKind::PicketRollback,
-                _ => ChangeKind::Picket,
-            };
-            self.acts.push(ChangeEvent {
-                service: action.service.clone(),
-                kind,
-                at: now,
-                what: action.sentence(),
-            });
-        }
-        self.acts
-            .retain(|act| now.since_ms(act.at) < OWN_ACTION_RETENTION_MS);
-        entries.iter().for_each(|entry| self.denials.record(entry));
-        let kind = self.profile.kind;
-        for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
-            self.handle_ledger_entry_change(entry, round).await?;
-        }
-        Ok(())
-    }
-
-    async fn handle_ledger_entry_change(
-        &mut self,
-        entry: &LedgerEntry,
-        round: StepInputs<'_>,
-    ) -> PortResult<()> {
-        let now = round.now;
-        let id = entry.proposal.incident.clone();
-        if entry.state == EntryState::Approved {
-            return self.refresh_or_withdraw_approved_entry(entry, round).await;
-        }
-        let ours = |case: &IncidentCase| case.entry.as_ref() == Some(&entry.id);
-        if !self.cases.get(&id).is_some_and(ours) {
-            return Ok(());
-        }
-        let attempts_max = self.settings.attempts_max;
-        if let Some(case) = self.cases.get_mut(&id) {
-            case.apply_ledger_entry(entry, now, attempts_max);
-        }
-        if let Some(one) = self
-            .cases
-            .get(&id)
-            .and_then(|case| build_post_mortem(case, entry, now))
-        {
-            self.experience
-                .write(&self.ports.bus, &entry.id, one)
-                .await?;
-        }
-        self.publish_and_page(&id, now).await
-    }
-
-    /// Refreshes the evidence of an approved ledger entry while its incident still has symptoms,
-    /// and withdraws the entry otherwise.
-    ///
-    /// This does not depend on a new diagnosis, which might choose another remedy or none. The
-    /// approver would then never learn why the action did not run.
-    async fn refresh_or_withdraw_approved_entry(
-        &mut self,
-        entry: &LedgerEntry,
-        round: StepInputs<'_>,
-    ) -> PortResult<()> {
-        let action = entry.work.action();
-        let command = match is_incident_open(&self.cases, &entry.proposal) {
-            None => return Ok(()),
-            Some(true) => {
-                let evidence_echo = round.refreshed_evidence_time(&entry.proposal);
-                Command::Refresh {
-                    entry: entry.id.clone(),
-                    digest: entry.digest.clone(),
-                    evidence_echo,
-                }
-            }
-            Some(false) => {
-                let why = format!(
-                    "the incident on {} is over: none of its symptoms is seen any more",
-                    action.service
-                );
-                Command::Withdraw {
-                    entry: entry.id.clone(),
-                    actuator_epoch: 0,
-                    why,
-                }
-            }
-        };
-        match self
-            .ports
-            .coordinator
-            .submit(
-                format!("refresh-{}-{}", entry.id, round.status.now.0).into(),
-                command,
-            )
-            .await
-        {
-            // A coordinator group that still has a node of an earlier release refuses `Withdraw`.
-            // The approval then expires.
-            Ok(_) | Err(PortError::Refused { .. }) => Ok(()),
-            Err(error) => Err(error),
-        }
     }
 }

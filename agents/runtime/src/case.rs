@@ -1,9 +1,10 @@
 //! Tracks an agent's work on one incident: what was tried and what comes next.
 
+mod paging;
+
 use super::denials::is_denied;
-use picket_core::action::{Action, RemediationKind};
-use picket_core::alert::Level;
-use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
@@ -12,6 +13,7 @@ use picket_core::ids::{EntryId, IncidentId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
+use picket_core::outcome::Outcome;
 use picket_core::proposal::Proposal;
 use picket_core::severity::{Severity, has_impact};
 use picket_core::time::Timestamp;
@@ -31,6 +33,20 @@ const RESOLVED_CASE_RETENTION_MS: i64 = 10 * 60_000;
 /// How long the agent remembers a resolved incident whose ledger entry is still open, so that it
 /// can tell a late approver that the incident is over.
 const IN_FLIGHT_CASE_RETENTION_MS: i64 = 60 * 60_000;
+
+/// The coordinator lets this many growing actions of one kind pass the cooldown, the first included.
+const STEPS_MAX: usize = 3;
+/// The observer's words in the grade of an action that improved the service without restoring it.
+const HELPED_PARTLY: &str = "helped, but not enough";
+
+/// Why the agent expects to make progress without a person.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+enum Wait {
+    /// The fault may end by itself, or the diagnosis is not ready.
+    Evidence,
+    /// A limit that will pass keeps the agent from acting.
+    Limit,
+}
 
 /// What the agent is doing about an incident.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -58,7 +74,7 @@ pub(super) enum NextStep {
 pub struct IncidentCase {
     /// The incident as the correlator last reported it.
     pub incident: Incident,
-    /// The latest diagnosis.
+    /// The diagnosis to show: the latest one, unless it would hide the cause that was acted on.
     pub diagnosis: Option<Diagnosis>,
     /// The latest decision, as text for operators.
     pub decision: Option<String>,
@@ -71,6 +87,21 @@ pub struct IncidentCase {
     pub needs_person_since: Option<Timestamp>,
     /// Whether the on-call engineer was paged.
     pub paged: bool,
+    /// Whether the page was published for chat and PagerDuty.
+    pub(super) is_posted: bool,
+    /// Whether the latest proposal is one that the agent leaves to a person in every phase.
+    pub(super) is_offer: bool,
+    /// The state of `entry` when it last changed.
+    entry_state: Option<EntryState>,
+    /// The last diagnosis with a cause and its decision, while an abstention is shown instead.
+    found: Option<(Diagnosis, Option<String>)>,
+    /// The sentence of the latest diagnosis, if `diagnosis` is an earlier one.
+    update: Option<String>,
+    /// The actions that were carried out.
+    taken: BTreeMap<EntryId, RemediationKind>,
+    wait: Option<Wait>,
+    /// The last time at which the agent waited for evidence.
+    waited_at: Timestamp,
     /// A summary of similar earlier incidents, as text for operators.
     pub(super) seen_before: Option<String>,
     pub(super) next_at: Timestamp,
@@ -83,8 +114,9 @@ pub struct IncidentCase {
     /// Remedies that the cluster would reject, each with the reason and the earliest time to retry.
     /// The time is `None` if an operator had approved the action; it is then never retried.
     not_possible: BTreeMap<RemediationKind, (String, Option<Timestamp>)>,
-    /// The last action that was graded as a recovery, with the time of its grade.
-    recovered: Option<(Timestamp, RemediationKind)>,
+    /// The last action that was graded as a recovery, with the time of its grade. The kind is
+    /// `None` if a further step may follow.
+    recovered: Option<(Timestamp, Option<RemediationKind>)>,
     /// The number of proposals sent, including denied ones. It makes the ids of proposals unique.
     pub(super) proposals: u32,
 }
@@ -99,6 +131,14 @@ impl IncidentCase {
             attempts: 0,
             needs_person_since: None,
             paged: false,
+            is_posted: false,
+            is_offer: false,
+            entry_state: None,
+            found: None,
+            update: None,
+            taken: BTreeMap::new(),
+            wait: None,
+            waited_at: now,
             seen_before: None,
             next_at: first_at,
             since: now,
@@ -115,9 +155,102 @@ impl IncidentCase {
     /// were tried is kept.
     pub(super) fn reopen(&mut self, next_at: Timestamp, now: Timestamp) {
         if self.agent_has_finished() {
-            (self.stage, self.next_at, self.since) = (CaseStage::Diagnose, next_at, now);
-            (self.needs_person_since, self.paged) = (None, false);
+            (self.stage, self.next_at) = (CaseStage::Diagnose, next_at);
         }
+        self.since = now;
+        (self.needs_person_since, self.paged, self.is_posted) = (None, false, false);
+    }
+
+    /// Ends the incident. It keeps the cause that was found, although its evidence has faded.
+    pub(super) fn resolve(&mut self, incident: Incident) {
+        self.incident = incident;
+        if let Some((diagnosis, decision)) = self.found.take() {
+            (self.diagnosis, self.decision) = (Some(diagnosis), decision);
+        }
+    }
+
+    /// Records a diagnosis and the step that follows from it. Only a new proposal replaces the
+    /// diagnosis on which Picket has acted, and stale evidence replaces none.
+    pub(super) fn record_diagnosis(
+        &mut self,
+        diagnosis: Diagnosis,
+        step: &NextStep,
+        now: Timestamp,
+    ) {
+        let abstention = match &diagnosis.verdict {
+            Verdict::Abstained { why } => Some(why),
+            Verdict::Cause { .. } => None,
+        };
+        self.wait = matches!(
+            abstention,
+            Some(Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion)
+        )
+        .then_some(Wait::Evidence);
+        if self.wait.is_some() {
+            self.waited_at = now;
+        }
+        let is_proposal = matches!(step, NextStep::Propose(_));
+        let is_stale = abstention == Some(&Abstention::Stale) && self.diagnosis.is_some();
+        let keeps = !is_proposal && (is_stale || !self.taken.is_empty());
+        self.update = keeps.then(|| diagnosis.sentence.clone());
+        if !keeps {
+            if abstention.is_none() || is_proposal {
+                self.found = None;
+            } else if self.names_cause() {
+                self.found = self.diagnosis.take().map(|d| (d, self.decision.take()));
+            }
+            self.diagnosis = Some(diagnosis);
+        }
+        match step {
+            NextStep::Abstain(why) if !keeps => self.decision = Some(format!("abstained: {why}")),
+            NextStep::Exhausted(why) => {
+                self.decision = Some(why.clone());
+                self.give_up();
+            }
+            NextStep::Abstain(_) | NextStep::Propose(_) => {}
+        }
+    }
+
+    fn names_cause(&self) -> bool {
+        let verdict = self.diagnosis.as_ref().map(|d| &d.verdict);
+        matches!(verdict, Some(Verdict::Cause { .. }))
+    }
+
+    pub(super) fn has_taken(&self, kind: RemediationKind) -> bool {
+        self.taken.values().any(|taken| *taken == kind)
+    }
+
+    pub(super) fn queued_entry(&self) -> Option<&EntryId> {
+        let is_queued = self.entry_state == Some(EntryState::Queued);
+        self.entry.as_ref().filter(|_| is_queued)
+    }
+
+    /// Returns true if an action had too little effect, and more of the same may follow. A limit
+    /// shows no improvement until it is high enough, but replicas must have helped.
+    pub(super) fn may_step_further(&self, entry: &LedgerEntry) -> bool {
+        let action = entry.work.action();
+        let is_promising = |why: &str| {
+            action.kind() == RemediationKind::SetMemoryLimit || why.contains(HELPED_PARTLY)
+        };
+        entry.state == EntryState::Settled
+            && matches!(&entry.outcome, Some(Outcome::NoEffect { why }) if is_promising(why))
+            && self.has_steps_left(action)
+    }
+
+    fn has_steps_left(&self, action: &Action) -> bool {
+        let grows = match action.remediation {
+            Remediation::Scale { replicas, from } => replicas > from,
+            Remediation::SetReplicaBounds { max, from_max, .. } => max > from_max,
+            Remediation::SetMemoryLimit { .. } => true,
+            _ => false,
+        };
+        grows
+            && self
+                .taken
+                .values()
+                .filter(|kind| **kind == action.kind())
+                .count()
+                < STEPS_MAX
     }
 
     const fn agent_has_finished(&self) -> bool {
@@ -131,7 +264,8 @@ impl IncidentCase {
     }
 
     /// Reopens the case if its symptoms return after a recovery. `interval_ms` is the usual time
-    /// between two reports of a service. The action that seemed to help counts as tried.
+    /// between two reports of a service. The action that seemed to help counts as tried, unless
+    /// a further step may follow.
     pub(super) fn reopen_if_symptoms_returned(&mut self, now: Timestamp, interval_ms: i64) {
         let Some((at, kind)) = self.recovered else {
             return;
@@ -141,7 +275,7 @@ impl IncidentCase {
             !matches!(a.symptom, Symptom::TrafficHigh) && a.last_seen.since_ms(at) >= echo_ms
         });
         if self.agent_has_finished() && back {
-            self.tried.insert(kind);
+            self.tried.extend(kind);
             (self.recovered, self.stage, self.next_at, self.since) =
                 (None, CaseStage::Diagnose, now, now);
         }
@@ -192,34 +326,32 @@ impl IncidentCase {
 
     pub(super) fn next_step(&self, diagnosis: &Diagnosis) -> NextStep {
         let did_not_help = |kind| NextStep::Exhausted(format!("{kind} was tried and did not help"));
-        match &diagnosis.verdict {
-            Verdict::Abstained { why } => NextStep::Abstain(describe_abstention(why)),
-            Verdict::Cause {
-                action: None,
-                cause,
-                ..
-            } => match cause.remedies() {
-                [only] if self.tried.contains(only) => did_not_help(*only),
-                _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
-            },
-            Verdict::Cause { cause, .. } if cause.agent() != self.incident.agent => {
-                NextStep::Abstain(format!("{cause} is handled by the {} agent", cause.agent()))
-            }
-            Verdict::Cause {
-                action: Some(action),
-                ..
-            } if self.tried.contains(&action.kind()) => did_not_help(action.kind()),
-            Verdict::Cause {
-                action: Some(action),
-                ..
-            } => match self.not_possible.get(&action.kind()) {
-                Some((why, None)) => NextStep::Exhausted(format!("not done: {why}")),
-                Some((why, Some(until))) if diagnosis.at < *until => {
-                    NextStep::Abstain(format!("not done: {why}"))
-                }
-                _ => NextStep::Propose(action.clone()),
-            },
+        let Some((cause, action)) = diagnosis.verdict.remedy() else {
+            return match &diagnosis.verdict {
+                Verdict::Abstained { why } => NextStep::Abstain(describe_abstention(why)),
+                Verdict::Cause { cause, .. } => match cause.remedies() {
+                    [only] if self.tried.contains(only) => did_not_help(*only),
+                    _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
+                },
+            };
+        };
+        if cause.agent() != self.incident.agent {
+            return NextStep::Abstain(format!("{cause} is handled by the {} agent", cause.agent()));
         }
+        if self.tried.contains(&action.kind()) {
+            return did_not_help(action.kind());
+        }
+        match self.not_possible.get(&action.kind()) {
+            Some((why, None)) => NextStep::Exhausted(format!("not done: {why}")),
+            Some((why, Some(until))) if diagnosis.at < *until => {
+                NextStep::Abstain(format!("not done: {why}"))
+            }
+            _ => NextStep::Propose(action.clone()),
+        }
+    }
+
+    pub(super) const fn wait_for_limit(&mut self, retry_at: Timestamp) {
+        (self.wait, self.next_at) = (Some(Wait::Limit), retry_at);
     }
 
     pub(super) const fn give_up(&mut self) {
@@ -252,20 +384,35 @@ impl IncidentCase {
             (Some(outcome), Some(true)) => format!("fixed: {}", outcome.why()),
             (Some(outcome), Some(false)) => format!("no effect: {}", outcome.why()),
             (Some(outcome), None) => format!("{:?}: {}", entry.state, outcome.why()),
+            (None, _) if entry.state == S::Queued => match entry.violations.last() {
+                Some(waits) => format!("queued: {}", waits.reason),
+                None => "queued".to_owned(),
+            },
             (None, _) => entry.why_not_done().map_or_else(
                 || format!("{:?}", entry.state),
                 |why| format!("not done: {why}"),
             ),
         });
+        let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
+        self.entry_state = Some(entry.state);
+        if entry.outcome.is_some() || entry.state == S::Observing {
+            self.record_action(entry);
+        }
         match entry.state {
             S::Settled if entry.helped() == Some(true) => {
                 (self.stage, self.needs_person_since) = (CaseStage::Helped, None);
-                self.recovered = Some((now, entry.work.action().kind()));
+                let last = Some(action.kind()).filter(|_| !self.has_steps_left(action));
+                self.recovered = Some((now, last));
             }
             S::Settled | S::RolledBack => {
-                self.tried.insert(entry.work.action().kind());
+                if self.may_step_further(entry) {
+                    self.since = now;
+                } else {
+                    self.tried.insert(action.kind());
+                }
                 self.retry_if_attempts_remain(now, attempts_max);
             }
+            S::Expired if was_queued => self.give_up(),
             // An immediate denial was already handled with the response to the proposal. Only
             // proposals that were queued or awaiting approval are denied later.
             S::Denied if self.stage != CaseStage::Waiting => {}
@@ -302,6 +449,21 @@ impl IncidentCase {
         }
     }
 
+    /// Records that an action was carried out. An offered cause is from then on the diagnosis.
+    fn record_action(&mut self, entry: &LedgerEntry) {
+        let action = entry.work.action();
+        self.taken.insert(entry.id.clone(), action.kind());
+        if let Some(diagnosis) = &mut self.diagnosis
+            && let Some((cause, action)) = diagnosis.verdict.remedy()
+        {
+            diagnosis.verdict = Verdict::Cause {
+                cause,
+                service: action.service.clone(),
+                action: Some(action.clone()),
+            };
+        }
+    }
+
     fn retry_if_attempts_remain(&mut self, now: Timestamp, attempts_max: u32) {
         self.stage = if self.attempts < attempts_max {
             CaseStage::Diagnose
@@ -309,55 +471,6 @@ impl IncidentCase {
             CaseStage::Done
         };
         self.next_at = now;
-    }
-
-    /// Returns whether an operator must step in, because the agent has no remedy left or has made
-    /// no progress for too long.
-    pub(super) fn needs_operator(&self, now: Timestamp, page_after_ms: i64) -> bool {
-        let stuck = match self.stage {
-            CaseStage::Done => true,
-            CaseStage::Diagnose if self.in_cooldown => true,
-            // Waiting for a self-healing fault or for a model's answer counts as progress, but only
-            // for a limited time.
-            CaseStage::Diagnose if self.awaits_recovery_or_model() => {
-                now.since_ms(self.since) >= 2 * page_after_ms
-            }
-            CaseStage::Diagnose => now.since_ms(self.since) >= page_after_ms,
-            CaseStage::Waiting | CaseStage::Helped => false,
-        };
-        stuck && self.is_open() && !self.has_only_informational_symptoms()
-    }
-
-    /// Returns whether the symptoms are only hints without a known fault. They do not justify a
-    /// page.
-    fn has_only_informational_symptoms(&self) -> bool {
-        let is_hint = |a: &Anomaly| {
-            a.symptom == Symptom::MetricUnusual || a.alert_level() == Some(Level::Info)
-        };
-        self.incident.anomalies.iter().all(is_hint) && !self.incident.anomalies.is_empty()
-    }
-
-    fn awaits_recovery_or_model(&self) -> bool {
-        let verdict = self.diagnosis.as_ref().map(|d| &d.verdict);
-        matches!(
-            verdict,
-            Some(Verdict::Abstained {
-                why: Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion
-            })
-        )
-    }
-
-    pub(super) fn page_text(&self) -> String {
-        let sentence = self
-            .diagnosis
-            .as_ref()
-            .map_or("not diagnosed yet", |d| d.sentence.as_str());
-        format!(
-            "{} {}: {sentence} ({})",
-            self.incident.severity,
-            self.incident.service,
-            self.decision.as_deref().unwrap_or("no decision")
-        )
     }
 
     /// Returns the diagnosis as shown to operators, with similar earlier incidents added as
@@ -387,6 +500,7 @@ fn describe_abstention(why: &Abstention) -> String {
         Abstention::Stale => "the evidence is too old".to_owned(),
         Abstention::AwaitingOpinion => "a model has not answered yet".to_owned(),
         Abstention::LeftToPerson => "the catalogue has no remedy".to_owned(),
+        Abstention::Offered { cause, .. } => format!("{cause} is not certain"),
     }
 }
 

@@ -1,16 +1,18 @@
 //! The view of one cluster that the agents of a process share.
 
+mod context;
+
+use super::crashes::crash_anomalies;
 use super::facts_cache::ClusterStateCache;
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
-use super::rollouts::unreported_rollout;
 use super::{AgentProfile, AgentSettings};
-use picket_core::calibration::Reliability;
+use context::merge_telemetry_and_api_readings;
+use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::{GraphSnapshot, ServiceGraph};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
-use picket_core::incident::{ChangeEvent, Incident};
-use picket_core::ports::{Bus, DiagnosisContext, PortResult, Readings};
-use picket_core::post_mortem::PostMortem;
+use picket_core::incident::Incident;
+use picket_core::ports::{Bus, PortResult, Readings};
 use picket_core::severity::has_impact;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
@@ -19,15 +21,14 @@ use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
 use picket_detection::{
     CorrelationSettings, Correlator, Detector, IncidentEvent, UnattributedSignals,
 };
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An agent proposes nothing while its newest telemetry is older than this.
 const LIVE_TELEMETRY_AGE_MAX_MS: i64 = 20_000;
 
-/// Changes count as possible causes if they happened at most this many milliseconds, or this many
-/// report intervals, before an incident.
-const CHANGE_LOOKBACK_MS: i64 = 10 * 60_000;
-const CHANGE_LOOKBACK_REPORTS: i64 = 3;
+/// Requests count as degraded now if that was seen at most this long ago.
+const CURRENT_ANOMALY_AGE_MAX_MS: i64 = 20_000;
 
 pub(super) struct ClusterView {
     cluster: ClusterName,
@@ -38,6 +39,7 @@ pub(super) struct ClusterView {
     correlators: Vec<(AgentProfile, Correlator)>,
     graph: Arc<ServiceGraph>,
     facts_cache: ClusterStateCache,
+    degraded: BTreeMap<ServiceId, Timestamp>,
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
@@ -82,6 +84,7 @@ impl ClusterView {
             correlators: correlators.collect(),
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
+            degraded: BTreeMap::new(),
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
@@ -141,6 +144,11 @@ impl ClusterView {
         self.facts_cache.readings.get(service)
     }
 
+    /// Returns since when the service's requests have been slow or failing, if they still are.
+    pub(super) fn degraded_since(&self, service: &ServiceId) -> Option<Timestamp> {
+        self.degraded.get(service).copied()
+    }
+
     /// Reads the call graph, workload names and cluster state that the observer last published. If
     /// a value is unreadable, the previous one is kept.
     pub(super) async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
@@ -182,12 +190,13 @@ impl ClusterView {
     ) -> PortResult<Vec<IncidentEvent>> {
         let mut backlog = (!self.is_telemetry_current(now))
             .then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
-        let detector = &mut self.detector;
+        let (detector, cache) = (&mut self.detector, &self.facts_cache);
         let take = |signal: &Signal| {
             if let Some(at) = backlog
                 .as_mut()
                 .and_then(|backlog| backlog.advance(signal.at()))
             {
+                declare_limits(detector, cache);
                 detector.tick(at);
             }
             detector.observe(signal);
@@ -236,11 +245,25 @@ impl ClusterView {
         settings: &AgentSettings,
         now: Timestamp,
     ) -> Vec<IncidentEvent> {
-        let deviations = self.detector.tick(now);
+        declare_limits(&mut self.detector, &self.facts_cache);
+        let mut deviations = self.detector.tick(now);
         let seen = self.detector.metrics_complete_until(now);
-        let changes = self
-            .detector
-            .changes_since(seen.plus_ms(-settings.correlation.dedup_window_ms));
+        self.degraded = degraded_services(&deviations, seen);
+        // Telemetry that shows the same symptom also names the pod and the container.
+        let known = self.facts_cache.readings.iter();
+        let mut crashes: Vec<_> = known
+            .flat_map(|(service, known)| crash_anomalies(service, known, now))
+            .collect();
+        crashes.retain(|crash| {
+            let is_same = |a: &Anomaly| a.symptom == crash.symptom && a.service == crash.service;
+            !deviations.iter().any(is_same)
+        });
+        deviations.append(&mut crashes);
+        let deviating: Vec<_> = deviations.iter().map(|a| a.service.clone()).collect();
+        let changes = self.changes_since(
+            &deviating,
+            seen.plus_ms(-settings.correlation.dedup_window_ms),
+        );
         let (interval_ms, monitored) = (
             self.detector.median_request_report_interval_ms(),
             self.detector.monitored_services(now),
@@ -288,101 +311,38 @@ impl ClusterView {
     pub(super) const fn metrics_complete_until(&self, now: Timestamp) -> Timestamp {
         self.detector.metrics_complete_until(now)
     }
+}
 
-    /// Returns the changes that telemetry reported, plus the rollouts of these services that only
-    /// the cluster's API shows.
-    fn changes_since(&self, services: &[ServiceId], since: Timestamp) -> Vec<ChangeEvent> {
-        let mut changes = self.detector.changes_since(since);
-        for service in services {
-            let rollout = self.readings(service).and_then(|known| {
-                unreported_rollout(service, &known.circumstances.history, &changes)
-            });
-            changes.extend(rollout.filter(|rollout| rollout.at >= since));
+/// Gives the detector the limits from the cluster's API, which only some exporters report.
+fn declare_limits(detector: &mut Detector, cache: &ClusterStateCache) {
+    for (service, known) in &cache.readings {
+        if let Some(main) = &known.container {
+            detector.declare_limits(
+                service,
+                main,
+                known.memory_limit_bytes,
+                known.cpu_limit_cores,
+            );
         }
-        changes
-    }
-
-    /// Returns the context of an incident at the time up to which the metrics are complete. Later
-    /// events may be missing from the metrics.
-    pub(super) fn diagnosis_context(
-        &self,
-        incident: &Incident,
-        own: &[ChangeEvent],
-        reliability: Reliability,
-        post_mortems: Arc<Vec<PostMortem>>,
-        now: Timestamp,
-    ) -> DiagnosisContext {
-        let mut services = incident.services.clone();
-        services.extend(
-            incident
-                .subgraph
-                .iter()
-                .flat_map(|(a, b)| [a.clone(), b.clone()]),
-        );
-        services.sort_unstable();
-        services.dedup();
-        let before_ms = CHANGE_LOOKBACK_MS.max(CHANGE_LOOKBACK_REPORTS * self.report_interval_ms());
-        let mut changes = self.changes_since(&services, incident.onset.plus_ms(-before_ms));
-        changes.extend(
-            own.iter()
-                .filter(|c| c.service.cluster == self.cluster)
-                .cloned(),
-        );
-        DiagnosisContext {
-            graph: self.graph.clone(),
-            facts: self.facts_cache.facts.clone(),
-            changes,
-            readings: services
-                .into_iter()
-                .map(|s| {
-                    (
-                        s.clone(),
-                        merge_telemetry_and_api_readings(
-                            &self.detector,
-                            &self.facts_cache,
-                            &s,
-                            now,
-                        ),
-                    )
-                })
-                .collect(),
-            now: self.metrics_complete_until(now),
-            reliability,
-            post_mortems,
+        for other in &known.containers {
+            detector.declare_limits(service, &other.name, other.memory_limit_bytes, None);
         }
     }
 }
 
-/// Returns a service's metrics from telemetry, completed with values from the cluster's API.
-fn merge_telemetry_and_api_readings(
-    detector: &Detector,
-    facts_cache: &ClusterStateCache,
-    service: &ServiceId,
-    now: Timestamp,
-) -> Readings {
-    let seen = detector.readings(service, now);
-    let Some(known) = facts_cache.readings.get(service) else {
-        return seen;
-    };
-    Readings {
-        memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
-        cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
-        memory_request_bytes: known.memory_request_bytes.or(seen.memory_request_bytes),
-        replicas_desired: known.replicas_desired.or(seen.replicas_desired),
-        replicas_before_zero: known.replicas_before_zero,
-        revision: known.revision.or(seen.revision),
-        autoscaler: known.autoscaler.clone(),
-        circumstances: known.circumstances.clone(),
-        // Telemetry contains the container that reported last, which does not identify the main one
-        // among several.
-        container: known.container.clone().or_else(|| {
-            seen.container
-                .clone()
-                .filter(|_| known.containers.is_empty())
-        }),
-        containers: known.containers.clone(),
-        ..seen
+/// Returns since when the requests of each service have been slow or failing.
+fn degraded_services(anomalies: &[Anomaly], seen: Timestamp) -> BTreeMap<ServiceId, Timestamp> {
+    let mut found = BTreeMap::new();
+    for a in anomalies {
+        if matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh)
+            && a.alert_level().is_none()
+            && seen.since_ms(a.last_seen) <= CURRENT_ANOMALY_AGE_MAX_MS
+        {
+            let since = found.entry(a.service.clone()).or_insert(a.onset);
+            *since = a.onset.min(*since);
+        }
     }
+    found
 }
 
 /// Returns whether the baselines should be updated now. Senders report at a fixed interval, so

@@ -6,6 +6,7 @@
 mod agent;
 mod case;
 mod cluster;
+mod crashes;
 mod denials;
 mod early_policy;
 mod experience;

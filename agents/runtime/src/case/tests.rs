@@ -1,6 +1,7 @@
 use super::*;
 use picket_core::action::Remediation;
-use picket_core::anomaly::{DetectorKind, Direction};
+use picket_core::alert::Level;
+use picket_core::anomaly::{Anomaly, DetectorKind, Direction};
 use picket_core::cause::Cause;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::limits::Violation;
@@ -236,10 +237,10 @@ fn info_alerts_do_not_page() {
     let mut case = sample_case();
     case.give_up();
     case.incident.anomalies = vec![alert(Level::Info)];
-    assert!(!case.needs_operator(Timestamp(600_000), 30_000));
+    assert!(!case.needs_operator(Timestamp(600_000), 30_000, 5_000));
     case.incident.anomalies.push(alert(Level::Warning));
     assert!(
-        case.needs_operator(Timestamp(600_000), 30_000),
+        case.needs_operator(Timestamp(600_000), 30_000, 5_000),
         "an alert of level warning must require an operator"
     );
 }
@@ -249,7 +250,7 @@ fn relapse_reopens_case() {
     let anomaly = |last_seen_s| anomaly(Symptom::MemoryHigh, last_seen_s);
     let mut case = sample_case();
     case.give_up();
-    case.recovered = Some((Timestamp(100_000), RemediationKind::RolloutRestart));
+    case.recovered = Some((Timestamp(100_000), Some(RemediationKind::RolloutRestart)));
     case.incident.anomalies = vec![anomaly(95)];
     case.reopen_if_symptoms_returned(Timestamp(105_000), 5_000);
     assert!(
@@ -274,10 +275,10 @@ fn relapse_reopens_case() {
 fn pages_immediately_during_cooldown() {
     let mut case = sample_case();
     case.mark_cooldown();
-    assert!(case.needs_operator(Timestamp(1_000), 30_000));
+    assert!(case.needs_operator(Timestamp(1_000), 30_000, 5_000));
     case.mark_waiting_for_ledger();
     assert!(
-        !case.needs_operator(Timestamp(40_000), 30_000),
+        !case.needs_operator(Timestamp(40_000), 30_000, 5_000),
         "an accepted proposal must clear the cooldown, so that nobody is paged"
     );
 }
@@ -293,14 +294,100 @@ fn abstains_while_it_is_too_early() {
     );
 }
 
+fn diagnose(case: &mut IncidentCase, diagnosis: Diagnosis, second: i64) {
+    let step = case.next_step(&diagnosis);
+    case.record_diagnosis(diagnosis, &step, Timestamp(second * 1000));
+}
+
+fn surge_diagnosis() -> Diagnosis {
+    let action = proposal("i").action;
+    Diagnosis {
+        verdict: Verdict::Cause {
+            cause: Cause::LoadSurge,
+            service: action.service.clone(),
+            action: Some(action),
+        },
+        ..abstaining_diagnosis(Abstention::Stale)
+    }
+}
+
+fn settle(case: &mut IncidentCase, id: &str, outcome: Outcome) {
+    let entry = LedgerEntry {
+        id: id.into(),
+        state: EntryState::Settled,
+        outcome: Some(outcome),
+        ..withdrawn_entry(LimitRule::NotNeeded, None)
+    };
+    case.apply_ledger_entry(&entry, Timestamp(0), 4);
+}
+
 #[test]
-fn delays_page_for_self_healing_fault() {
+fn pages_only_after_waiting_has_ended() {
     let mut case = sample_case();
-    case.diagnosis = Some(abstaining_diagnosis(Abstention::UnknownCause));
-    assert!(case.needs_operator(Timestamp(30_000), 30_000));
-    case.diagnosis = Some(abstaining_diagnosis(Abstention::SelfHealing {
-        why: "it ebbs".into(),
-    }));
-    assert!(!case.needs_operator(Timestamp(30_000), 30_000));
-    assert!(case.needs_operator(Timestamp(60_000), 30_000));
+    let pages = |case: &IncidentCase, second: i64| {
+        case.needs_operator(Timestamp(second * 1000), 30_000, 60_000)
+    };
+    let why = "it ebbs".to_owned();
+    diagnose(
+        &mut case,
+        abstaining_diagnosis(Abstention::SelfHealing { why }),
+        300,
+    );
+    assert!(!pages(&case, 590) && pages(&case, 600));
+    diagnose(
+        &mut case,
+        abstaining_diagnosis(Abstention::UnknownCause),
+        305,
+    );
+    assert!(!pages(&case, 440) && pages(&case, 450));
+}
+
+#[test]
+fn offer_pages_while_it_awaits_approval() {
+    let mut case = sample_case();
+    case.is_offer = true;
+    for (state, pages) in [
+        (EntryState::AwaitingApproval, true),
+        (EntryState::Observing, false),
+    ] {
+        let entry = LedgerEntry {
+            state,
+            ..withdrawn_entry(LimitRule::Confidence, None)
+        };
+        case.apply_ledger_entry(&entry, Timestamp(0), 4);
+        assert_eq!(case.needs_operator(Timestamp(0), 30_000, 5_000), pages);
+        assert_eq!(case.is_announced_by_ledger(), pages);
+    }
+}
+
+#[test]
+fn abstention_does_not_erase_the_cause() {
+    let unknown = || abstaining_diagnosis(Abstention::UnknownCause);
+    let mut case = sample_case();
+    diagnose(&mut case, surge_diagnosis(), 0);
+    diagnose(&mut case, unknown(), 5);
+    assert_eq!(case.diagnosis, Some(unknown()));
+    case.resolve(case.incident.clone());
+    assert_eq!(case.diagnosis, Some(surge_diagnosis()));
+
+    settle(
+        &mut case,
+        "act-1",
+        Outcome::Recovered { why: "fast".into() },
+    );
+    diagnose(&mut case, unknown(), 10);
+    assert_eq!(case.diagnosis, Some(surge_diagnosis()));
+    assert_eq!(case.decision.as_deref(), Some("fixed: fast"));
+}
+
+#[test]
+fn takes_three_steps_while_they_help() {
+    let proposes_after = |case: &mut IncidentCase, id: &str, why: &str| {
+        settle(case, id, Outcome::NoEffect { why: why.into() });
+        matches!(case.next_step(&surge_diagnosis()), NextStep::Propose(_))
+    };
+    let mut case = sample_case();
+    let steps = ["a", "a", "b", "c"].map(|id| proposes_after(&mut case, id, HELPED_PARTLY));
+    assert_eq!(steps, [true, true, true, false]);
+    assert!(!proposes_after(&mut sample_case(), "a", "no improvement"));
 }

@@ -1,0 +1,150 @@
+//! Follows an agent's proposals through the ledger.
+
+use super::{Agent, StepInputs};
+use crate::case::{IncidentCase, is_incident_open};
+use crate::experience::build_post_mortem;
+use picket_core::action::Remediation;
+use picket_core::coordination::{Command, LedgerEntry};
+use picket_core::ids::{EntryId, ServiceId};
+use picket_core::incident::{ChangeEvent, ChangeKind};
+use picket_core::ledger::EntryState;
+use picket_core::limits::LimitRule;
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine,
+};
+use picket_core::time::Timestamp;
+
+/// How long the agent remembers Picket's own actions.
+const OWN_ACTION_RETENTION_MS: i64 = 15 * 60_000;
+
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    Agent<B, C, D, P, N>
+{
+    pub(super) async fn follow_ledger(
+        &mut self,
+        entries: &[LedgerEntry],
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
+        let now = round.now;
+        for entry in entries.iter().filter(|e| e.state == EntryState::Claimed) {
+            let action = entry.work.action();
+            let kind = match action.remediation {
+                Remediation::Rollback { .. } => ChangeKind::PicketRollback,
+                _ => ChangeKind::Picket,
+            };
+            self.acts.push(ChangeEvent {
+                service: action.service.clone(),
+                kind,
+                at: now,
+                what: action.sentence(),
+            });
+        }
+        self.acts
+            .retain(|act| now.since_ms(act.at) < OWN_ACTION_RETENTION_MS);
+        entries.iter().for_each(|entry| self.denials.record(entry));
+        let kind = self.profile.kind;
+        for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
+            self.handle_ledger_entry_change(entry, round).await?;
+        }
+        Ok(())
+    }
+
+    async fn handle_ledger_entry_change(
+        &mut self,
+        entry: &LedgerEntry,
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
+        let now = round.now;
+        let id = entry.proposal.incident.clone();
+        let needs_evidence = entry.state == EntryState::Queued
+            && entry.parent.is_none()
+            && entry
+                .violations
+                .iter()
+                .any(|v| v.rule == LimitRule::StaleEvidence);
+        if entry.state == EntryState::Approved || needs_evidence {
+            return self.refresh_or_withdraw(entry, round).await;
+        }
+        let ours = |case: &IncidentCase| case.entry.as_ref() == Some(&entry.id);
+        if !self.cases.get(&id).is_some_and(ours) {
+            return Ok(());
+        }
+        let attempts_max = self.settings.attempts_max;
+        if let Some(case) = self.cases.get_mut(&id) {
+            case.apply_ledger_entry(entry, now, attempts_max);
+        }
+        if let Some(one) = self
+            .cases
+            .get(&id)
+            // A step that the next one may complete has not failed.
+            .filter(|case| !case.may_step_further(entry))
+            .and_then(|case| build_post_mortem(case, entry, now))
+        {
+            self.experience
+                .write(&self.ports.bus, &entry.id, one)
+                .await?;
+        }
+        self.publish_and_page(&id, round).await
+    }
+
+    /// Refreshes the evidence of an approved or queued entry while its incident still has symptoms,
+    /// and withdraws the entry otherwise.
+    ///
+    /// This does not depend on a new diagnosis, which might choose another remedy or none. The
+    /// approver would then never learn why the action did not run.
+    async fn refresh_or_withdraw(
+        &mut self,
+        entry: &LedgerEntry,
+        round: StepInputs<'_>,
+    ) -> PortResult<()> {
+        let action = entry.work.action();
+        let command = match is_incident_open(&self.cases, &entry.proposal) {
+            None => return Ok(()),
+            Some(true) => {
+                let evidence_echo = round.refreshed_evidence_time(&entry.proposal);
+                Command::Refresh {
+                    entry: entry.id.clone(),
+                    digest: entry.digest.clone(),
+                    evidence_echo,
+                }
+            }
+            Some(false) => withdrawal(&entry.id, &action.service),
+        };
+        self.update_entry(&entry.id, command, round.status.now)
+            .await
+    }
+
+    /// Withdraws a repair that has not started, because its incident has ended.
+    pub(super) async fn withdraw(
+        &self,
+        entry: &EntryId,
+        service: &ServiceId,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        self.update_entry(entry, withdrawal(entry, service), now)
+            .await
+    }
+
+    async fn update_entry(
+        &self,
+        entry: &EntryId,
+        command: Command,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        let request_id = format!("refresh-{entry}-{}", now.0).into();
+        match self.ports.coordinator.submit(request_id, command).await {
+            // A coordinator group that still has a node of an earlier release refuses `Withdraw`.
+            // The approval then expires.
+            Ok(_) | Err(PortError::Refused { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn withdrawal(entry: &EntryId, service: &ServiceId) -> Command {
+    Command::Withdraw {
+        entry: entry.clone(),
+        actuator_epoch: 0,
+        why: format!("the incident on {service} is over: none of its symptoms is seen any more"),
+    }
+}

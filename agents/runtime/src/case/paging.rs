@@ -1,0 +1,118 @@
+//! Decides when an incident needs a person, and what the page says.
+
+use super::{CaseStage, IncidentCase, Wait};
+use picket_core::alert::Level;
+use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::ledger::EntryState;
+use picket_core::pages::ProblemPage;
+use picket_core::time::Timestamp;
+
+/// The agent waits for evidence during at most this many reports, and at most `EVIDENCE_WAIT_MAX_MS`.
+/// That is longer than a release or a load peak is given to settle.
+const EVIDENCE_WAIT_REPORTS: i64 = 60;
+const EVIDENCE_WAIT_MAX_MS: i64 = 10 * 60_000;
+/// The agent waits at most this long for a limit to pass, such as another client's rollout.
+const LIMIT_WAIT_MAX_MS: i64 = 2 * 60_000;
+
+impl IncidentCase {
+    /// Returns whether an operator has something to do: the agent asks for a decision, has no
+    /// remedy left, or has made no progress for too long. `interval_ms` is the usual time between
+    /// two reports of a service.
+    pub(crate) fn needs_operator(
+        &self,
+        now: Timestamp,
+        page_after_ms: i64,
+        interval_ms: i64,
+    ) -> bool {
+        let stuck_ms = now.since_ms(self.since.max(self.waited_at));
+        let stuck = match (self.stage, self.wait) {
+            (CaseStage::Done, _) => true,
+            (CaseStage::Helped, _) => false,
+            (CaseStage::Waiting, _) => self.is_offer_open(),
+            (CaseStage::Diagnose, _) if self.in_cooldown => true,
+            (CaseStage::Diagnose, Some(Wait::Evidence)) => {
+                let most_ms = (EVIDENCE_WAIT_REPORTS * interval_ms).min(EVIDENCE_WAIT_MAX_MS);
+                now.since_ms(self.since) >= most_ms.max(2 * page_after_ms)
+            }
+            (CaseStage::Diagnose, Some(Wait::Limit)) => stuck_ms >= LIMIT_WAIT_MAX_MS,
+            // Spans show harm at once, but the metrics that explain it need a complete report.
+            (CaseStage::Diagnose, None) if self.may_be_explained_by_metrics() => {
+                stuck_ms >= page_after_ms.max((interval_ms * 5 / 2).min(EVIDENCE_WAIT_MAX_MS))
+            }
+            (CaseStage::Diagnose, None) => stuck_ms >= page_after_ms,
+        };
+        stuck && self.is_open() && !self.has_only_informational_symptoms()
+    }
+
+    fn is_offer_open(&self) -> bool {
+        self.is_offer && self.entry_state == Some(EntryState::AwaitingApproval)
+    }
+
+    /// Returns true if chat and PagerDuty already alert about the incident's ledger entry.
+    pub(crate) fn is_announced_by_ledger(&self) -> bool {
+        use EntryState as S;
+        let is_alarming = matches!(
+            self.entry_state,
+            Some(S::Inconclusive | S::Indeterminate | S::UndoFailed)
+        );
+        self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done)
+    }
+
+    fn may_be_explained_by_metrics(&self) -> bool {
+        let is_plain = |a: &Anomaly| {
+            a.alert_level().is_some()
+                || matches!(a.symptom, Symptom::CrashLoop | Symptom::ReplicasUnavailable)
+        };
+        (!self.names_cause() || self.update.is_some())
+            && !self.incident.anomalies.iter().any(is_plain)
+    }
+
+    /// Returns whether the symptoms are only hints without a known fault. They do not justify a
+    /// page.
+    fn has_only_informational_symptoms(&self) -> bool {
+        let is_hint = |a: &Anomaly| match a.alert_level() {
+            Some(level) => level == Level::Info,
+            // The kubelet has already handled a single restart.
+            None if a.symptom == Symptom::Restarts => a.value <= 1.0,
+            None => a.symptom == Symptom::MetricUnusual,
+        };
+        self.incident.anomalies.iter().all(is_hint) && !self.incident.anomalies.is_empty()
+    }
+
+    fn summary(&self) -> String {
+        let shown = self.diagnosis.as_ref().map(|d| d.sentence.as_str());
+        let sentence = match (self.wait, &self.update) {
+            (Some(Wait::Evidence), _) => "I waited for it to recover, but it has not.",
+            (_, Some(update)) => update,
+            (_, None) => shown.unwrap_or("not diagnosed yet"),
+        };
+        let decision = self.decision.as_deref().unwrap_or("no decision");
+        format!("{sentence} ({decision})")
+    }
+
+    pub(crate) fn page_text(&self) -> String {
+        let incident = &self.incident;
+        format!(
+            "{} {}: {}",
+            incident.severity,
+            incident.service,
+            self.summary()
+        )
+    }
+
+    /// Returns the page for chat and PagerDuty.
+    pub(crate) fn page(&self) -> ProblemPage {
+        let incident = &self.incident;
+        ProblemPage {
+            workload: incident.service.clone(),
+            incident: incident.id.clone(),
+            severity: incident.severity,
+            summary: self.summary(),
+            next_step: "read the incident's evidence on the dashboard, and repair it by hand"
+                .to_owned(),
+            since: incident.onset,
+            over_at: None,
+            sent_by_agent: true,
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Combines telemetry and the cluster's API into the context of a diagnosis.
+
+use super::ClusterView;
+use crate::facts_cache::ClusterStateCache;
+use crate::rollouts::unreported_rollout;
+use picket_core::calibration::Reliability;
+use picket_core::ids::ServiceId;
+use picket_core::incident::{ChangeEvent, Incident};
+use picket_core::ports::{DiagnosisContext, Readings};
+use picket_core::post_mortem::PostMortem;
+use picket_core::time::Timestamp;
+use picket_detection::Detector;
+use std::sync::Arc;
+
+/// Changes count as possible causes if they happened at most this many milliseconds, or this many
+/// report intervals, before an incident.
+const CHANGE_LOOKBACK_MS: i64 = 10 * 60_000;
+const CHANGE_LOOKBACK_REPORTS: i64 = 3;
+
+impl ClusterView {
+    /// Returns the changes that telemetry reported, plus the rollouts of these services that only
+    /// the cluster's API shows.
+    pub(super) fn changes_since(
+        &self,
+        services: &[ServiceId],
+        since: Timestamp,
+    ) -> Vec<ChangeEvent> {
+        let mut changes = self.detector.changes_since(since);
+        for service in services {
+            let rollout = self.readings(service).and_then(|known| {
+                unreported_rollout(service, &known.circumstances.history, &changes)
+            });
+            changes.extend(rollout.filter(|rollout| rollout.at >= since));
+        }
+        changes
+    }
+
+    /// Returns the context of an incident at the time up to which the metrics are complete. Later
+    /// events may be missing from the metrics.
+    pub(crate) fn diagnosis_context(
+        &self,
+        incident: &Incident,
+        own: &[ChangeEvent],
+        reliability: Reliability,
+        post_mortems: Arc<Vec<PostMortem>>,
+        now: Timestamp,
+    ) -> DiagnosisContext {
+        let mut services = incident.services.clone();
+        services.extend(
+            incident
+                .subgraph
+                .iter()
+                .flat_map(|(a, b)| [a.clone(), b.clone()]),
+        );
+        services.extend(incident.anomalies.iter().filter_map(|a| a.peer.clone()));
+        services.sort_unstable();
+        services.dedup();
+        let interval_ms = self.report_interval_ms();
+        let before_ms = CHANGE_LOOKBACK_MS.max(CHANGE_LOOKBACK_REPORTS * interval_ms);
+        let mut changes = self.changes_since(&services, incident.onset.plus_ms(-before_ms));
+        changes.extend(
+            own.iter()
+                .filter(|c| c.service.cluster == self.cluster)
+                .cloned(),
+        );
+        let readings = |service: ServiceId| {
+            let mut readings =
+                merge_telemetry_and_api_readings(&self.detector, &self.facts_cache, &service, now);
+            readings.degraded_since = self.degraded_since(&service);
+            readings.metrics_interval_ms = Some(interval_ms);
+            // The limit in telemetry may be that of a pod from before a change or its undo.
+            let has_old_pods = readings.pods.is_some_and(|pods| pods.old.total > 0);
+            if has_old_pods || own.iter().any(|act| act.service == service) {
+                readings.memory_limit_in_pods_bytes = None;
+            }
+            (service, readings)
+        };
+        DiagnosisContext {
+            graph: self.graph.clone(),
+            facts: self.facts_cache.facts.clone(),
+            changes,
+            readings: services.into_iter().map(readings).collect(),
+            now: self.metrics_complete_until(now),
+            reliability,
+            post_mortems,
+        }
+    }
+}
+
+/// Returns a service's metrics from telemetry, completed with values from the cluster's API.
+pub(super) fn merge_telemetry_and_api_readings(
+    detector: &Detector,
+    facts_cache: &ClusterStateCache,
+    service: &ServiceId,
+    now: Timestamp,
+) -> Readings {
+    let seen = detector.readings(service, now);
+    let Some(known) = facts_cache.readings.get(service) else {
+        return seen;
+    };
+    Readings {
+        memory_limit_bytes: known.memory_limit_bytes.or(seen.memory_limit_bytes),
+        cpu_request_cores: known.cpu_request_cores.or(seen.cpu_request_cores),
+        memory_request_bytes: known.memory_request_bytes.or(seen.memory_request_bytes),
+        replicas_desired: known.replicas_desired.or(seen.replicas_desired),
+        replicas_before_zero: known.replicas_before_zero,
+        replicas_last_seen: known.replicas_last_seen,
+        pods: known.pods,
+        revision: known.revision.or(seen.revision),
+        autoscaler: known.autoscaler.clone(),
+        circumstances: known.circumstances.clone(),
+        // Telemetry contains the container that reported last, which does not identify the main one
+        // among several.
+        container: known.container.clone().or_else(|| {
+            seen.container
+                .clone()
+                .filter(|_| known.containers.is_empty())
+        }),
+        containers: known.containers.clone(),
+        ..seen
+    }
+}

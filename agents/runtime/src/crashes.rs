@@ -1,0 +1,105 @@
+//! Reads OOM kills and crashes from the cluster's API, which shows them within seconds and needs no
+//! exporter.
+
+use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
+use picket_core::ids::ServiceId;
+use picket_core::ports::Readings;
+use picket_core::time::Timestamp;
+
+/// How long a crash counts once the pods are ready again. It covers the delay of metrics, with
+/// which it must be compared.
+const CRASH_HOLD_MS: i64 = 60_000;
+/// How long it counts while a pod is not ready: the kubelet's longest back-off, and a slow start.
+const BACK_OFF_HOLD_MS: i64 = 7 * 60_000;
+/// The kubelet begins to delay restarts with this one.
+const CRASH_LOOP_RESTARTS_MIN: u32 = 2;
+/// The score of every anomaly that needs no statistics.
+const DIRECT_SCORE: f64 = 10.0;
+
+/// Returns the crashes of a workload's current pods. Those of old pods would be blamed on the
+/// release that replaces them. Crashes from before Picket's first scan are left to the observer.
+pub(crate) fn crash_anomalies(
+    service: &ServiceId,
+    known: &Readings,
+    now: Timestamp,
+) -> Vec<Anomaly> {
+    let Some(pods) = known.pods.filter(|_| !known.was_crashing_before) else {
+        return Vec::new();
+    };
+    let pods = pods.current;
+    let is_down = pods.ready < pods.total;
+    let hold_ms = if is_down {
+        BACK_OFF_HOLD_MS
+    } else {
+        CRASH_HOLD_MS
+    };
+    let is_looping = is_down && pods.restarts >= CRASH_LOOP_RESTARTS_MIN;
+    let anomaly = |(symptom, at): (Symptom, Option<Timestamp>)| {
+        let at = at.filter(|at| now.since_ms(*at) <= hold_ms)?.min(now);
+        Some(Anomaly {
+            service: service.clone(),
+            pod: None,
+            symptom,
+            detector: DetectorKind::Direct,
+            series: "container restarts in the cluster's API".to_owned(),
+            score: DIRECT_SCORE,
+            direction: Direction::Up,
+            value: f64::from(pods.restarts.max(1)),
+            expected: 0.0,
+            onset: at,
+            last_seen: if is_down { now } else { at },
+            peer: None,
+            object: None,
+            alert: None,
+        })
+    };
+    [
+        (Symptom::OomKilled, pods.oom_killed_at),
+        (Symptom::Restarts, pods.crashed_at),
+        (Symptom::CrashLoop, pods.crashed_at.filter(|_| is_looping)),
+    ]
+    .into_iter()
+    .filter_map(anomaly)
+    .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::pods::{PodGroup, WorkloadPods};
+
+    #[test]
+    fn reports_recent_crashes_of_current_pods() {
+        use Symptom::{CrashLoop, OomKilled, Restarts};
+        let killed = |ready, restarts| PodGroup {
+            total: 2,
+            ready,
+            restarts,
+            crashed_at: Some(Timestamp(0)),
+            oom_killed_at: Some(Timestamp(0)),
+        };
+        let symptoms = |current, was_crashing_before, now_s: i64| {
+            let pods = WorkloadPods {
+                current,
+                old: killed(0, 9),
+                ..WorkloadPods::default()
+            };
+            let known = Readings {
+                pods: Some(pods),
+                was_crashing_before,
+                ..Readings::default()
+            };
+            let service = ServiceId::new("east", "shop", "cart");
+            let found = crash_anomalies(&service, &known, Timestamp(now_s * 1000));
+            found.iter().map(|a| a.symptom).collect::<Vec<_>>()
+        };
+        assert_eq!(symptoms(killed(2, 1), false, 5), [OomKilled, Restarts]);
+        assert_eq!(symptoms(killed(2, 1), false, 90), []);
+        assert_eq!(
+            symptoms(killed(1, 4), false, 300),
+            [OomKilled, Restarts, CrashLoop]
+        );
+        assert_eq!(symptoms(killed(1, 4), true, 300), []);
+        assert_eq!(symptoms(PodGroup::default(), false, 5), []);
+    }
+}
