@@ -1,4 +1,5 @@
 use picket_core::cause::Cause;
+use picket_core::coordination::LedgerEntry;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_kubernetes::{
@@ -7,7 +8,7 @@ use picket_kubernetes::{
 use picket_lab::eval::world::SimulatedWorld;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Length of each half of the test, in event time. Picket learns the usual load in the first half,
 /// and the service recovers in the second.
@@ -16,6 +17,23 @@ const HALF_RUN_DURATION_S: i64 = 300;
 /// The service was scaled to zero by Picket as if it were idle, but other services call it.
 #[tokio::test]
 async fn scales_up_from_zero_when_called() {
+    let annotations = json!({ FENCING_TOKEN: "1", REPLICAS_BEFORE_ZERO: "3" });
+    assert!(!was_asked(&scale_to_zero_and_recover(annotations).await));
+}
+
+#[tokio::test]
+async fn asks_before_it_undoes_a_scale_to_zero_by_hand() {
+    let annotations = json!({ FENCING_TOKEN: "1" });
+    assert!(was_asked(&scale_to_zero_and_recover(annotations).await));
+}
+
+fn was_asked(entry: &LedgerEntry) -> bool {
+    let mut states = entry.history.iter();
+    states.any(|(_, state)| *state == EntryState::AwaitingApproval)
+}
+
+/// Scales a service that others call to zero, and returns the entry that brings it back.
+async fn scale_to_zero_and_recover(annotations: Value) -> LedgerEntry {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
         .unwrap()
@@ -34,7 +52,6 @@ async fn scales_up_from_zero_when_called() {
         world.actuator_api(0),
         Kind::Deployment.object_ref("logistics", "tracking"),
     );
-    let annotations = json!({ FENCING_TOKEN: "1", REPLICAS_BEFORE_ZERO: "3" });
     let to_zero = json!({"metadata": { "annotations": annotations }, "spec": {"replicas": 0}});
     api.patch(&at, &to_zero, WriteMode::Commit).await.unwrap();
     world.run(HALF_RUN_DURATION_S).await.unwrap();
@@ -63,4 +80,5 @@ async fn scales_up_from_zero_when_called() {
         matches!(&back[..], [entry] if entry.state == EntryState::Settled && entry.work.action().service.name == "tracking"),
         "{back:?}"
     );
+    back[0].clone()
 }

@@ -10,11 +10,16 @@ use crate::store::hash_text;
 const DISK_FULL_AFTER_S: f64 = 220.0;
 /// Seconds until a leak reaches the limit.
 const LEAK_FULL_AFTER_S: f64 = 80.0;
+/// A load peak is slowed down by at most this, so that it lasts two minutes. A longer one is a surge.
+const LOAD_PEAK_PACE_MAX: f64 = 1.5;
 
-fn apply_stuck_process(effect: &mut PodFaultEffects, strength: f64) {
+/// Only the demo's processes become idle. Real ones often keep their usual CPU use.
+fn apply_stuck_process(effect: &mut PodFaultEffects, strength: f64, slower: f64) {
     effect.latency_factor *= 14.0 * strength;
     effect.errors += 0.14 * strength;
-    effect.cpu_factor *= 0.3;
+    if slower <= 1.0 {
+        effect.cpu_factor *= 0.3;
+    }
     effect.pool_exhausted = true;
 }
 
@@ -51,6 +56,7 @@ impl SimCluster {
                 self.add_load(fault.at, (fault.load_factor - 1.0) * ramp);
             }
             FaultKind::LoadEbb => {
+                let seconds = seconds * pace / pace.min(LOAD_PEAK_PACE_MAX);
                 let hump = if seconds < 20.0 {
                     seconds / 20.0
                 } else {
@@ -179,7 +185,7 @@ fn apply_pod_effect(
         FaultKind::LatencySpike | FaultKind::SlowDependency | FaultKind::ProtectedFault
             if touched =>
         {
-            apply_stuck_process(effect, strength)
+            apply_stuck_process(effect, strength, slower)
         }
         FaultKind::ErrorSurge | FaultKind::NoWayBack if pod.image == fault.bad_image => {
             effect.errors += 0.33 * strength;
