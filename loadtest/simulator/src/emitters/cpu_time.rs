@@ -1,8 +1,15 @@
 //! Sums the CPU time of pods and nodes. These sums keep growing when a container restarts, while
 //! the new container counts from zero.
 
-use super::measured::PodMeasurements;
+use super::BATCH_INTERVAL_S;
+use super::measured::{ContainerMeasurements, PodMeasurements};
 use std::collections::BTreeMap;
+
+/// The scheduler's periods last 100 ms.
+const PERIODS_PER_BATCH: f64 = 10.0 * BATCH_INTERVAL_S as f64;
+/// Requests come in bursts, so a limit throttles from this share of it on, long before the average
+/// use reaches it.
+const THROTTLED_FROM_SHARE: f64 = 0.3;
 
 /// CPU time since the start, in seconds.
 #[derive(Clone, Debug, Default)]
@@ -12,6 +19,17 @@ pub(crate) struct CpuTimes {
     pods: BTreeMap<String, f64>,
     /// The last value of each container, by its id.
     containers: BTreeMap<String, f64>,
+    /// The throttled periods and all periods of each container with a CPU limit, by its id.
+    periods: BTreeMap<String, (f64, f64)>,
+}
+
+fn throttled_share(container: &ContainerMeasurements<'_>) -> Option<f64> {
+    let excess = container.cores / container.cpu_limit? - THROTTLED_FROM_SHARE;
+    Some(
+        (excess / (1.0 - THROTTLED_FROM_SHARE))
+            .clamp(0.0, 1.0)
+            .powi(2),
+    )
 }
 
 impl CpuTimes {
@@ -21,6 +39,7 @@ impl CpuTimes {
             std::mem::take(&mut self.pods),
             std::mem::take(&mut self.containers),
         );
+        let periods = std::mem::take(&mut self.periods);
         let last = |of: &BTreeMap<String, f64>, name: &str| of.get(name).copied().unwrap_or(0.0);
         for pod in pods {
             let mut added_s = 0.0;
@@ -32,11 +51,24 @@ impl CpuTimes {
                 added_s += (container.cpu_s - last(&of_containers, &container.id)).max(0.0);
                 self.containers
                     .insert(container.id.clone(), container.cpu_s);
+                if let Some(share) = throttled_share(container) {
+                    let (throttled, all) = periods.get(&container.id).copied().unwrap_or_default();
+                    let sums = (
+                        throttled + share * PERIODS_PER_BATCH,
+                        all + PERIODS_PER_BATCH,
+                    );
+                    self.periods.insert(container.id.clone(), sums);
+                }
             }
             self.pods
                 .insert(pod.uid.to_owned(), last(&of_pods, pod.uid) + added_s);
             *self.nodes.entry(pod.node.to_owned()).or_default() += added_s;
         }
+    }
+
+    /// Returns the throttled periods and all periods of a container that has a CPU limit.
+    pub(super) fn periods(&self, container_id: &str) -> Option<(f64, f64)> {
+        self.periods.get(container_id).copied()
     }
 
     pub(super) fn pod_cpu_seconds(&self, uid: &str) -> f64 {

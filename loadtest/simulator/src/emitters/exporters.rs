@@ -301,6 +301,14 @@ impl BatchBuilder<'_> {
                     &[of_pod, own, &[("cpu", "total")]],
                     container.cpu_s,
                 );
+                if let Some((throttled, all)) = self.cpu_times.periods(&container.id) {
+                    for (name, periods) in [
+                        ("container_cpu_cfs_throttled_periods_total", throttled),
+                        ("container_cpu_cfs_periods_total", all),
+                    ] {
+                        scrape.add(name, &[of_pod, own], periods.round());
+                    }
+                }
             }
         }
     }
@@ -405,6 +413,7 @@ mod tests {
             MonitoringSetup::Exporters.parameters(Scenario::Demo),
         );
         let mut times: BTreeMap<String, Vec<i64>> = BTreeMap::new();
+        let mut is_throttled = false;
         for second in (5..=120).step_by(5) {
             cluster.advance(Timestamp(second * 1_000));
             assert!(cluster.telemetry_is_due());
@@ -418,6 +427,7 @@ mod tests {
                     value.is_finite() && !labels["__name__"].contains("request_"),
                     "{labels:?}"
                 );
+                is_throttled |= labels["__name__"].contains("throttled") && *value > 0.0;
                 let scrapes = times.entry(labels["instance"].clone()).or_default();
                 if scrapes.last() != Some(&at.0) {
                     scrapes.push(at.0);
@@ -425,6 +435,7 @@ mod tests {
             }
         }
         assert!(times.len() > 4, "{times:?}");
+        assert!(is_throttled, "a limit must throttle before it is reached");
         for scrapes in times.values() {
             assert!(
                 scrapes.len() == 4 && scrapes.windows(2).all(|pair| pair[1] - pair[0] == 30_000),

@@ -120,7 +120,7 @@ impl MonitoringSetup {
         SimParameters {
             emitter: Some(self),
             pace: REALISTIC_TELEMETRY_FAULT_SLOWDOWN,
-            warm_after_s: 600,
+            warm_after_s: 30,
             crash_back_off_s: (10.0, 300.0),
             person_after_page_s: (600.0, 900.0),
             ..scenario.parameters()
@@ -172,7 +172,8 @@ impl SimCluster {
     pub(crate) fn next_batch(&mut self, emitter: MonitoringSetup) -> Telemetry {
         let since = self.exported.until.unwrap_or(self.started_at);
         let lines = std::mem::take(&mut self.log_lines);
-        let requests = self.sample_traces(since, TRACES_PER_BATCH);
+        let mut requests = self.sample_traces(since, TRACES_PER_BATCH);
+        self.trace_small_services(since, &mut requests);
         let failed: Vec<f64> = self
             .services
             .iter_mut()
@@ -215,13 +216,17 @@ impl SimCluster {
             self.exported.cpu_times = cpu_times;
         }
         if emitter == MonitoringSetup::Exporters {
+            let mut cpu_times = std::mem::take(&mut self.exported.cpu_times);
+            let pods = self.measured_pods();
+            cpu_times.accumulate(&pods);
             let sender = BatchBuilder {
                 cluster: self,
-                pods: &self.measured_pods(),
-                cpu_times: &self.exported.cpu_times,
+                pods: &pods,
+                cpu_times: &cpu_times,
                 k8sattributes: false,
             };
             telemetry.samples = sender.scrape_due_targets(second);
+            self.exported.cpu_times = cpu_times;
         }
         self.exported.until = Some(self.now);
         telemetry

@@ -16,6 +16,9 @@ use std::collections::BTreeMap;
 /// Maximum depth of calls in a trace. The topology is not deeper.
 const CALL_DEPTH_MAX: usize = 6;
 
+/// Services with at most this many requests per second keep the SDK's default and trace them all.
+const UNSAMPLED_RPS_MAX: f64 = 15.0;
+
 /// Spans by the index of the service and of its pod.
 pub(crate) type SpansByPod = BTreeMap<(usize, usize), Vec<SampledSpan>>;
 
@@ -114,7 +117,6 @@ impl SimCluster {
             .iter()
             .map(|at| self.services[*at].traffic.rate)
             .sum();
-        let span_ms = self.now.since_ms(since).max(1);
         for turn in 0..traces_max.min(entries.len() * 4) {
             // Pick the entry service round-robin on even turns, and at random, weighted by load, on
             // odd turns.
@@ -123,22 +125,43 @@ impl SimCluster {
             } else {
                 self.pick_weighted_by_rate(&entries, total)
             };
-            let trace: Vec<u8> = (0..16)
-                .map(|_| self.streams.telemetry.random::<u8>())
-                .collect();
-            let start = since.plus_ms(self.streams.telemetry.random_range(0..span_ms));
-            self.trace_request(
-                at,
-                &TracedRequest {
-                    trace: &trace,
-                    parent: Vec::new(),
-                    start_ns: unix_nanos(start),
-                    depth: 0,
-                },
-                &mut sampled,
-            );
+            self.start_trace(at, since, &mut sampled);
         }
         sampled
+    }
+
+    /// Adds the other requests since `since` of the small services that only users call.
+    pub(crate) fn trace_small_services(&mut self, since: Timestamp, sampled: &mut SpansByPod) {
+        for at in 0..self.services.len() {
+            let service = &self.services[at];
+            let ingress_rps = service.spec.ingress_rps;
+            if ingress_rps > UNSAMPLED_RPS_MAX || service.nominal.rate > ingress_rps {
+                continue;
+            }
+            let requests = service.traffic.rate * self.now.since_ms(since) as f64 / 1000.0;
+            let spans = sampled
+                .range((at, 0)..(at + 1, 0))
+                .flat_map(|(_, spans)| spans);
+            let traced = spans.filter(|span| span.called.is_none()).count();
+            for _ in traced..requests.round() as usize {
+                self.start_trace(at, since, sampled);
+            }
+        }
+    }
+
+    fn start_trace(&mut self, at: usize, since: Timestamp, sampled: &mut SpansByPod) {
+        let trace: Vec<u8> = (0..16)
+            .map(|_| self.streams.telemetry.random::<u8>())
+            .collect();
+        let span_ms = self.now.since_ms(since).max(1);
+        let start = since.plus_ms(self.streams.telemetry.random_range(0..span_ms));
+        let request = TracedRequest {
+            trace: &trace,
+            parent: Vec::new(),
+            start_ns: unix_nanos(start),
+            depth: 0,
+        };
+        self.trace_request(at, &request, sampled);
     }
 
     fn pick_weighted_by_rate(&mut self, entries: &[usize], total: f64) -> usize {
