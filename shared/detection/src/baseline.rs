@@ -137,6 +137,13 @@ impl Baseline {
         }
     }
 
+    /// Replaces the mean, and ends the warm-up.
+    pub(crate) fn move_to(&mut self, mean: f64, at: Timestamp) {
+        (self.mean, self.last) = (mean, Some(at));
+        self.points = self.points.max(self.warmup_points as u64);
+        self.start = Vec::new();
+    }
+
     fn add_warm_up_value(&mut self, value: f64, span_ms: i64) {
         self.start.push(value);
         if self.start.len() < self.warmup_points || span_ms < self.warmup_ms {

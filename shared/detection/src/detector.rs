@@ -1,6 +1,9 @@
 //! Detects anomalies in telemetry signals.
 
 mod history;
+mod recovery;
+
+pub use recovery::Acceptance;
 
 use crate::alerts::AlertTracker;
 use crate::changes::ChangeLog;
@@ -17,6 +20,7 @@ use crate::service::{
 use crate::settings::DetectionSettings;
 use crate::use_summary::UsageSummary;
 use picket_core::anomaly::Anomaly;
+use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident::ChangeEvent;
 use picket_core::ports::Readings;
@@ -46,7 +50,11 @@ pub struct Detector {
     closed: Option<Timestamp>,
     active: Vec<Anomaly>,
     left_out: u64,
-    /// Median delay of metrics.
+    /// Services whose levels a person accepted at a time that the telemetry has not reached yet.
+    accepted: BTreeSet<(Timestamp, ServiceId)>,
+    /// The observer's epoch and the number of its last snapshot that was read.
+    facts_read: Option<(u64, u64)>,
+    /// Median delay of the measurements of requests, or else of all metrics.
     late_ms: i64,
     /// The highest recent novelty scores of gauges that have no dedicated detector.
     records: HighestNoveltyScores,
@@ -77,6 +85,8 @@ impl Detector {
             closed: None,
             active: Vec::new(),
             left_out: 0,
+            accepted: BTreeSet::new(),
+            facts_read: None,
             late_ms: 0,
             records: HighestNoveltyScores::default(),
             recent: None,
@@ -87,6 +97,37 @@ impl Detector {
     pub fn register_workload(&mut self, names: WorkloadNames) {
         self.recent = None;
         self.directory.update(names);
+    }
+
+    /// Records what the cluster's API shows about the services that send telemetry. `readings`
+    /// returns the observer's readings of a workload. A snapshot counts only once, so that it gets
+    /// old if the observer stops.
+    pub fn observe_workloads<'a>(
+        &mut self,
+        facts: &ClusterFacts,
+        readings: impl Fn(&ServiceId) -> Option<&'a Readings>,
+        now: Timestamp,
+    ) {
+        let snapshot = (facts.observer_epoch, facts.seq);
+        if self.facts_read.replace(snapshot) != Some(snapshot) {
+            for (service, state) in &mut self.services {
+                state.observe_workload(readings(service), now);
+            }
+        }
+    }
+
+    /// Supplies the limits that the cluster's API shows for a container of a service. They apply to
+    /// the pods for which telemetry reports none.
+    pub fn declare_limits(
+        &mut self,
+        service: &ServiceId,
+        container: &str,
+        memory_bytes: Option<f64>,
+        cpu_cores: Option<f64>,
+    ) {
+        if let Some(state) = self.services.get_mut(service) {
+            state.declare_limits(container, memory_bytes, cpu_cores);
+        }
     }
 
     /// The workload that a resource belongs to.
@@ -251,6 +292,7 @@ impl Detector {
         }
         self.closed = Some(now);
         self.apply_restored_state();
+        self.apply_acceptances(now);
         self.estimate_delays(now);
         let mut found = Vec::new();
         for state in self.services.values_mut() {
@@ -268,9 +310,19 @@ impl Detector {
             .values_mut()
             .filter_map(|state| state.telemetry_timing_mut().close_window(now))
             .collect();
-        let Some(usual_ms) = median(delays) else {
+        let Some(of_all) = median(delays) else {
             return;
         };
+        // If most workloads have only scraped metrics, their delay must not make the clocks of the
+        // other senders look wrong.
+        let timings = self.services.values().map(ServiceState::telemetry_timing);
+        let usual_ms = median(
+            timings
+                .filter_map(TelemetryTiming::other_delay_ms)
+                .collect(),
+        )
+        .filter(|of_others| of_others.abs() < of_all.abs())
+        .unwrap_or(of_all);
         for state in self.services.values_mut() {
             state
                 .telemetry_timing_mut()
@@ -281,10 +333,17 @@ impl Detector {
             .values()
             .map(ServiceState::telemetry_timing)
             .filter(|arrival| arrival.has_metrics());
-        self.late_ms = median(metrics.map(TelemetryTiming::metric_delay_ms).collect()).unwrap_or(0);
+        let requests = self.services.values();
+        self.late_ms = median(
+            requests
+                .filter_map(ServiceState::request_delay_ms)
+                .collect(),
+        )
+        .or_else(|| median(metrics.map(TelemetryTiming::metric_delay_ms).collect()))
+        .unwrap_or(0);
     }
 
-    /// How often services usually report the requests that they serve.
+    /// How often services usually report metrics about the requests that they serve.
     #[must_use]
     pub fn median_request_report_interval_ms(&self) -> i64 {
         let intervals = self
@@ -295,8 +354,9 @@ impl Detector {
         median(intervals).unwrap_or(self.settings.interval_ms)
     }
 
-    /// Returns `now` minus the usual delay of metrics. Compare metrics with other data as of this
-    /// time, because they do not show later events yet.
+    /// Returns `now` minus the usual delay with which requests become known, or that of metrics if
+    /// no service reports requests. Compare measurements with other data as of this time, because
+    /// they do not show later events yet.
     #[must_use]
     pub const fn metrics_complete_until(&self, now: Timestamp) -> Timestamp {
         now.plus_ms(-self.late_ms)
@@ -363,7 +423,9 @@ impl Detector {
     /// between two reports in ms.
     #[must_use]
     pub fn last_request_report(&self, service: &ServiceId) -> Option<(Timestamp, i64)> {
-        self.services.get(service)?.last_request_report()
+        self.services
+            .get(service)?
+            .last_request_report(&self.settings)
     }
 
     /// Returns the services that report the requests that they serve, and for which the detector

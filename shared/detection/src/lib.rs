@@ -54,7 +54,7 @@ mod use_summary;
 
 pub use baseline::Baseline;
 pub use correlate::{CorrelationSettings, Correlator, IncidentEvent};
-pub use detector::Detector;
+pub use detector::{Acceptance, Detector};
 pub use directory::{UnattributedReason, UnattributedSignals, WorkloadDirectory};
 pub use idleness::Idleness;
 pub use isolation_forest::IsolationForest;

@@ -1,6 +1,7 @@
 //! A time series with its history and baseline, and the detection of deviations from that baseline.
 
 mod learned;
+mod levels;
 
 use crate::baseline::Baseline;
 use crate::cadence::ReportingInterval;
@@ -38,6 +39,12 @@ const LOG_RATE_OFFSET: f64 = 0.1;
 /// Smallest increase of the error ratio that is reported. A briefly full queue rejects about this
 /// share of requests.
 const ERROR_INCREASE_MIN: f64 = 0.02;
+/// Spans alone must show slow requests in this many windows in a row. A new pod answers its first
+/// requests slowly, and a busy node delays some.
+const SLOW_SPAN_WINDOWS_MIN: u32 = 4;
+/// Spans alone must show failures in this many windows in a row. A pod that stops may drop its last
+/// requests, and their spans can arrive in two windows.
+const FAILING_SPAN_WINDOWS_MIN: u32 = 3;
 
 impl SeriesKind {
     fn to_baseline_scale(self, value: f64) -> f64 {
@@ -97,6 +104,19 @@ impl SeriesKind {
         matches!(self, Self::ErrorRatio) && value < usual + 2.0 * ERROR_INCREASE_MIN
     }
 
+    /// Returns true for a change that is too large to wait for the next reports of a metric.
+    fn is_large_change(self, value: f64, usual: f64) -> bool {
+        match self {
+            Self::LatencyMs => value > usual * 3.0 && value > usual + 200.0,
+            _ => value > usual + 4.0 * ERROR_INCREASE_MIN,
+        }
+    }
+
+    /// Returns true if users notice a rise.
+    const fn is_harm(self) -> bool {
+        matches!(self, Self::LatencyMs | Self::ErrorRatio)
+    }
+
     const fn is_load(self) -> bool {
         matches!(self, Self::RequestRate | Self::CpuFraction)
     }
@@ -129,6 +149,17 @@ pub(crate) struct ConfirmedBreach {
     pub last_seen: Timestamp,
 }
 
+/// The value of a series in one window.
+#[derive(Copy, Clone, Debug)]
+pub(crate) struct SeriesPoint {
+    pub value: f64,
+    /// The number of observations behind the value.
+    pub samples: f64,
+    /// Set if the value comes from spans that run ahead of a metric: the value of the newest window
+    /// alone. `value` includes earlier windows if there are few calls.
+    pub newest_spans: Option<f64>,
+}
+
 /// The state of one series.
 #[derive(Clone, Debug)]
 pub(crate) struct Series {
@@ -145,6 +176,10 @@ pub(crate) struct Series {
     history: VecDeque<(Timestamp, f64)>,
     cadence: ReportingInterval,
     samples: f64,
+    /// When an anomaly was last active.
+    confirmed_at: Option<Timestamp>,
+    /// Points up to this time describe a fault that is known to be over.
+    outdated_until: Option<Timestamp>,
 }
 
 impl Series {
@@ -175,17 +210,21 @@ impl Series {
             history: VecDeque::new(),
             cadence: ReportingInterval::default(),
             samples: 1.0,
+            confirmed_at: None,
+            outdated_until: None,
         }
     }
 
-    /// Records the value of one window, which is based on `samples` observations.
+    /// Records the value of one window. `is_in_incident` means that the service's requests are slow
+    /// or fail, so that nothing about it is usual.
     pub fn observe(
         &mut self,
         at: Timestamp,
-        value: f64,
-        samples: f64,
+        point: SeriesPoint,
+        is_in_incident: bool,
         settings: &DetectionSettings,
     ) {
+        let SeriesPoint { value, samples, .. } = point;
         if !value.is_finite() || self.history.back().is_some_and(|(last, _)| at <= *last) {
             return;
         }
@@ -199,19 +238,14 @@ impl Series {
         self.baseline
             .extend_time_constant(every_ms.saturating_mul(POINTS_MIN));
 
+        if self.outdated_until.is_some_and(|until| at <= until) {
+            return;
+        }
         let scaled = self.kind.to_baseline_scale(value);
         let centre = self.baseline.expected().unwrap_or(scaled);
         let floor = self.kind.sigma_floor(self.baseline_value(), samples);
         let breach = self.check_breach(at, value, scaled, settings);
-        let strong = breach.is_some_and(|(_, score, ..)| score >= 2.0 * settings.threshold_sigma);
-        let needed = match breach {
-            Some((_, _, value, usual)) if self.kind.is_marginal_change(value, usual) => {
-                2 * settings.persistence
-            }
-            _ if strong => settings.persistence.min(2),
-            _ => settings.persistence,
-        };
-        self.gate.record_window(breach.is_some(), at, needed);
+        self.count_breach(at, breach, point.newest_spans, settings);
         if breach.is_some() || !self.gate.is_active() {
             self.breach = breach;
         }
@@ -224,16 +258,69 @@ impl Series {
                 breach.is_some(),
             );
         }
-        // Do not update the baseline during an anomaly, or the fault would become normal. Only a
-        // long-lasting anomaly is accepted as the new baseline.
-        let accepted = self.gate.is_active()
-            && at.since_ms(self.gate.onset())
-                > settings
-                    .accept_after_ms
-                    .max(every_ms.saturating_mul(POINTS_MIN));
-        if !self.gate.has_recent_breach() || accepted {
+        if self.gate.is_active() {
+            self.confirmed_at = Some(at);
+        }
+        let is_first = self.baseline.expected().is_none();
+        if is_first || (!is_in_incident && self.may_learn(at, value, breach.is_some(), settings)) {
             self.baseline.add_value(at, scaled, floor);
         }
+    }
+
+    fn count_breach(
+        &mut self,
+        at: Timestamp,
+        breach: Option<(Direction, f64, f64, f64)>,
+        newest_spans: Option<f64>,
+        settings: &DetectionSettings,
+    ) {
+        let Some((_, score, value, usual)) = breach else {
+            self.gate.record_window(false, at, 1);
+            return;
+        };
+        let needed = match newest_spans.filter(|_| !self.gate.is_active()) {
+            // The metric has more calls in each point, so it judges small changes.
+            Some(_) if !self.kind.is_large_change(value, usual) => {
+                self.gate.record_window(false, at, 1);
+                return;
+            }
+            // The bad calls are those of an earlier window, and must not count twice.
+            Some(newest) if !self.kind.is_large_change(newest, usual) => return,
+            Some(_) if self.kind == SeriesKind::LatencyMs => SLOW_SPAN_WINDOWS_MIN,
+            Some(_) => FAILING_SPAN_WINDOWS_MIN,
+            None if self.kind.is_marginal_change(value, usual) => 2 * settings.persistence,
+            None if score >= 2.0 * settings.threshold_sigma => settings.persistence.min(2),
+            None => settings.persistence,
+        };
+        self.gate.record_window(true, at, needed);
+    }
+
+    /// Returns false for a value that could make a fault look normal.
+    fn may_learn(
+        &self,
+        at: Timestamp,
+        value: f64,
+        is_breach: bool,
+        settings: &DetectionSettings,
+    ) -> bool {
+        let is_quiet = !is_breach && !self.gate.has_recent_breach();
+        if self.kind.is_harm() {
+            // A fault that comes and goes would otherwise widen the baseline between its anomalies.
+            let may_relapse = self
+                .confirmed_at
+                .is_some_and(|then| at.since_ms(then) < settings.baseline_window_ms);
+            return is_quiet && (!may_relapse || self.is_back(value, self.baseline_value()));
+        }
+        let reports_ms = self.report_interval_ms().saturating_mul(POINTS_MIN);
+        let has_lasted = at.since_ms(self.gate.onset()) > settings.accept_after_ms.max(reports_ms);
+        is_quiet || (self.gate.is_active() && has_lasted)
+    }
+
+    /// Returns true if a latency or an error ratio is about as low as `usual`.
+    fn is_back(&self, value: f64, usual: f64) -> bool {
+        let rise = self.kind.to_baseline_scale(value) - self.kind.to_baseline_scale(usual);
+        let floor = self.kind.sigma_floor(usual, self.samples);
+        rise < self.baseline.sigma(floor) || !self.kind.is_relevant_change(value, usual, f64::MAX)
     }
 
     fn check_breach(
@@ -268,7 +355,9 @@ impl Series {
                 .season
                 .as_ref()
                 .is_some_and(|s| s.expects_deviation(at, deviation));
-        (out && !excused).then_some((direction, score, value, usual))
+        // Less harm is no recovery, even if it would be too little to raise an anomaly.
+        let lasts = self.is_harmed() && !self.is_back(value, usual);
+        ((out && !excused) || lasts).then_some((direction, score, value, usual))
     }
 
     /// Returns true if the series has reported within its timeout.
@@ -323,6 +412,16 @@ impl Series {
             onset: self.gate.onset(),
             last_seen: self.gate.last_breach_time(),
         })
+    }
+
+    /// Returns true from an anomaly of latency or errors until points show the earlier level again.
+    /// Missing points do not end it.
+    pub const fn is_harmed(&self) -> bool {
+        self.kind.is_harm() && self.gate.is_active()
+    }
+
+    pub const fn is_warm(&self) -> bool {
+        self.baseline.is_warm()
     }
 
     pub const fn kind(&self) -> SeriesKind {

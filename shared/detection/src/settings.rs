@@ -22,7 +22,8 @@ pub struct DetectionSettings {
     pub warmup_ms: i64,
     /// How often windows are evaluated.
     pub interval_ms: i64,
-    /// After a deviation has lasted this long, the baseline gradually adapts to it.
+    /// After a change of load or resource use has lasted this long, the baseline gradually adapts
+    /// to it. Latency and errors never become normal by lasting.
     pub accept_after_ms: i64,
     /// How long a single event (OOM kill, restart, security finding) is reported as an anomaly.
     pub event_hold_ms: i64,

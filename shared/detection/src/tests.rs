@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod containers;
+mod default_sdk;
 mod direct;
 mod emitter;
 mod faults;

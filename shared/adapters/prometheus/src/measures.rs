@@ -54,6 +54,9 @@ const CONTAINER_LABELS: &str =
 /// Excludes cAdvisor's series for whole pods and for the pause container.
 const APP_CONTAINER_SELECTOR: &str = r#"{container!="", container!="POD"}"#;
 
+/// Istio's label for the code of a gRPC call, whose HTTP status is 200 even if it fails.
+const GRPC_STATUS_LABEL: &str = "grpc_response_status";
+
 /// Returns a query for the raw samples of a series, deduplicated across Prometheus replicas.
 pub(super) fn raw_sample_query(source: &'static str) -> MetricQuery {
     MetricQuery {
@@ -120,6 +123,18 @@ pub(super) fn all_metric_queries() -> Vec<MetricQuery> {
             format!(
                 "max by (namespace, pod, container) \
                  (rate(container_cpu_usage_seconds_total{APP_CONTAINER_SELECTOR}[$window]))"
+            ),
+        ),
+        gauge(
+            "container_cpu_cfs_throttled_periods_total",
+            "container.cpu.throttled",
+            "1",
+            // An idle container runs in few periods, and one throttled period among them means
+            // nothing.
+            format!(
+                "max by (namespace, pod, container) \
+                 (irate(container_cpu_cfs_throttled_periods_total{APP_CONTAINER_SELECTOR}[$window]) / \
+                 (irate(container_cpu_cfs_periods_total{APP_CONTAINER_SELECTOR}[$window]) > 0.3))"
             ),
         ),
         gauge(
@@ -240,9 +255,15 @@ impl RequestHistogram {
             "sum by ({kept}, le) (max without (prometheus_replica) \
              ({family}_bucket{{{matchers}}}))"
         );
+        let mut classified = with_status_class(sum, self.statuses);
+        if kept.contains(GRPC_STATUS_LABEL) {
+            classified = format!(
+                r#"label_replace({classified}, "class", "5", "{GRPC_STATUS_LABEL}", "2|4|12|13|14|15")"#
+            );
+        }
         let query = format!(
             "sum by ({by}, class, le) ({})",
-            copy_labels(&with_status_class(sum, self.statuses), self.copies)
+            copy_labels(&classified, self.copies)
         );
         MetricQuery {
             source: self.source,
@@ -316,7 +337,7 @@ fn incoming_request_queries() -> Vec<MetricQuery> {
             matchers: r#"reporter="destination", pod!="""#,
             statuses: &["response_code"],
             copies: &[],
-            kept: "namespace, pod, response_code",
+            kept: "namespace, pod, response_code, grpc_response_status",
         },
         RequestHistogram {
             family: "response_latency_ms",
@@ -347,8 +368,8 @@ fn outgoing_request_queries() -> Vec<MetricQuery> {
                 ("peer", "destination_service_name"),
                 ("peer_namespace", "destination_service_namespace"),
             ],
-            kept: "namespace, pod, response_code, destination_service_name, \
-                   destination_service_namespace",
+            kept: "namespace, pod, response_code, grpc_response_status, \
+                   destination_service_name, destination_service_namespace",
         },
         RequestHistogram {
             family: "response_latency_ms",

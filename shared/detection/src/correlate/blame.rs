@@ -255,7 +255,8 @@ impl<'a> RootCauseFinder<'a> {
             .filter(|(peer, a)| {
                 *peer != service
                     && (self.callee_anomaly_began_in_time(peer, onset)
-                        || self.callee_anomaly_began_in_time(peer, a.onset))
+                        || self.callee_anomaly_began_in_time(peer, a.onset)
+                        || self.has_crashed_since_before(peer, a.onset))
             })
             .max_by(|a, b| a.1.score.total_cmp(&b.1.score).then(b.0.cmp(a.0)));
         if let Some((peer, _)) = pointed {
@@ -311,6 +312,13 @@ impl<'a> RootCauseFinder<'a> {
     fn callee_anomaly_began_in_time(&self, callee: &ServiceId, onset: Timestamp) -> bool {
         self.onset(callee)
             .is_some_and(|began| self.later_ms.contains(&began.since_ms(onset)))
+    }
+
+    /// Returns true if a callee's pods were crashing already at `onset`. Its callers may notice that
+    /// much later, when the last pod fails.
+    fn has_crashed_since_before(&self, callee: &ServiceId, onset: Timestamp) -> bool {
+        self.anomaly_of(callee, Symptom::CrashLoop)
+            .is_some_and(|a| a.alert_level().is_none() && a.onset <= onset)
     }
 
     /// Returns true if a callee without anomalies is blamed because calls to it are slow or fail.

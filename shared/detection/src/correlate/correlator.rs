@@ -1,5 +1,6 @@
 //! Opens, updates, merges, reopens and resolves incidents.
 
+mod ending;
 mod tracked;
 
 use super::blame::RootCauseFinder;
@@ -22,8 +23,6 @@ const REPORTING_INTERVAL_MAX_MS: i64 = 600_000;
 /// Maximum time to wait for a callee's own metrics before opening an incident for its callers'
 /// anomalies.
 const CALLEE_REPORT_WAIT_MAX_MS: i64 = 120_000;
-/// Resolved incidents remembered for reopening.
-const RESOLVED_INCIDENTS_KEPT_MAX: usize = 200;
 
 /// Settings of a [`Correlator`]. All durations are in event time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -34,9 +33,9 @@ pub struct CorrelationSettings {
     pub dedup_window_ms: i64,
     /// Maximum number of open incidents per service.
     pub max_incidents_per_service: usize,
-    /// Maximum number of open incidents in the cluster.
+    /// Maximum number of open incidents in the cluster, not counting those of silent services.
     pub max_incidents: usize,
-    /// Time without any of its anomalies after which an incident is resolved.
+    /// Time without any of its anomalies after which an incident that has recovered is resolved.
     pub quiet_ms: i64,
     /// Maximum distance in the call graph over which latency is attributed to a callee and context
     /// is added to an incident.
@@ -76,7 +75,7 @@ pub enum IncidentEvent {
     Opened(Incident),
     /// The incident's services, severity, root cause or values changed.
     Updated(Incident),
-    /// The incident had no anomaly for `quiet_ms`, or was merged into the incident of its cause.
+    /// The incident has recovered, was accepted, or was merged into the incident of its cause.
     Resolved(Incident),
 }
 
@@ -225,7 +224,9 @@ impl Correlator {
         let mut groups: BTreeMap<GroupKey, Vec<Anomaly>> = BTreeMap::new();
         for anomaly in &anomalies {
             let root = roots.get(&anomaly.service).filter(|root| {
-                anomaly_role(anomaly) == AnomalyRole::Fault && !blame.has_own_fault(root)
+                anomaly_role(anomaly) == AnomalyRole::Fault
+                    && (!blame.has_own_fault(root)
+                        || self.outlasts_its_cause(anomaly, &roots, seen))
             });
             if root
                 .is_some_and(|root| self.join_recovering_incident(anomaly, root, graph, seen, now))
@@ -441,7 +442,10 @@ impl Correlator {
         }
         let root_symptom = root_symptom(&root, &group);
         let print = incident_fingerprint(&root, root_symptom, subject.as_ref());
-        if self.open.len() >= self.settings.max_incidents
+        let is_active = |o: &&TrackedIncident| {
+            !o.awaits_recovery || now.since_ms(o.last_active) < self.settings.quiet_ms
+        };
+        if self.open.iter().filter(is_active).count() >= self.settings.max_incidents
             || self
                 .open
                 .iter()
@@ -560,35 +564,6 @@ impl Correlator {
         }
         for (place, anomaly) in joined {
             groups.entry(place).or_default().push(anomaly);
-        }
-    }
-
-    /// Resolves incidents that have had no anomaly for `quiet_ms`, and forgets old resolved ones.
-    fn resolve_quiet_incidents(
-        &mut self,
-        graph: &ServiceGraph,
-        facts: Option<&ClusterFacts>,
-        now: Timestamp,
-        events: &mut Vec<IncidentEvent>,
-    ) {
-        let quiet_ms = self.settings.quiet_ms;
-        let (quiet, loud): (Vec<_>, Vec<_>) = std::mem::take(&mut self.open)
-            .into_iter()
-            .partition(|o| now.since_ms(o.last_active) >= quiet_ms);
-        self.open = loud;
-        for mut open in quiet {
-            open.rebuild_incident(graph, facts);
-            open.incident.status = IncidentStatus::Resolved;
-            open.incident.updated_at = now;
-            events.push(IncidentEvent::Resolved(open.incident.clone()));
-            self.resolved.push_back(open);
-        }
-        while self.resolved.len() > RESOLVED_INCIDENTS_KEPT_MAX
-            || self.resolved.front().is_some_and(|o| {
-                now.since_ms(o.incident.updated_at) > self.settings.dedup_window_ms
-            })
-        {
-            self.resolved.pop_front();
         }
     }
 }

@@ -12,6 +12,7 @@ mod nodes;
 mod symptoms;
 
 pub use correlator::{CorrelationSettings, Correlator, IncidentEvent};
+pub(crate) use symptoms::needs_evidence_of_recovery;
 
 #[cfg(test)]
 mod tests;

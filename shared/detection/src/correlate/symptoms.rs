@@ -50,6 +50,12 @@ pub(super) const fn anomaly_role(anomaly: &Anomaly) -> AnomalyRole {
     }
 }
 
+/// Returns true for a measured fault. An alert reports its own end, and context holds no incident
+/// open.
+pub(crate) fn needs_evidence_of_recovery(anomaly: &Anomaly) -> bool {
+    anomaly_role(anomaly) == AnomalyRole::Fault && anomaly.alert_level().is_none()
+}
+
 /// Returns true for a symptom that describes calls to a callee.
 pub(super) const fn is_about_peer(symptom: Symptom) -> bool {
     matches!(

@@ -8,6 +8,9 @@ use picket_core::time::Timestamp;
 /// Longest time between two samples, in ms, from which CPU usage is computed. An average over a
 /// longer time does not show the current usage.
 const CPU_SAMPLE_GAP_MAX_MS: i64 = 400_000;
+/// The throttled share is computed from at least this many periods. An idle container runs in few
+/// periods, and one throttled period among them means nothing.
+const PERIODS_MIN: f64 = 10.0;
 const OOM_KILLED: &str = "OOMKilled";
 
 /// Meaning of a container series.
@@ -27,6 +30,10 @@ pub(super) enum ContainerSeriesKind {
     Memory,
     /// CPU time used since the container started, in seconds.
     CpuTime,
+    /// Number of the scheduler's periods in which the container ran.
+    Periods,
+    /// Number of those in which it reached its CPU limit.
+    ThrottledPeriods,
 }
 
 /// Namespace, pod and container.
@@ -40,6 +47,11 @@ struct Container {
     /// Time of the last sample with a termination reason, and whether that reason was `OOMKilled`.
     ended: Option<(Timestamp, bool)>,
     cpu: Option<(Timestamp, f64)>,
+    /// The latest samples of the throttled periods and of all periods. A scrape delivers them one
+    /// after the other.
+    periods: [Option<(Timestamp, f64)>; 2],
+    /// Their values at the previous scrape.
+    periods_before: Option<(f64, f64)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -123,6 +135,13 @@ impl ContainerMetricConverter {
                 "By",
                 sample.value,
             )),
+            ContainerSeriesKind::Periods | ContainerSeriesKind::ThrottledPeriods => {
+                let is_divisor = matches!(what, ContainerSeriesKind::Periods);
+                let known = self.0.touch(key(), sample.at);
+                if let Some(share) = known.and_then(|c| c.throttled_share(is_divisor, sample)) {
+                    points.push(sample.gauge(resource, "container.cpu.throttled", "1", share));
+                }
+            }
             ContainerSeriesKind::CpuTime => {
                 // Some kubelets also export a series for each core.
                 if sample.label("cpu").is_none_or(|cpu| cpu == "total") {
@@ -160,6 +179,21 @@ impl ContainerMetricConverter {
 }
 
 impl Container {
+    /// Returns the share of throttled periods since the previous scrape. The counters fall when the
+    /// container restarts.
+    fn throttled_share(&mut self, is_divisor: bool, sample: &Sample<'_>) -> Option<f64> {
+        let own = &mut self.periods[usize::from(is_divisor)];
+        if own.is_some_and(|(at, _)| at >= sample.at) {
+            return None;
+        }
+        *own = Some((sample.at, sample.value));
+        let (throttled, all) = self.periods[0].zip(self.periods[1])?;
+        let now = (throttled.0 == all.0).then_some((throttled.1, all.1))?;
+        let before = self.periods_before.replace(now)?;
+        let (throttled, all) = (now.0 - before.0, now.1 - before.1);
+        (throttled >= 0.0 && all >= PERIODS_MIN).then(|| throttled / all)
+    }
+
     /// Emits a restart together with its reason, which the same scrape delivers in another series.
     /// If the reason is still missing at the next scrape, the restart is emitted without it.
     fn record_restarts(&mut self, point: MetricPoint, value: f64, points: &mut Vec<MetricPoint>) {

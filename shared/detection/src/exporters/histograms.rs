@@ -229,6 +229,10 @@ impl HistogramFamilyState {
 }
 
 fn status_class(sample: &Sample<'_>, requests: &RequestHistogramRule) -> Option<char> {
+    // Istio reports a failed gRPC call with the HTTP status 200.
+    if let Some("2" | "4" | "12" | "13" | "14" | "15") = sample.label("grpc_response_status") {
+        return Some('5');
+    }
     let status = requests
         .statuses
         .iter()

@@ -180,6 +180,11 @@ static SERIES_RULES: &[SeriesRule] = &[
     },
     container_rule("container_memory_working_set_bytes", C::Memory),
     container_rule("container_cpu_usage_seconds_total", C::CpuTime),
+    container_rule(
+        "container_cpu_cfs_throttled_periods_total",
+        C::ThrottledPeriods,
+    ),
+    container_rule("container_cpu_cfs_periods_total", C::Periods),
     container_rule("kube_pod_container_status_restarts_total", C::Restarts),
     container_rule("kube_pod_container_status_last_terminated_reason", C::Ended),
     container_rule("kube_pod_container_status_waiting_reason", C::Waits),

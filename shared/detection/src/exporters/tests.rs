@@ -325,6 +325,24 @@ fn converts_container_series() {
 }
 
 #[test]
+fn cadvisor_gives_the_throttled_share() {
+    let of_cart = |name| format!("container_{name} namespace=shop pod=cart-1 container=cart");
+    let [throttled, all] =
+        ["cpu_cfs_throttled_periods_total", "cpu_cfs_periods_total"].map(of_cart);
+    let got = convert_to_lines(&[
+        (&throttled, 30, 100.0),
+        (&all, 30, 1_000.0),
+        (&all, 60, 1_300.0),
+        (&throttled, 60, 250.0),
+        // The container restarts.
+        (&throttled, 90, 5.0),
+        (&all, 90, 50.0),
+    ]);
+    let expected = ["60 container.cpu.throttled shop/cart-1 cart 0.5"];
+    assert_eq!(got, expected);
+}
+
+#[test]
 fn volumes_belong_to_the_pods_that_use_them_and_disks_to_their_node() {
     let got = convert_to_lines(&[
         (

@@ -11,6 +11,7 @@ pub(super) fn map_to_measure(point: &MetricPoint) -> Option<MetricMapping<'_>> {
         | "container.cpu.utilization"
         | "k8s.pod.cpu.utilization" => M::CpuUse,
         "container.cpu.time" | "k8s.pod.cpu.time" => M::CpuTime,
+        "container.cpu.throttled" => M::CpuThrottled,
         "k8s.container.cpu_limit" | "k8s.container.cpu.limit" => M::CpuLimit,
         "k8s.container.cpu_request" | "k8s.container.cpu.request" => M::CpuRequest,
         "container.memory.working_set" | "k8s.pod.memory.working_set" => M::MemoryUse,

@@ -31,6 +31,8 @@ pub enum Measure {
     CpuUse,
     /// CPU time that a container has used since it started, in seconds.
     CpuTime,
+    /// Share of the scheduler's periods in which a container's CPU limit throttled it.
+    CpuThrottled,
     /// CPU that a container may use, in cores.
     CpuLimit,
     /// CPU that is reserved for a container, in cores.

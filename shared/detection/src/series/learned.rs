@@ -2,7 +2,6 @@
 
 use super::{Series, SeriesKind};
 use crate::learned::LearnedSeries;
-use crate::suppress::BreachCounter;
 
 impl Series {
     pub fn learned_state(&self) -> LearnedSeries {
@@ -29,7 +28,7 @@ impl Series {
         if last.is_some_and(|((at, value), usual)| {
             seasons.expects_deviation(*at, self.kind.to_baseline_scale(*value) - usual)
         }) {
-            (self.gate, self.breach) = (BreachCounter::default(), None);
+            self.end_anomaly();
         }
     }
 }

@@ -101,6 +101,11 @@ impl TelemetryTiming {
         self.metrics.delay_ms.is_some()
     }
 
+    /// Returns the delay of spans, logs and events, which no scrape holds back.
+    pub const fn other_delay_ms(&self) -> Option<i64> {
+        self.others.delay_ms
+    }
+
     /// Converts a sender's timestamp to local time.
     pub const fn local_time(&self, at: Timestamp) -> Timestamp {
         at.plus_ms(self.clock_ms)
@@ -109,11 +114,6 @@ impl TelemetryTiming {
     /// Returns the sender's timestamp of metrics that arrive at `now`.
     pub const fn sender_time(&self, now: Timestamp) -> Timestamp {
         now.plus_ms(-self.late_ms - self.clock_ms)
-    }
-
-    /// Returns when metrics with the sender's timestamp `at` arrive.
-    pub const fn arrival_time(&self, at: Timestamp) -> Timestamp {
-        at.plus_ms(self.late_ms + self.clock_ms)
     }
 
     /// Returns the local time at which metrics that arrive at `now` were measured.
@@ -170,7 +170,6 @@ mod tests {
         assert_eq!((ahead.clock_ms, ahead.late_ms), (-14_000, 0));
         let now = Timestamp(200_000);
         assert_eq!(behind.sender_time(now), Timestamp(128_000));
-        assert_eq!(behind.arrival_time(Timestamp(128_000)), now);
         assert_eq!(
             (
                 behind.measured_at(now),

@@ -21,6 +21,8 @@ const PEAK_LOOKBACK_REPORTS_MIN: i64 = 6;
 /// If the most accurate source of call metrics sends nothing for this long, a less accurate one is
 /// used.
 const SOURCE_TIMEOUT_MS: i64 = 600_000;
+/// Spans are compared with the metrics of this period. The windows of the trend cover it.
+const SPAN_SHARE_LOOKBACK_MS: i64 = 270_000;
 /// Ratio between adjacent bucket bounds for the durations of single calls.
 const BUCKET_GROWTH_FACTOR: f64 = 1.05;
 
@@ -38,6 +40,10 @@ pub(super) struct CallAggregator {
     trend: VecDeque<(Timestamp, f64, f64)>,
     /// When each source last reported these calls.
     sources: BTreeMap<CallMetricSource, Timestamp>,
+    /// The shortest reporting interval in the last closed window.
+    pub reported_every_ms: Option<i64>,
+    /// Whether spans show nearly all of these calls, and sooner than the metrics.
+    pub spans_are_ahead: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -52,6 +58,8 @@ pub(super) struct CallSample {
     pub p95_ms: Option<f64>,
     pub error_ratio: Option<f64>,
     pub count: f64,
+    /// The latency and the error ratio of the window alone.
+    pub newest: (Option<f64>, Option<f64>),
 }
 
 impl CallAggregator {
@@ -69,6 +77,42 @@ impl CallAggregator {
         self.sources
             .keys()
             .any(|source| !source.is_less_accurate_than_spans())
+    }
+
+    /// Counts a failure that only a span shows. HTTP metrics count a failed gRPC call as a success.
+    pub(super) fn add_failure_hidden_from_http(&mut self) {
+        let is_http = |source: &CallMetricSource| {
+            matches!(source, CallMetricSource::Http | CallMetricSource::HttpOld)
+        };
+        if !self.sources.is_empty() && self.sources.keys().all(is_http) {
+            self.open.errors += 1.0;
+        }
+    }
+
+    /// Returns the calls of the windows that ended after `from`, and the end of the window before
+    /// them. The oldest window is left out, because its start is unknown.
+    fn calls_after(&self, from: Timestamp) -> Option<(f64, Timestamp)> {
+        let mut windows = self.trend.iter().skip_while(|(at, ..)| *at < from);
+        let (start, ..) = windows.next()?;
+        let count = windows.map(|(_, count, _)| *count).reduce(|a, b| a + b)?;
+        Some((count, *start))
+    }
+
+    /// Returns the calls per second in about the last `period_ms`.
+    pub(super) fn rate(&self, now: Timestamp, period_ms: i64) -> Option<f64> {
+        let (count, start) = self.calls_after(now.plus_ms(-period_ms))?;
+        Some(count * 1_000.0 / now.since_ms(start) as f64)
+    }
+
+    /// Returns the share of these calls that `spans` has seen too. Call this when a window closes.
+    pub(super) fn share_with_spans(&self, spans: &Self, now: Timestamp) -> Option<f64> {
+        let (count, start) = self.calls_after(now.plus_ms(-SPAN_SHARE_LOOKBACK_MS))?;
+        let traced = spans.trend.iter().filter(|(at, ..)| *at > start);
+        let traced: f64 = traced.map(|(_, count, _)| count).sum();
+        // Without spans in the last two windows, earlier ones say nothing about the present.
+        let (before_last, ..) = self.trend.iter().rev().take(3).next_back()?;
+        let is_current = spans.closed.is_some_and(|at| at > *before_last);
+        (count > 0.0).then(|| if is_current { traced / count } else { 0.0 })
     }
 
     pub(super) fn add_increment(
@@ -137,7 +181,8 @@ impl CallAggregator {
         if !is_due(self.closed, now, self.every_ms.unwrap_or(0)) {
             return None;
         }
-        (self.last_at, self.every_ms, self.closed) = (None, None, Some(now));
+        self.reported_every_ms = self.every_ms.take();
+        (self.last_at, self.closed) = (None, Some(now));
         if self.trend.len() >= TREND_WINDOWS_MAX {
             self.trend.pop_front();
         }
@@ -161,8 +206,13 @@ impl CallAggregator {
             }
         }
         // A window without calls has no new latency or error ratio.
-        let alive = self.before.front().is_some_and(|t| t.count > 0.0);
+        let newest = self.before.front().filter(|t| t.count > 0.0);
+        let alive = newest.is_some();
         Some(CallSample {
+            newest: (
+                newest.and_then(|t| t.latency.quantile(0.95)),
+                newest.map(|t| t.errors / t.count),
+            ),
             p95_ms: latency.quantile(0.95).filter(|_| alive),
             error_ratio: (alive && count > 0.0).then(|| (errors / count).clamp(0.0, 1.0)),
             count,

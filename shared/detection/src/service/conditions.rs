@@ -244,29 +244,7 @@ impl ServiceState {
         now: Timestamp,
         settings: &DetectionSettings,
     ) -> Option<ConditionEvaluation> {
-        let stamped = self.arrival.sender_time(now);
-        let desired = self
-            .desired
-            .value_if_fresh(stamped, settings.stale_after_ms())?;
-        let available = self
-            .available
-            .value_if_fresh(stamped, settings.stale_after_ms())?;
-        if available + 0.5 < desired {
-            // Scaling up is not a failure, so restart the timer.
-            let since = self.short_since.unwrap_or(now);
-            self.short_since = Some(
-                self.desired_changed
-                    .map_or(since, |changed| since.max(changed)),
-            );
-        } else {
-            self.short_since = None;
-        }
-        let met = self.short_since.is_some_and(|since| {
-            let short_ms = now.since_ms(since);
-            let is_routine =
-                2.0 * available >= desired && self.is_replacing_pods(stamped, short_ms, desired);
-            short_ms >= settings.replicas_patience_ms && !is_routine
-        });
+        let (available, desired, met) = self.evaluate_replicas(now, settings)?;
         Some(ConditionEvaluation {
             symptom: Symptom::ReplicasUnavailable,
             object: None,

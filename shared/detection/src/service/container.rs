@@ -21,6 +21,7 @@ pub(super) struct Container {
     pub memory_limit: LatestGaugeValue,
     pub memory_request: LatestGaugeValue,
     pub cpu: LatestGaugeValue,
+    pub cpu_throttled: LatestGaugeValue,
     pub cpu_limit: LatestGaugeValue,
     pub cpu_request: LatestGaugeValue,
     pub restarts: LatestGaugeValue,

@@ -8,7 +8,9 @@ impl ServiceState {
         LearnedServiceState {
             format: LearnedServiceState::FORMAT,
             series: self
-                .series()
+                .series
+                .values()
+                .chain(self.span_series.values())
                 .map(|series| (series.name.clone(), series.learned_state()))
                 .collect(),
             idle: Some(self.requests.clone()),
@@ -18,7 +20,11 @@ impl ServiceState {
     /// Restores the parts of `stored` for which telemetry has arrived and removes them from
     /// `stored`. The other parts stay there for a later call.
     pub fn restore(&mut self, stored: &mut LearnedServiceState) {
-        for series in self.series.values_mut() {
+        for series in self
+            .series
+            .values_mut()
+            .chain(self.span_series.values_mut())
+        {
             if let Some(learned) = stored.series.remove(&series.name) {
                 series.restore(&learned);
             }

@@ -7,6 +7,7 @@ mod calls;
 mod conditions;
 mod container;
 mod controllers;
+mod declared;
 mod gauges;
 mod idle;
 mod latest;
@@ -14,10 +15,14 @@ mod learned;
 mod observe;
 mod pod;
 mod readings;
+mod recovery;
+mod replicas;
 mod requests;
 mod rollouts;
 mod security;
+mod span_series;
 mod window;
+mod workload;
 
 pub(crate) use arrival::{TelemetryTiming, median};
 pub(crate) use gauges::HighestNoveltyScores;
@@ -106,9 +111,9 @@ pub(crate) struct ServiceState {
     /// Time of the newest measurement in each CPU and memory series.
     read: BTreeMap<String, Timestamp>,
     desired: LatestGaugeValue,
-    desired_changed: Option<Timestamp>,
     available: LatestGaugeValue,
-    short_since: Option<Timestamp>,
+    shortage: replicas::ReplicaShortage,
+    workload: workload::WorkloadState,
     volumes: BTreeMap<String, Volume>,
     certificates: BTreeMap<String, (Timestamp, f64)>,
     /// Latest burn rate of each objective's error budget.
@@ -117,6 +122,12 @@ pub(crate) struct ServiceState {
     recent_events: BTreeMap<(Symptom, Option<String>), RecentEvent>,
     findings: security::SecurityFindings,
     series: BTreeMap<String, Series>,
+    /// Series from spans, by the name of the series that metrics give for the same calls.
+    span_series: BTreeMap<String, Series>,
+    /// Whether its requests were slow or failed when the last window closed.
+    is_in_incident: bool,
+    /// Anomalies of an earlier detector whose series have no points here yet.
+    inherited: Vec<Anomaly>,
     gauges: BTreeMap<String, gauges::UnrecognisedGauge>,
     /// Counters of the time for which language runtimes paused the program, by series.
     pauses: BTreeMap<String, PerProcessCounters>,
@@ -152,9 +163,9 @@ impl ServiceState {
             pending_rate_interval_ms: None,
             read: BTreeMap::new(),
             desired: LatestGaugeValue::default(),
-            desired_changed: None,
             available: LatestGaugeValue::default(),
-            short_since: None,
+            shortage: replicas::ReplicaShortage::default(),
+            workload: workload::WorkloadState::default(),
             volumes: BTreeMap::new(),
             certificates: BTreeMap::new(),
             burn_rates: BTreeMap::new(),
@@ -162,6 +173,9 @@ impl ServiceState {
             recent_events: BTreeMap::new(),
             findings: security::SecurityFindings::default(),
             series: BTreeMap::new(),
+            span_series: BTreeMap::new(),
+            is_in_incident: false,
+            inherited: Vec::new(),
             gauges: BTreeMap::new(),
             pauses: BTreeMap::new(),
             gates: BTreeMap::new(),
@@ -217,8 +231,16 @@ impl ServiceState {
             .reduce(f64::max)
     }
 
+    /// Returns one series for each measure.
     pub fn series(&self) -> impl Iterator<Item = &Series> {
-        self.series.values()
+        self.series
+            .iter()
+            .map(|(name, series)| self.span_series_in_use(name).unwrap_or(series))
+    }
+
+    fn is_reporting(&self, now: Timestamp, settings: &DetectionSettings) -> bool {
+        self.arrival.sender_time(now).since_ms(self.last_seen)
+            <= self.cadence.timeout_ms(settings.stale_after_ms())
     }
 }
 

@@ -143,7 +143,6 @@ impl ServiceState {
         let before = self.desired.value();
         self.desired.set(at, value);
         if let Some(before) = before.filter(|before| (before - value).abs() >= 0.5) {
-            self.desired_changed = Some(self.arrival.arrival_time(at));
             changes.push(
                 &self.id,
                 ChangeKind::Scaling,
@@ -551,6 +550,7 @@ impl Container {
             Measure::MemoryLimit => &mut self.memory_limit,
             Measure::MemoryRequest => &mut self.memory_request,
             Measure::CpuUse => &mut self.cpu,
+            Measure::CpuThrottled => &mut self.cpu_throttled,
             Measure::CpuLimit => &mut self.cpu_limit,
             Measure::CpuRequest => &mut self.cpu_request,
             Measure::DiskFree => &mut self.disk_free,

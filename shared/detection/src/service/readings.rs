@@ -9,7 +9,6 @@ use crate::forecast;
 use crate::series::Series;
 use crate::settings::DetectionSettings;
 use crate::use_summary::UsageSummary;
-use picket_core::foreign::LastWrites;
 use picket_core::ports::{PeakRatios, Readings};
 use picket_core::time::Timestamp;
 
@@ -111,10 +110,19 @@ impl ServiceState {
                 .filter_map(|p| p.cpu_share(stamped, stale_ms))
                 .map(|share| share.value)
                 .reduce(f64::max),
-            cpu_throttled: None,
+            cpu_throttled: self
+                .live_pods(settings)
+                .flat_map(|pod| pod.containers.values())
+                .filter_map(|c| c.cpu_throttled.value_if_fresh(stamped, stale_ms))
+                .reduce(f64::max)
+                .map(|share| share.clamp(0.0, 1.0)),
             memory_request_bytes: self.newest_main_container_value(|c| c.memory_request),
             replicas_desired: self.desired.value().map(|v| v.clamp(0.0, 1e6) as u32),
-            request_rate: self.request_rate(now, settings),
+            request_rate: self
+                .span_series_in_use(&SeriesKey::Rate.name())
+                .filter(|series| series.is_recent(now, settings))
+                .and_then(|series| Some(series.latest_point()?.1))
+                .or_else(|| self.request_rate(now, settings)),
             request_rate_usual: self
                 .series_by_key(SeriesKey::Rate)
                 .and_then(Series::baseline_value_if_known),
@@ -133,25 +141,27 @@ impl ServiceState {
                 .values()
                 .filter_map(Pod::heap_limit)
                 .reduce(f64::max),
-            // Telemetry does not show what controls the replicas, or who wrote which field.
-            replicas_before_zero: None,
-            autoscaler: None,
-            pods: None,
-            circumstances: Default::default(),
-            last_writes: LastWrites::default(),
             receding: PeakRatios {
                 errors: self.error_ratio_to_peak(now, settings),
                 latency: self.ratio_to_peak(SeriesKey::Latency, now, settings),
                 request_rate: self.ratio_to_peak(SeriesKey::Rate, now, settings),
             },
             pools_full: self.count_pods_with_full_pool(now, settings),
-            requests_reported: self.last_request_report(),
+            requests_reported: self.last_request_report(settings),
+            ..Readings::default()
         }
     }
 
     /// Returns when the service's incoming requests were last reported, on the local clock, and the
     /// usual time between two reports in ms.
-    pub fn last_request_report(&self) -> Option<(Timestamp, i64)> {
+    pub fn last_request_report(&self, settings: &DetectionSettings) -> Option<(Timestamp, i64)> {
+        if let Some(series) = self.span_series_in_use(&SeriesKey::Latency.name()) {
+            // A batch of spans that just misses its window does not make the reports rare.
+            let every_ms = Some(series.report_interval_ms())
+                .filter(|every_ms| *every_ms >= settings.stale_after_ms())
+                .unwrap_or(settings.interval_ms);
+            return series.latest_point().map(|(at, _)| (at, every_ms));
+        }
         let series = self.series_by_key(SeriesKey::Latency)?;
         let least_ms = if self.served.is_counted_by_metrics() {
             0
@@ -166,10 +176,20 @@ impl ServiceState {
         })
     }
 
+    /// Returns how late the service's requests become known, or `None` if it reports none.
+    pub fn request_delay_ms(&self) -> Option<i64> {
+        let name = SeriesKey::Latency.name();
+        if self.span_series_in_use(&name).is_some() {
+            return Some(0);
+        }
+        (self.series.contains_key(&name) && self.arrival.has_metrics())
+            .then(|| self.arrival.metric_delay_ms())
+    }
+
     /// Returns the share of failed requests relative to its recent peak. For a service that reports
     /// rarely, this is `None` while reports are missing, because its latest figure may be outdated.
     fn error_ratio_to_peak(&self, now: Timestamp, settings: &DetectionSettings) -> Option<f64> {
-        match self.last_request_report() {
+        match self.last_request_report(settings) {
             Some((_, every_ms)) if every_ms > settings.interval_ms * 3 / 2 => {
                 let calls = if self.served.is_counted_by_metrics() {
                     &self.served

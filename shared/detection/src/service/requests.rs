@@ -1,4 +1,4 @@
-//! Records calls from metrics, or from spans if no metric counts them.
+//! Records calls from metrics and from spans.
 
 use super::calls::CallAggregator;
 use super::pod::{RequestRate, sender_key};
@@ -151,6 +151,9 @@ impl ServiceState {
             return;
         };
         self.traced.since.get_or_insert(span.end);
+        if failed && side == CallSide::Served && has_successful_http_status(span) {
+            self.served.add_failure_hidden_from_http();
+        }
         let calls = match (side, peer.and_then(measure::Peer::callee_name)) {
             (CallSide::Served, _) => &mut self.traced.served,
             (CallSide::Sent, None) => return,
@@ -178,6 +181,13 @@ impl ServiceState {
             .map(|rate| rate.per_s)
             .reduce(|a, b| a + b)
     }
+}
+
+fn has_successful_http_status(span: &Span) -> bool {
+    ["http.response.status_code", "http.status_code"]
+        .into_iter()
+        .filter_map(|key| span.attributes.get(key))
+        .any(|code| code.starts_with('2'))
 }
 
 /// Identifies a counter within a pod by metric, attributes and process.

@@ -1,11 +1,11 @@
 //! Closes a service's window: computes the values of its series and reports confirmed anomalies.
 
-use super::calls::{CallAggregator, CallSample};
+use super::calls::CallSample;
 use super::latest::UsageShare;
 use super::{DetectedAnomaly, HighestNoveltyScores, POD_EXPIRY_MS, SeriesKey, ServiceState};
 use crate::cadence::is_due;
 use crate::joint::WindowFeatures;
-use crate::series::{Series, SeriesKind};
+use crate::series::{Series, SeriesKind, SeriesPoint};
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
@@ -48,6 +48,11 @@ impl<'a> SeriesKey<'a> {
         }
     }
 
+    pub(super) fn new_series(self, name: String, settings: &DetectionSettings) -> Series {
+        let (kind, up, down) = self.kind_and_symptoms();
+        Series::new(name, kind, up, down, self.peer(), settings)
+    }
+
     const fn peer(self) -> Option<&'a str> {
         match self {
             Self::PeerLatency(peer) | Self::PeerErrors(peer) => Some(peer),
@@ -78,11 +83,11 @@ impl ServiceState {
         records: &mut HighestNoveltyScores,
     ) -> Vec<DetectedAnomaly> {
         let stamped = self.arrival.sender_time(now);
-        let alive =
-            stamped.since_ms(self.last_seen) <= self.cadence.timeout_ms(settings.stale_after_ms());
+        let alive = self.is_reporting(now, settings);
         self.pods
             .retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_EXPIRY_MS);
         self.main = self.main_container();
+        self.is_in_incident = self.are_requests_harmed();
         let mut features: WindowFeatures = [0.0; 7];
         self.close_call_windows(now, settings, &mut features);
         self.close_container_windows(now, settings, &mut features);
@@ -95,12 +100,15 @@ impl ServiceState {
             self.long.close_window(now, settings.long_window_ms);
         }
 
-        let mut found = self.confirmed_breach_detections(now, settings);
+        self.continue_inherited_anomalies(settings);
+        let mut prompt = self.confirmed_breach_detections(&self.span_series, now, settings);
+        let mut found = self.confirmed_breach_detections(&self.series, now, settings);
         found.extend(self.evaluate_conditions(now, settings));
         found.extend(self.close_gauge_windows(now, settings, records));
         let mut events = self.event_detections(now);
         events.extend(self.security_detections(now, settings));
         let quiet = found.is_empty()
+            && prompt.is_empty()
             && events.is_empty()
             && !self.series.values().any(Series::has_recent_breach);
         if has_features && let Some(unusual) = self.joint.observe(now, features, quiet, settings) {
@@ -125,8 +133,8 @@ impl ServiceState {
             one.anomaly.last_seen =
                 self.measurement_time(one.anomaly.symptom, one.anomaly.last_seen);
         }
-        found.extend(events);
-        merge_duplicates(found)
+        prompt.extend(found.into_iter().chain(events));
+        merge_duplicates(prompt)
     }
 
     fn close_call_windows(
@@ -135,21 +143,7 @@ impl ServiceState {
         settings: &DetectionSettings,
         features: &mut WindowFeatures,
     ) {
-        // Use spans only if no metric counts the same calls.
-        let by_spans = self.traced.is_metrics_wait_over(now);
-        let traced = self
-            .traced
-            .served
-            .close_window(now)
-            .filter(|_| by_spans && !self.served.is_counted_by_metrics());
-        if let Some(sample) = self.served.close_window(now).or(traced) {
-            self.add_call_series_points(
-                now,
-                &sample,
-                SeriesKey::Latency,
-                SeriesKey::Errors,
-                settings,
-            );
+        if let Some(sample) = self.close_calls(None, now, settings) {
             features[1] = sample.p95_ms.unwrap_or(0.0).max(0.01).ln() as f32;
             features[2] = sample.error_ratio.unwrap_or(0.0) as f32;
         }
@@ -161,35 +155,51 @@ impl ServiceState {
             .cloned()
             .collect();
         for peer in &peers {
-            let traced = self
-                .traced
-                .sent
-                .get_mut(peer)
-                .and_then(|calls| calls.close_window(now));
-            let traced = traced.filter(|_| {
-                by_spans
-                    && !self
-                        .sent
-                        .get(peer)
-                        .is_some_and(CallAggregator::is_counted_by_metrics)
-            });
-            let Some(sample) = self
-                .sent
-                .get_mut(peer)
-                .and_then(|calls| calls.close_window(now))
-                .or(traced)
-            else {
-                continue;
-            };
-            self.add_call_series_points(
-                now,
-                &sample,
-                SeriesKey::PeerLatency(peer),
-                SeriesKey::PeerErrors(peer),
-                settings,
-            );
-            features[6] = features[6].max(sample.p95_ms.unwrap_or(0.0).max(1.0).ln() as f32);
+            if let Some(sample) = self.close_calls(Some(peer), now, settings) {
+                features[6] = features[6].max(sample.p95_ms.unwrap_or(0.0).max(1.0).ln() as f32);
+            }
         }
+    }
+
+    /// Closes the windows of the calls to `peer`, or of the served ones. Returns the calls that the
+    /// metrics counted, or those of the spans if no metric counts them.
+    fn close_calls(
+        &mut self,
+        peer: Option<&str>,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Option<CallSample> {
+        let by_spans = self.traced.is_metrics_wait_over(now);
+        let (metrics, mut spans) = match peer {
+            None => (Some(&mut self.served), Some(&mut self.traced.served)),
+            Some(peer) => (self.sent.get_mut(peer), self.traced.sent.get_mut(peer)),
+        };
+        let traced = spans.as_mut().and_then(|spans| spans.close_window(now));
+        let keys = peer.map_or([SeriesKey::Latency, SeriesKey::Errors], |peer| {
+            [SeriesKey::PeerLatency(peer), SeriesKey::PeerErrors(peer)]
+        });
+        let (sample, ahead) = match metrics.filter(|metrics| metrics.is_counted_by_metrics()) {
+            Some(metrics) => {
+                let counted = metrics.close_window(now);
+                if let Some(spans) = spans.filter(|_| counted.is_some()) {
+                    metrics.compare_with_spans(spans, now, settings);
+                }
+                (counted, metrics.spans_are_ahead.then_some(traced))
+            }
+            None => (traced.filter(|_| by_spans), None),
+        };
+        if let Some(sample) = &sample {
+            for (key, value) in keys.into_iter().zip([sample.p95_ms, sample.error_ratio]) {
+                if let Some(value) = value {
+                    self.add_series_point(now, key, value, sample.count, settings);
+                }
+            }
+        }
+        match ahead {
+            Some(traced) => self.add_span_points(keys, traced.as_ref(), now, settings),
+            None => self.retire_span_series(keys, now, settings),
+        }
+        sample
     }
 
     fn close_request_rate_window(
@@ -332,22 +342,6 @@ impl ServiceState {
         }
     }
 
-    fn add_call_series_points(
-        &mut self,
-        at: Timestamp,
-        sample: &CallSample,
-        latency: SeriesKey<'_>,
-        errors: SeriesKey<'_>,
-        settings: &DetectionSettings,
-    ) {
-        if let Some(p95_ms) = sample.p95_ms {
-            self.add_series_point(at, latency, p95_ms, sample.count, settings);
-        }
-        if let Some(error_ratio) = sample.error_ratio {
-            self.add_series_point(at, errors, error_ratio, sample.count, settings);
-        }
-    }
-
     fn add_series_point(
         &mut self,
         at: Timestamp,
@@ -362,29 +356,34 @@ impl ServiceState {
                 self.left_out += 1;
                 return;
             }
-            let (kind, up, down) = key.kind_and_symptoms();
-            self.series.insert(
-                name.clone(),
-                Series::new(name.clone(), kind, up, down, key.peer(), settings),
-            );
+            self.series
+                .insert(name.clone(), key.new_series(name.clone(), settings));
         }
         if let Some(series) = self.series.get_mut(&name) {
-            series.observe(at, value, samples, settings);
+            let point = SeriesPoint {
+                value,
+                samples,
+                newest_spans: None,
+            };
+            series.observe(at, point, self.is_in_incident, settings);
         }
     }
 
+    /// Returns the series that shows a measure soonest.
     pub(super) fn series_by_key(&self, key: SeriesKey<'_>) -> Option<&Series> {
-        self.series.get(&key.name())
+        let name = key.name();
+        self.span_series_in_use(&name)
+            .or_else(|| self.series.get(&name))
     }
 
     fn confirmed_breach_detections(
         &self,
+        all: &BTreeMap<String, Series>,
         now: Timestamp,
         settings: &DetectionSettings,
     ) -> Vec<DetectedAnomaly> {
         let recent = |series: &&Series| series.is_recent(now, settings);
-        let breaching = self
-            .series
+        let breaching = all
             .values()
             .filter(recent)
             .filter_map(|s| s.confirmed_breach().map(|c| (s, c)));

@@ -207,8 +207,12 @@ fn mixed_intervals_do_not_interfere() {
         _ => second % if second < 10_800 { 300 } else { 120 } == 0,
     };
     let mut emitter = SyntheticService::new("cart", 3, 5);
-    let mut all = Detector::new(DetectionSettings::default());
-    let mut alone = [0, 1, 2].map(|_| Detector::new(DetectionSettings::default()));
+    // Without slow requests, a lasting rise of CPU use would become the baseline.
+    let mut all = Detector::new(DetectionSettings {
+        accept_after_ms: 3_600_000,
+        ..DetectionSettings::default()
+    });
+    let mut alone = [0, 1, 2].map(|_| all.clone());
     let mut reported = [0; 3];
     for second in (0..21_600).step_by(5) {
         let now = Timestamp(START_MS + second * 1_000);

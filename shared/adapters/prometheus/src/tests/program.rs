@@ -38,7 +38,7 @@ const OOM_KILL_SAMPLE: i64 = 78;
 /// A metric with its labels, and a function from the sample index to the value.
 type SeriesSpec = (&'static str, fn(i64) -> Option<f64>);
 
-const SHOP_SERIES: [SeriesSpec; 33] = [
+const SHOP_SERIES: [SeriesSpec; 35] = [
     ("kube_deployment_spec_replicas deployment='cart'", |_| {
         Some(2.0)
     }),
@@ -126,6 +126,14 @@ const SHOP_SERIES: [SeriesSpec; 33] = [
         |n| Some(7.5 * n as f64),
     ),
     (
+        "container_cpu_cfs_throttled_periods_total pod='cart-1',container='cart'",
+        |n| Some(60.0 * n as f64),
+    ),
+    (
+        "container_cpu_cfs_periods_total pod='cart-1',container='cart'",
+        |n| Some(150.0 * n as f64),
+    ),
+    (
         "kubelet_volume_stats_available_bytes persistentvolumeclaim='data'",
         |_| Some(70.0),
     ),
@@ -170,7 +178,11 @@ const SHOP_SERIES: [SeriesSpec; 33] = [
 ];
 
 /// The request histograms of proxies, as (labels, metric name).
-const PROXY_HISTOGRAMS: [(&str, &str); 9] = [
+const PROXY_HISTOGRAMS: [(&str, &str); 10] = [
+    (
+        "namespace='shop',pod='pay-1',reporter='destination',response_code='200',grpc_response_status='14'",
+        "istio_request_duration_milliseconds",
+    ),
     (
         "namespace='shop',pod='cart-1',reporter='destination',response_code='200'",
         "istio_request_duration_milliseconds",
@@ -330,7 +342,9 @@ async fn converts_exporter_series_to_detection_metrics() {
         "60 intervals of 15 s"
     );
     let expected = [
+        ("container.cpu.throttled shop/cart-1 cart", "0.40"),
         ("container.cpu.usage shop/cart-1 cart", "0.50"),
+        ("http.server.request.duration shop/pay-1 500", "[0, 80]"),
         ("container.memory.working_set shop/cart-1 cart", "300.00"),
         ("container.memory.working_set shop/cart-1 proxy", "50.00"),
         (

@@ -13,7 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of graph edges stored with an incident.
 const SUBGRAPH_EDGES_MAX: usize = 400;
-type AnomalyKey = (ServiceId, Symptom, Option<ServiceId>, Option<String>);
+/// Service, symptom, peer, object and alert.
+type AnomalyKey = (
+    ServiceId,
+    Symptom,
+    Option<ServiceId>,
+    Option<String>,
+    Option<String>,
+);
 
 #[derive(Clone, Debug)]
 pub(super) struct TrackedIncident {
@@ -25,6 +32,8 @@ pub(super) struct TrackedIncident {
     /// When anomalies were last traced to the root service.
     pub root_seen: Timestamp,
     pub reported: Timestamp,
+    /// Whether evidence of a recovery is missing.
+    pub awaits_recovery: bool,
 }
 
 impl TrackedIncident {
@@ -58,6 +67,7 @@ impl TrackedIncident {
             last_active: now,
             root_seen: now,
             reported: now,
+            awaits_recovery: false,
         }
     }
 
@@ -191,6 +201,7 @@ pub(super) fn anomaly_key(anomaly: &Anomaly) -> AnomalyKey {
         anomaly.symptom,
         peer,
         anomaly.object.clone(),
+        anomaly.alert.clone(),
     )
 }
 

@@ -1,0 +1,85 @@
+//! Ends incidents.
+
+use super::tracked::{TrackedIncident, anomaly_key};
+use super::{Correlator, IncidentEvent};
+use crate::Detector;
+use crate::correlate::symptoms::cannot_come_from_callee;
+use picket_core::anomaly::Anomaly;
+use picket_core::facts::ClusterFacts;
+use picket_core::graph::ServiceGraph;
+use picket_core::ids::ServiceId;
+use picket_core::incident::IncidentStatus;
+use picket_core::time::Timestamp;
+use std::collections::BTreeMap;
+
+/// Resolved incidents remembered for reopening.
+const RESOLVED_INCIDENTS_KEPT_MAX: usize = 200;
+
+impl Correlator {
+    /// Holds each incident open until the detector has evidence of its recovery. Call this before
+    /// [`Self::ingest`].
+    pub fn check_recoveries(&mut self, detector: &Detector, now: Timestamp) {
+        for open in &mut self.open {
+            open.awaits_recovery = !detector.has_recovered(open.members.values(), now);
+        }
+    }
+
+    /// Resolves the open incident with this fingerprint, because a person has accepted its levels.
+    /// It opens again if an anomaly remains.
+    pub fn accept(&mut self, fingerprint: &str, now: Timestamp) -> Option<IncidentEvent> {
+        let mut open = self.open.iter();
+        let place = open.position(|o| o.incident.fingerprint == fingerprint)?;
+        let accepted = self.open.remove(place);
+        Some(self.resolve(accepted, now))
+    }
+
+    /// Returns true for a caller's anomaly whose cause has recovered less than a report ago. Without
+    /// the cause, it would look like a fault of the caller.
+    pub(super) fn outlasts_its_cause(
+        &self,
+        anomaly: &Anomaly,
+        roots: &BTreeMap<ServiceId, ServiceId>,
+        seen: Timestamp,
+    ) -> bool {
+        !cannot_come_from_callee(anomaly.symptom)
+            && self.open.iter().any(|o| {
+                !roots.contains_key(&o.incident.service)
+                    && seen.since_ms(o.root_seen) < self.settings.settle_ms
+                    && o.members.contains_key(&anomaly_key(anomaly))
+            })
+    }
+
+    /// Resolves recovered incidents that have had no anomaly for `quiet_ms`, and forgets old
+    /// resolved ones.
+    pub(super) fn resolve_quiet_incidents(
+        &mut self,
+        graph: &ServiceGraph,
+        facts: Option<&ClusterFacts>,
+        now: Timestamp,
+        events: &mut Vec<IncidentEvent>,
+    ) {
+        let quiet_ms = self.settings.quiet_ms;
+        let (over, open): (Vec<_>, Vec<_>) = std::mem::take(&mut self.open)
+            .into_iter()
+            .partition(|o| !o.awaits_recovery && now.since_ms(o.last_active) >= quiet_ms);
+        self.open = open;
+        for mut open in over {
+            open.rebuild_incident(graph, facts);
+            events.push(self.resolve(open, now));
+        }
+        while self.resolved.len() > RESOLVED_INCIDENTS_KEPT_MAX
+            || self.resolved.front().is_some_and(|o| {
+                now.since_ms(o.incident.updated_at) > self.settings.dedup_window_ms
+            })
+        {
+            self.resolved.pop_front();
+        }
+    }
+
+    fn resolve(&mut self, mut open: TrackedIncident, now: Timestamp) -> IncidentEvent {
+        (open.incident.status, open.incident.updated_at) = (IncidentStatus::Resolved, now);
+        let event = IncidentEvent::Resolved(open.incident.clone());
+        self.resolved.push_back(open);
+        event
+    }
+}
