@@ -1,4 +1,4 @@
-//! `picket incident ls | show | silence | adjudicate`.
+//! `picket incident ls | show | silence | accept | adjudicate`.
 
 use super::db::unexpected_response_error;
 use super::table;
@@ -15,7 +15,15 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
+use picket_detection::Acceptance;
 use picket_store::{GRADE_TOPIC_PREFIX, StoreRequest, StoreResponse, incident_matches_search};
+use std::time::Duration;
+
+/// Maximum length of the reason for accepting an incident.
+const REASON_CHARS_MAX: usize = 500;
+/// How often, and at what interval, `accept` checks whether the agent has ended the incident.
+const ACCEPT_CHECKS_MAX: u32 = 30;
+const ACCEPT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Inspect incidents.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -50,6 +58,18 @@ pub enum IncidentCommand {
         #[arg(long)]
         json: bool,
     },
+    /// End an incident by accepting its latency and errors as the new normal, or its service as
+    /// gone.
+    Accept {
+        /// Id of the incident.
+        id: String,
+        /// Why the new level is acceptable. The incident shows this.
+        #[arg(long, value_name = "TEXT", value_parser = parse_reason)]
+        why: String,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
     /// Record whether the diagnosis was correct.
     Adjudicate {
         /// Id of the incident.
@@ -79,6 +99,15 @@ fn parse_cause(text: &str) -> Result<Cause, String> {
         .into_iter()
         .find(|c| c.as_str() == text)
         .ok_or_else(|| format!("unknown cause `{text}`; expected one of: {}", known()))
+}
+
+fn parse_reason(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let is_valid =
+        (1..=REASON_CHARS_MAX).contains(&text.chars().count()) && !text.contains(char::is_control);
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or_else(|| format!("give a reason on one line of 1 to {REASON_CHARS_MAX} characters"))
 }
 
 async fn read_incidents_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
@@ -215,6 +244,14 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             Ok(())
         }
         IncidentCommand::Silence { id, json } => super::silence::run(wiring, id, *json).await,
+        IncidentCommand::Accept { id, why, json } => {
+            let record = accept(wiring, id, why).await?;
+            if *json {
+                return super::print_json(&record);
+            }
+            println!("{id} accepted; it opens again if pods still fail or an alert still fires");
+            Ok(())
+        }
         IncidentCommand::Adjudicate {
             id,
             correct,
@@ -256,6 +293,41 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             Ok(())
         }
     }
+}
+
+/// Asks the agent to accept an incident's levels, and returns the incident once it has ended.
+async fn accept(wiring: &Wiring, id: &str, why: &str) -> anyhow::Result<IncidentRecord> {
+    let record = find_incident(wiring, id).await?;
+    let incident = &record.incident;
+    anyhow::ensure!(
+        incident.status == IncidentStatus::Open,
+        "{id} is resolved already"
+    );
+    anyhow::ensure!(
+        !record.is_from_api(),
+        "{id} has no level to accept: it ends when the cluster's API no longer shows the problem"
+    );
+    let acceptance = Acceptance::new(incident, super::current_user().to_string(), why.to_owned());
+    let prefix = Acceptance::topic_prefix(&incident.service.cluster);
+    let bus = wiring.connect_bus().await?;
+    bus.put(&format!("{prefix}{id}"), serde_json::to_vec(&acceptance)?)
+        .await?;
+    for _ in 0..ACCEPT_CHECKS_MAX {
+        tokio::time::sleep(ACCEPT_CHECK_INTERVAL).await;
+        let values = bus.latest(&IncidentRecord::topic(&incident.id), 0).await?;
+        let ended = values
+            .iter()
+            .filter_map(|value| serde_json::from_slice::<IncidentRecord>(&value.value).ok())
+            .find(|now| now.incident.id == incident.id && now.incident.status != incident.status);
+        if let Some(ended) = ended {
+            return Ok(ended);
+        }
+    }
+    anyhow::bail!(
+        "the acceptance is stored, but {id} is still open; `picket incident show {id}` says whether \
+         a fault remains, and `picket doctor` whether the {} agent runs",
+        incident.agent
+    )
 }
 
 /// Publishes the user's verdict on a diagnosis, so that the store records it. The coordinator keeps

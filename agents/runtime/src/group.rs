@@ -2,7 +2,7 @@
 
 use crate::agent::{Agent, StepInputs};
 use crate::cluster::ClusterView;
-use crate::left_open::resolve_incidents_from_before_restart;
+use crate::left_open::InheritedIncidents;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
@@ -10,7 +10,9 @@ use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
-use picket_detection::{Detector, IncidentEvent, LearnedServiceState, UnattributedSignals};
+use picket_detection::{
+    Acceptance, Detector, IncidentEvent, LearnedServiceState, UnattributedSignals,
+};
 use std::collections::BTreeMap;
 
 /// Number of finished ledger entries to fetch when the agent has fallen too far behind to watch for
@@ -22,6 +24,9 @@ const ENDED_ENTRIES_MAX: usize = 100;
 pub struct AgentGroup<B, C, D, P, N> {
     settings: AgentSettings,
     clusters: BTreeMap<ClusterName, ClusterView>,
+    inherited: BTreeMap<ClusterName, InheritedIncidents>,
+    /// The revision of the last acceptance that was read for each cluster.
+    accepted_revisions: BTreeMap<ClusterName, u64>,
     agents: Vec<Agent<B, C, D, P, N>>,
     ledger_revision: u64,
 }
@@ -57,6 +62,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Self {
             settings,
             clusters,
+            inherited: BTreeMap::new(),
+            accepted_revisions: BTreeMap::new(),
             agents,
             ledger_revision: 0,
         }
@@ -176,7 +183,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     async fn detect_incidents(&mut self, now: Timestamp) -> PortResult<()> {
+        if !self.settings.replay {
+            self.take_over_incidents().await?;
+            self.apply_acceptances(now).await?;
+        }
         for (cluster, view) in &mut self.clusters {
+            let inherited = self.inherited.entry(cluster.clone()).or_default();
             let bus = &self.agents[0].ports.bus;
             view.refresh(bus).await?;
             let mut events = view.detect_incidents(bus, &self.settings, now).await?;
@@ -186,8 +198,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             events.retain(|event| is_current || matches!(event, IncidentEvent::Resolved(_)));
             // An error must not drop the remaining events.
             let mut result = Ok(());
-            for event in events {
+            for mut event in events {
                 let kind = event.incident().agent;
+                inherited.restore_identity(&mut event, |id| {
+                    self.agents.iter().any(|agent| agent.cases.contains_key(id))
+                });
                 if let Some(agent) = self
                     .agents
                     .iter_mut()
@@ -197,21 +212,83 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 }
             }
             result?;
-            if is_current && !self.settings.replay && view.can_resolve_old_incidents() {
-                for agent in &self.agents {
-                    resolve_incidents_from_before_restart(
-                        &agent.ports.bus,
-                        agent.profile.kind,
-                        cluster,
-                        &agent.cases,
-                        now,
-                    )
+            if is_current && inherited.has_waited {
+                let bus = &self.agents[0].ports.bus;
+                inherited
+                    .resolve_recovered(bus, &view.detector, now)
                     .await?;
-                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the incidents of earlier processes: at the start, and again before any is resolved,
+    /// because the previous process may have run for a while longer.
+    async fn take_over_incidents(&mut self) -> PortResult<()> {
+        for (cluster, view) in &mut self.clusters {
+            let inherited = self.inherited.entry(cluster.clone()).or_default();
+            let has_waited = view.can_resolve_old_incidents();
+            if inherited.has_read && !has_waited {
+                continue;
+            }
+            let kinds: Vec<_> = self.agents.iter().map(|a| a.profile.kind).collect();
+            let cases = self.agents.iter().flat_map(|agent| agent.cases.keys());
+            let known: Vec<IncidentId> = cases.cloned().collect();
+            let bus = &self.agents[0].ports.bus;
+            inherited
+                .read(bus, cluster, &kinds, &known, &mut view.detector)
+                .await?;
+            if has_waited {
+                inherited.has_waited = true;
                 view.mark_old_incidents_resolved();
             }
         }
         Ok(())
+    }
+
+    /// Ends the incidents whose levels a person has accepted.
+    async fn apply_acceptances(&mut self, now: Timestamp) -> PortResult<()> {
+        for (cluster, view) in &mut self.clusters {
+            let inherited = self.inherited.entry(cluster.clone()).or_default();
+            let revision = self.accepted_revisions.entry(cluster.clone()).or_default();
+            let (bus, prefix) = (&self.agents[0].ports.bus, Acceptance::topic_prefix(cluster));
+            let mut values = bus.latest(&prefix, *revision).await?;
+            values.sort_by_key(|value| value.revision);
+            for value in values {
+                if let Ok(acceptance) = serde_json::from_slice::<Acceptance>(&value.value) {
+                    view.detector.accept(&acceptance);
+                    let bus = &self.agents[0].ports.bus;
+                    inherited.accept(bus, &acceptance, now).await?;
+                    for agent in &mut self.agents {
+                        Self::end_accepted_case(agent, view, &acceptance, now).await?;
+                    }
+                }
+                *revision = value.revision;
+            }
+        }
+        Ok(())
+    }
+
+    async fn end_accepted_case(
+        agent: &mut Agent<B, C, D, P, N>,
+        view: &mut ClusterView,
+        acceptance: &Acceptance,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        let Some(case) = agent.cases.get_mut(&acceptance.incident) else {
+            return Ok(());
+        };
+        let ended = case.is_open().then(|| view.accept(&case.incident, now));
+        if let Some(IncidentEvent::Resolved(mut incident)) = ended.flatten() {
+            // The correlator does not know the identity of an incident from before a restart.
+            (incident.id, incident.opened_at) = (case.incident.id.clone(), case.incident.opened_at);
+            let event = IncidentEvent::Resolved(incident);
+            agent.handle_event(event, view, now).await?;
+        }
+        if let Some(case) = agent.cases.get_mut(&acceptance.incident) {
+            case.decision = Some(acceptance.decision());
+        }
+        agent.publish_case(&acceptance.incident).await
     }
 }
 

@@ -1,61 +1,172 @@
-//! Resolves incidents that were left open before this agent restarted. No other component would
+//! Takes over the incidents that were open before this process started. No other component would
 //! resolve them.
 
-use super::case::IncidentCase;
-use picket_core::ids::{AgentKind, ClusterName, IncidentId};
-use picket_core::incident::IncidentStatus;
+use picket_core::anomaly::Anomaly;
+use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
+use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
+use picket_core::topics::{self, PublishedService};
+use picket_detection::{Acceptance, Detector, IncidentEvent};
 use std::collections::BTreeMap;
 
-/// After telemetry has been current for this long, the agent has opened a new incident for every
-/// ongoing problem.
+/// After telemetry has been current for this long, the agent has detected every ongoing problem
+/// again.
 pub(super) const REDETECTION_WAIT_MS: i64 = 60_000;
 /// After a restart, the agent also waits for this many telemetry reports before it resolves old
 /// incidents, because a baseline needs twelve to detect anomalies.
 pub(super) const REDETECTION_WAIT_REPORTS: i64 = 12;
 
-/// Marks this agent's published incidents in `cluster` as resolved, except those in `known`.
-pub(super) async fn resolve_incidents_from_before_restart<B: Bus>(
-    bus: &B,
-    kind: AgentKind,
-    cluster: &ClusterName,
-    known: &BTreeMap<IncidentId, IncidentCase>,
-    now: Timestamp,
-) -> PortResult<()> {
-    for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await? {
-        let Ok(mut record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
-            continue;
-        };
-        let is_from_api = record.is_from_api();
-        let incident = &mut record.incident;
-        let is_ours =
-            !is_from_api && incident.agent == kind && incident.service.cluster == *cluster;
-        if !is_ours || incident.status != IncidentStatus::Open || known.contains_key(&incident.id) {
-            continue;
+/// The incidents of one cluster that an earlier process left open.
+#[derive(Debug, Default)]
+pub(super) struct InheritedIncidents {
+    /// Those that this process has not detected again.
+    records: BTreeMap<IncidentId, IncidentRecord>,
+    /// The earlier id and opening time of the others, by the id that the correlator gave them.
+    continued: BTreeMap<IncidentId, (IncidentId, Timestamp)>,
+    pub has_read: bool,
+    /// Whether every ongoing problem has had the time to be detected again.
+    pub has_waited: bool,
+}
+
+impl InheritedIncidents {
+    /// Reads the open incidents of `agents` that are not `known`, and tells the detector about
+    /// their anomalies.
+    pub async fn read<B: Bus>(
+        &mut self,
+        bus: &B,
+        cluster: &ClusterName,
+        agents: &[AgentKind],
+        known: &[IncidentId],
+        detector: &mut Detector,
+    ) -> PortResult<()> {
+        for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await? {
+            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
+                continue;
+            };
+            let incident = &record.incident;
+            let is_ours = !record.is_from_api()
+                && agents.contains(&incident.agent)
+                && incident.service.cluster == *cluster;
+            if !is_ours || incident.status != IncidentStatus::Open || known.contains(&incident.id) {
+                self.records.remove(&incident.id);
+                continue;
+            }
+            if !self.records.contains_key(&incident.id) {
+                for anomaly in &incident.anomalies {
+                    if !is_deleted(bus, &anomaly.service).await? {
+                        detector.inherit_anomaly(anomaly);
+                    }
+                }
+            }
+            self.records.insert(incident.id.clone(), record);
         }
-        (
-            incident.status,
-            incident.updated_at,
-            record.needs_person_since,
-        ) = (IncidentStatus::Resolved, now, None);
-        bus.put(
-            &value.topic,
-            serde_json::to_vec(&record).expect("serialization cannot fail"),
-        )
-        .await?;
+        self.has_read = true;
+        Ok(())
     }
-    Ok(())
+
+    /// Gives an incident that was detected again its earlier id and opening time. `is_known` says
+    /// whether an agent has a case with an id.
+    pub fn restore_identity(
+        &mut self,
+        event: &mut IncidentEvent,
+        is_known: impl Fn(&IncidentId) -> bool,
+    ) {
+        let (IncidentEvent::Opened(incident)
+        | IncidentEvent::Updated(incident)
+        | IncidentEvent::Resolved(incident)) = event;
+        self.continued.retain(|_, (id, _)| is_known(id));
+        let is_new = incident.status == IncidentStatus::Open
+            && !is_known(&incident.id)
+            && !self.continued.contains_key(&incident.id);
+        let mut earlier = self.records.values().map(|record| &record.incident);
+        if let Some(earlier) = earlier.find(|earlier| is_new && is_same_fault(earlier, incident)) {
+            let identity = (earlier.id.clone(), earlier.opened_at);
+            self.records.remove(&identity.0);
+            self.continued.insert(incident.id.clone(), identity);
+        }
+        if let Some(identity) = self.continued.get(&incident.id) {
+            (incident.id, incident.opened_at) = identity.clone();
+        }
+    }
+
+    /// Resolves the incident that a person has accepted, unless it has changed since.
+    pub async fn accept<B: Bus>(
+        &mut self,
+        bus: &B,
+        acceptance: &Acceptance,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        match self.records.get_mut(&acceptance.incident) {
+            Some(record) if record.incident.updated_at <= acceptance.at => {
+                record.decision = Some(acceptance.decision());
+                self.resolve(bus, &acceptance.incident, now).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Resolves the incidents whose recovery the detector has measured.
+    pub async fn resolve_recovered<B: Bus>(
+        &mut self,
+        bus: &B,
+        detector: &Detector,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        let recovered = self
+            .records
+            .iter()
+            .filter(|(_, record)| detector.has_recovered(&record.incident.anomalies, now));
+        let ids: Vec<IncidentId> = recovered.map(|(id, _)| id.clone()).collect();
+        for id in ids {
+            self.resolve(bus, &id, now).await?;
+        }
+        Ok(())
+    }
+
+    async fn resolve<B: Bus>(
+        &mut self,
+        bus: &B,
+        id: &IncidentId,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        if let Some(mut record) = self.records.get(id).cloned() {
+            (record.incident.status, record.incident.updated_at) = (IncidentStatus::Resolved, now);
+            record.needs_person_since = None;
+            let value = serde_json::to_vec(&record).expect("serialization cannot fail");
+            bus.put(&IncidentRecord::topic(id), value).await?;
+            self.records.remove(id);
+        }
+        Ok(())
+    }
+}
+
+fn is_same_fault(earlier: &Incident, later: &Incident) -> bool {
+    let is_shared = |a: &Anomaly| {
+        let mut all = later.anomalies.iter();
+        all.any(|b| (&a.service, a.symptom, &a.object) == (&b.service, b.symptom, &b.object))
+    };
+    earlier.agent == later.agent
+        && earlier.service == later.service
+        && (earlier.fingerprint == later.fingerprint || earlier.anomalies.iter().any(is_shared))
+}
+
+/// Returns true if the observer has published that the workload no longer exists.
+async fn is_deleted<B: Bus>(bus: &B, service: &ServiceId) -> PortResult<bool> {
+    let values = bus.latest(&topics::service_topic(service), 0).await?;
+    Ok(values.iter().any(|value| {
+        serde_json::from_slice::<PublishedService>(&value.value)
+            .is_ok_and(|published| published.facts.is_none())
+    }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use picket_adapters::in_memory::InMemoryBus;
-    use picket_core::ids::ServiceId;
-    use picket_core::incident::Incident;
     use picket_core::severity::Severity;
+    use picket_detection::DetectionSettings;
 
     fn incident(id: &str, agent: AgentKind, cluster: &str) -> Incident {
         let service = ServiceId::new(cluster, "shop", "cart");
@@ -103,11 +214,20 @@ mod tests {
             .await
             .unwrap();
         }
-        let known = BTreeMap::from([(
-            "known".into(),
-            IncidentCase::new(incident("known", mine, "east"), Timestamp(0), Timestamp(0)),
-        )]);
-        resolve_incidents_from_before_restart(&bus, mine, &"east".into(), &known, Timestamp(9))
+        let mut inherited = InheritedIncidents::default();
+        let mut detector = Detector::new(DetectionSettings::default());
+        inherited
+            .read(
+                &bus,
+                &"east".into(),
+                &[mine],
+                &["known".into()],
+                &mut detector,
+            )
+            .await
+            .unwrap();
+        inherited
+            .resolve_recovered(&bus, &detector, Timestamp(9))
             .await
             .unwrap();
         let mut needing = Vec::new();

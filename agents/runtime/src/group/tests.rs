@@ -180,3 +180,29 @@ async fn telemetry_outage_after_a_restart_does_not_resolve_old_incidents() {
     report_and_detect(&mut restarted, 610..670, DAYS_LEFT_AFTER_RENEWAL, 0).await;
     assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
 }
+
+#[tokio::test]
+async fn incident_that_outlasts_a_restart_keeps_its_id_until_it_is_accepted() {
+    let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+    let mut agents = start_agents("first", &idle, &bus);
+    report_and_detect(&mut agents, 0..30, DAYS_LEFT_BEFORE_RENEWAL, 0).await;
+    let incident = agents.cases().next().unwrap().1.incident.clone();
+    let mut restarted = start_agents("second", &idle, &bus);
+    report_and_detect(&mut restarted, 30..200, DAYS_LEFT_BEFORE_RENEWAL, 0).await;
+    assert_eq!(published_statuses(&bus).await, [IncidentStatus::Open]);
+    let acceptance = Acceptance::new(&incident, "ann".into(), "it is being retired".into());
+    let topic = format!(
+        "{}{}",
+        Acceptance::topic_prefix(&"east".into()),
+        incident.id
+    );
+    let value = serde_json::to_vec(&acceptance).unwrap();
+    bus.put(&topic, value).await.unwrap();
+    restarted
+        .detect_incidents(Timestamp(196_000))
+        .await
+        .unwrap();
+    assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
+    let decision = restarted.cases().next().unwrap().1.decision.as_deref();
+    assert_eq!(decision, Some("accepted by ann: it is being retired"));
+}

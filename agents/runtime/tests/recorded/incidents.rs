@@ -125,6 +125,7 @@ impl DetectionPipeline {
             .set_reporting_interval(self.detector.median_request_report_interval_ms());
         self.correlator
             .set_monitored_services(self.detector.monitored_services(now));
+        self.correlator.check_recoveries(&self.detector, now);
         let name = |a: &Anomaly| format!("{}/{}", a.service.namespace, a.service.name);
         self.seen
             .extend(anomalies.iter().map(|a| (name(a), a.symptom)));

@@ -28,7 +28,7 @@ use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
 use picket_detection::edges::CallEdgeFinder;
 use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
-use picket_detection::{DetectionSettings, Detector};
+use picket_detection::{Acceptance, DetectionSettings, Detector};
 use problems::ProblemIncidents;
 use published::ServicePublisher;
 use revision_health::RevisionHealthTracker;
@@ -115,6 +115,8 @@ pub struct Observer<B, C, R> {
     names: PublishedNames,
     names_at: Option<Timestamp>,
     usage_at: Option<Timestamp>,
+    /// The revision of the last acceptance of a new level that was read.
+    accepted_revision: u64,
     /// The times of the newest telemetry signal and of the newest container metric, excluding those
     /// that this observer published.
     others_at: (Option<Timestamp>, Option<Timestamp>),
@@ -160,6 +162,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             names: PublishedNames::default(),
             names_at: None,
             usage_at: None,
+            accepted_revision: 0,
             others_at: (None, None),
         }
     }
@@ -310,6 +313,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .newest_event_time()
             .map_or(now, |newest| newest.min(now));
         if mark_if_due(&mut self.tick_at, data_now, self.settings.tick_ms) {
+            if let Some(facts) = self.posted.as_ref().filter(|_| !is_past) {
+                let readings = |service: &ServiceId| self.published.readings(service);
+                self.detector.observe_workloads(facts, readings, data_now);
+            }
             self.active = self.detector.tick(data_now);
             self.record_samples(self.detector.metrics_complete_until(data_now));
             let freshness = Freshness { at: data_now };
@@ -319,6 +326,19 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                     to_json_bytes(&freshness),
                 )
                 .await?;
+            self.read_acceptances().await?;
+        }
+        Ok(())
+    }
+
+    /// Reads the levels that people have accepted, so that actions are graded against them.
+    async fn read_acceptances(&mut self) -> PortResult<()> {
+        let prefix = Acceptance::topic_prefix(&self.settings.cluster);
+        for value in self.bus.latest(&prefix, self.accepted_revision).await? {
+            self.accepted_revision = self.accepted_revision.max(value.revision);
+            if let Ok(acceptance) = serde_json::from_slice(&value.value) {
+                self.detector.accept(&acceptance);
+            }
         }
         Ok(())
     }
