@@ -7,8 +7,8 @@ use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
 
-/// Checks the safety limits against the cluster state that the agent knows. Unlike the coordinator,
-/// it ignores what other actions have reserved.
+/// Checks the safety limits against the cluster state that the agent knows. It reports only what
+/// the coordinator would deny, not what it would queue or leave to an approver.
 #[derive(Clone, Debug, Default)]
 pub struct AgentPolicyCheck {
     pub rules: LimitRules,
@@ -32,19 +32,17 @@ impl SafetyPolicyEngine for AgentPolicyCheck {
             RolloutCost::Strategy,
             Wording::Current,
         ));
-        if let Some(service) = facts.services.get(&action.service) {
-            let cost = limits::cost_pods(RolloutCost::Strategy, action, service);
-            broken.extend(limits::check_budget(
-                &self.rules,
-                facts.fleet_totals(),
-                action,
-                cost,
-                &ReservedBudget::default(),
-                Wording::Current,
-            ));
+        let known = facts.services.get(&action.service);
+        let cost = known.map_or(0, |known| {
+            limits::cost_pods(RolloutCost::Strategy, action, known)
+        });
+        if !limits::can_ever_fit(&self.rules, facts, action, cost) {
+            let none = ReservedBudget::default();
+            broken.extend(limits::check_share(&self.rules, facts, action, cost, &none));
         }
         broken
             .into_iter()
+            .filter(|violation| !limits::is_left_to_approver(violation.rule, proposal, known))
             .map(|violation| violation.with_setting_name(action.kind(), Wording::Current))
             .collect()
     }
@@ -60,21 +58,21 @@ mod tests {
     use picket_core::limits::LimitRule;
     use picket_core::severity::Severity;
 
-    fn violated_rules(service: ServiceId) -> Vec<LimitRule> {
-        let deployment = ServiceId::new("east", "shop", "cart");
-        let known = ServiceFacts {
+    fn violated_rules(edit: impl FnOnce(&mut Proposal, &mut ServiceFacts)) -> Vec<LimitRule> {
+        let service = ServiceId::new("east", "shop", "cart");
+        let mut known = ServiceFacts {
             ready: 30,
             total: 30,
             desired: 30,
             tier: 2,
-            protected: true,
             ..ServiceFacts::default()
         };
-        let facts = ClusterFacts {
-            services: [(deployment, known)].into(),
-            ..ClusterFacts::default()
+        let broken = ServiceFacts {
+            desired: 5,
+            disrupted_by_others: 5,
+            ..ServiceFacts::default()
         };
-        let proposal = Proposal {
+        let mut proposal = Proposal {
             id: "p".into(),
             agent: AgentKind::Sre,
             incident: "i".into(),
@@ -84,7 +82,7 @@ mod tests {
             services_degraded: 1,
             symptoms: vec![],
             action: Action {
-                service,
+                service: service.clone(),
                 remediation: Remediation::Scale {
                     replicas: 31,
                     from: 30,
@@ -94,6 +92,15 @@ mod tests {
             replay: false,
             monthly_saving_usd: None,
             sentence: String::new(),
+        };
+        edit(&mut proposal, &mut known);
+        let facts = ClusterFacts {
+            services: [
+                (service, known),
+                (ServiceId::new("east", "lab", "old"), broken),
+            ]
+            .into(),
+            ..ClusterFacts::default()
         };
         AgentPolicyCheck::default()
             .check(&proposal, &facts, Timestamp(0))
@@ -105,7 +112,7 @@ mod tests {
     #[test]
     fn rejects_protected_service() {
         assert_eq!(
-            violated_rules(ServiceId::new("east", "shop", "cart")),
+            violated_rules(|_, known| known.protected = true),
             [LimitRule::Protected]
         );
     }
@@ -113,8 +120,25 @@ mod tests {
     #[test]
     fn rejects_other_kind_with_same_name() {
         assert_eq!(
-            violated_rules(ServiceId::of_workload("east", "shop", "Job", "cart")),
+            violated_rules(|proposal, _| proposal.action.service =
+                ServiceId::of_workload("east", "shop", "Job", "cart")),
             [LimitRule::NotAllowed]
         );
+    }
+
+    #[test]
+    fn rejects_only_what_can_neither_wait_nor_be_approved() {
+        for (kept_ready, severity, expected) in [
+            (27, Severity::Two, vec![]),
+            (26, Severity::Two, vec![LimitRule::FleetBudget]),
+            (27, Severity::Three, vec![LimitRule::Confidence]),
+        ] {
+            let rules = violated_rules(|proposal, known| {
+                proposal.action.remediation = Remediation::RolloutRestart;
+                (proposal.severity, proposal.confidence) = (severity, 0.61);
+                known.kept_ready = Some(kept_ready);
+            });
+            assert_eq!(rules, expected);
+        }
     }
 }

@@ -5,11 +5,11 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{bounds, budget, cooldown, guard, history_limits, phase, restore_gate};
+use crate::{bounds, budget, cooldown, facts, guard, history_limits, phase, restore_gate};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{
-    LimitRule, RolloutCost, Violation, check_age, check_budget, check_confidence, check_cooldown,
-    check_target, cost_pods,
+    LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown, check_target,
+    cost_pods, is_left_to_approver,
 };
 use picket_core::phase::Phase;
 use picket_core::severity::{Severity, assess_severity};
@@ -19,6 +19,8 @@ use picket_core::severity::{Severity, assess_severity};
 fn disrupted_pods_counting_method(state: &State) -> RolloutCost {
     if state.rule_level() < RuleLevel::THIRD {
         RolloutCost::Quarter
+    } else if state.rule_level() < RuleLevel::SIXTH {
+        RolloutCost::MaxUnavailable
     } else {
         RolloutCost::Strategy
     }
@@ -31,12 +33,7 @@ pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
         return entry.view.cost_pods;
     }
     let action = entry.view.work.action();
-    let known = state
-        .clusters
-        .get(entry.cluster())
-        .and_then(|b| b.facts.as_ref())
-        .and_then(|f| f.services.get(&action.service));
-    known.map_or(0, |facts| {
+    facts::of_service(state, &action.service).map_or(0, |facts| {
         cost_pods(disrupted_pods_counting_method(state), action, facts)
     })
 }
@@ -45,11 +42,7 @@ pub(crate) fn current_pod_cost(state: &State, entry: &Entry) -> u32 {
 /// newest cluster facts, and that of the incident's other open entries [M6].
 pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
     let proposal = &entry.view.proposal;
-    let facts = state
-        .clusters
-        .get(entry.cluster())
-        .and_then(|b| b.facts.as_ref())
-        .and_then(|f| f.services.get(&proposal.action.service));
+    let facts = facts::of_service(state, &proposal.action.service);
     let own = assess_severity(
         &proposal.symptoms,
         proposal.services_degraded as usize,
@@ -104,6 +97,25 @@ pub(crate) fn has_approval(state: &State, entry: &Entry) -> bool {
 /// checked here: it inherits the original action's disruption budget, and cooldowns and autonomy
 /// phases do not apply. The age of the cluster facts is checked when the undo is claimed.
 pub(crate) fn limit_violations(state: &State, entry: &Entry) -> Vec<Violation> {
+    let mut broken = named_violations(state, entry);
+    broken.retain(|violation| !is_waived_by_approval(state, entry, violation));
+    broken
+}
+
+/// Returns the violated limits that do not deny the action, because its approver decides.
+pub(crate) fn waived_violations(state: &State, entry: &Entry) -> Vec<Violation> {
+    let mut broken = named_violations(state, entry);
+    broken.retain(|violation| is_waived_by_approval(state, entry, violation));
+    broken
+}
+
+fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) -> bool {
+    let proposal = &entry.view.proposal;
+    let known = facts::of_service(state, &proposal.action.service);
+    state.rule_level() >= RuleLevel::SIXTH && is_left_to_approver(violation.rule, proposal, known)
+}
+
+fn named_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     let broken = check_limits(state, entry);
     if state.rule_level() < RuleLevel::THIRD {
         return broken;
@@ -156,7 +168,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         state.wording(),
     ));
     broken.extend(history_limits::find_violations(state, entry));
-    let cooling = cooldown::ends_at(state, &action.service, kind, entry.id());
+    let cooling = cooldown::ends_at(state, entry);
     broken.extend(check_cooldown(
         kind,
         &action.service,
@@ -194,13 +206,12 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     } else {
         budget::total_reservations(state, cluster, Some(entry.id()))
     };
-    broken.extend(check_budget(
-        rules,
-        budget::fleet_totals_at_rule_level(state.rule_level(), facts),
+    broken.extend(budget::find_violations(
+        state,
+        facts,
         action,
         entry.view.cost_pods,
         &reserved,
-        state.wording(),
     ));
     if reserved.open_actions >= rules.max_open_actions {
         let why = state.wording().too_many_open_actions(

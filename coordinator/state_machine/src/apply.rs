@@ -7,7 +7,7 @@ use crate::state::{State, fault_hooks};
 use crate::token::COUNTER_MAX;
 use crate::{
     approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade,
-    history_limits, members, phase, policy, propose, queue, report, restore, stop, undo,
+    history_limits, members, obstacles, phase, policy, propose, queue, report, restore, stop, undo,
     validation, withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
@@ -87,7 +87,11 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
         }
         Ok(()) => dispatch(state, attributed),
     };
-    queue::grant_free_scopes(state);
+    if state.rule_level() >= RuleLevel::SIXTH && may_end_a_wait(state, command) {
+        obstacles::serve_queued_entries(state);
+    } else {
+        queue::grant_free_scopes(state);
+    }
     phase::demote_agents_if_invariant_violated(state, before);
     // Do not cache `Waiting`: a queued client polls by repeating the same request, and needs a
     // fresh answer each time.
@@ -98,6 +102,20 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
         answer,
         changed: state.end_command(),
     }
+}
+
+/// Returns true if the limits of queued entries are worth checking again after this command. The
+/// frequent commands of other automation are not, and the next tick covers them.
+fn may_end_a_wait(state: &State, command: &Command) -> bool {
+    !state.changed.is_empty()
+        || matches!(
+            command,
+            Command::Tick
+                | Command::PostFacts { .. }
+                | Command::PostChanges { .. }
+                | Command::Refresh { .. }
+                | Command::SetPolicy { .. }
+        )
 }
 
 const fn needs_fencing_token(command: &Command) -> bool {

@@ -1,11 +1,12 @@
 //! Approvals and denials by operators. After an approval the agent reads its evidence again.
 
 use crate::entry::Approval;
+use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::propose::decision_reply;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{admission, authority, denials, ledger, permitted, phase, queue};
+use crate::{admission, authority, denials, ledger, obstacles, permitted, phase, queue};
 use picket_core::action::Digest;
 use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -133,14 +134,19 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
 }
 
 /// Decides on an approved entry after the agent has read its evidence again. All limits are checked
-/// once more.
+/// once more. A queued entry only gets the new evidence, and is decided when its turn comes.
 pub(crate) fn decide_after_evidence_refresh(
     state: &mut State,
     id: &EntryId,
     digest: &Digest,
     evidence_echo: Timestamp,
 ) -> Reply {
-    if let Err(refused) = require_entry_state(state, id, EntryState::Approved) {
+    let is_queued = state.rule_level() >= RuleLevel::SIXTH
+        && state
+            .entries
+            .get(id)
+            .is_some_and(|e| e.view.state == EntryState::Queued && !e.is_undo());
+    if !is_queued && let Err(refused) = require_entry_state(state, id, EntryState::Approved) {
         return refused;
     }
     let Some(mut entry) = state.entries.get(id).cloned() else {
@@ -161,6 +167,15 @@ pub(crate) fn decide_after_evidence_refresh(
         return Reply::refused(LimitRule::StaleEvidence, why);
     }
     entry.evidence_echo = evidence_echo;
+    if is_queued {
+        // The entry could otherwise wait until this time has come, and then run on old evidence.
+        if evidence_echo > state.now() {
+            let why = format!("the evidence is dated {evidence_echo}, which is in the future");
+            return Reply::refused(LimitRule::Malformed, why);
+        }
+        state.entries.insert(id.clone(), entry);
+        return decision_reply(state, id);
+    }
     entry.view.severity = admission::current_severity(state, &entry);
     entry.view.cost_pods = admission::current_pod_cost(state, &entry);
     let mut broken = admission::limit_violations(state, &entry);
@@ -173,12 +188,16 @@ pub(crate) fn decide_after_evidence_refresh(
             state.wording().approval_invalid(),
         ));
     }
-    let done = if !broken.is_empty() {
+    let done = if obstacles::will_pass(state, &entry, &broken) {
+        obstacles::record_first_reasons(state, &mut entry, broken);
+        ledger::transition_with(state, id, LedgerEvent::Queue, |e| *e = entry)
+    } else if !broken.is_empty() {
         ledger::transition_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken)
     } else if queue::can_start(state, &entry) {
         permitted::issue_permit(state, &mut entry, false);
         ledger::transition_with(state, id, LedgerEvent::Permit, |e| *e = entry)
     } else {
+        obstacles::record_first_reasons(state, &mut entry, Vec::new());
         let queued = ledger::transition_with(state, id, LedgerEvent::Queue, |e| *e = entry);
         queue::enqueue(state, id);
         queued

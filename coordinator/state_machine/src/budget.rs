@@ -4,19 +4,40 @@
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
+use crate::{facts, ledger};
+use picket_core::action::Action;
 use picket_core::facts::{ClusterFacts, FleetTotals};
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::invariants::Invariant;
-use picket_core::limits::{ReservedBudget, budget_pods};
+use picket_core::ledger::EntryState;
+use picket_core::limits::{
+    ReservedBudget, Violation, allowed_pods, budget_pods, check_budget, check_share,
+};
 
 /// Returns the cluster's pod and service totals, from which the disruption budget is computed.
 /// DaemonSet pods are excluded from rule level 5 on.
-pub(crate) fn fleet_totals_at_rule_level(level: RuleLevel, facts: &ClusterFacts) -> FleetTotals {
+fn fleet_totals_at_rule_level(level: RuleLevel, facts: &ClusterFacts) -> FleetTotals {
     if level < RuleLevel::FIFTH {
         FleetTotals::from_services(facts.services.values())
     } else {
         facts.fleet_totals()
     }
+}
+
+/// Returns why the disruption budget has no room for an action that costs `cost` pods.
+pub(crate) fn find_violations(
+    state: &State,
+    facts: &ClusterFacts,
+    action: &Action,
+    cost: u32,
+    reserved: &ReservedBudget,
+) -> Vec<Violation> {
+    let (level, rules) = (state.rule_level(), &state.settings.limits);
+    if level >= RuleLevel::SIXTH {
+        return check_share(rules, facts, action, cost, reserved);
+    }
+    let fleet = fleet_totals_at_rule_level(level, facts);
+    check_budget(rules, fleet, action, cost, reserved, state.wording())
 }
 
 /// Returns how much of a cluster's disruption budget is reserved. An undo inherits the original
@@ -85,10 +106,14 @@ fn sum_reservations(
 
 /// Records the size of the disruption budget at the time of a new reservation, and counts a
 /// violation if the reservations exceed it.
-pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
+pub(crate) fn record_reservation(state: &mut State, id: &EntryId) {
+    let Some(action) = state.entries.get(id).map(|e| e.view.work.action().clone()) else {
+        return;
+    };
+    let cluster = &action.service.cluster;
     let pods = total_reservations(state, cluster, None).pods;
     let level = state.rule_level();
-    let ratio = state.settings.limits.max_fleet_restart_ratio;
+    let rules = &state.settings.limits;
     let Some(book) = state.clusters.get_mut(cluster) else {
         if pods > 0 {
             state.count_violation(Invariant::I4);
@@ -103,8 +128,12 @@ pub(crate) fn record_reservation(state: &mut State, cluster: &ClusterName) {
         return;
     }
     book.allowed_pods = book.facts.as_ref().map_or(0, |facts| {
+        if level >= RuleLevel::SIXTH {
+            return allowed_pods(rules, facts, &action);
+        }
         let fleet = fleet_totals_at_rule_level(level, facts);
-        budget_pods(ratio, fleet.ready).saturating_sub(fleet.disrupted_by_others)
+        budget_pods(rules.max_fleet_restart_ratio, fleet.ready)
+            .saturating_sub(fleet.disrupted_by_others)
     });
     if pods > book.allowed_pods {
         state.count_violation(Invariant::I4);
@@ -131,5 +160,26 @@ pub(crate) fn record_budget_release(state: &mut State, cluster: &ClusterName, ac
         if acted {
             book.released_at = Some(now);
         }
+    }
+}
+
+/// Returns the shares of the actions whose rollout the newest facts show as complete. An action
+/// whose result is unknown keeps its share [M12].
+pub(crate) fn return_shares_of_complete_rollouts(state: &mut State, cluster: &ClusterName) {
+    let is_complete = |e: &&Entry| {
+        e.cluster() == cluster
+            && e.view.state == EntryState::Observing
+            && e.view.cost_pods > 0
+            && facts::of_service(state, &e.view.work.action().service)
+                .is_some_and(|known| known.rolled_out.as_ref() == Some(e.id()))
+    };
+    let open = state.open.iter().filter_map(|id| state.entries.get(id));
+    let complete: Vec<EntryId> = open.filter(is_complete).map(|e| e.id().clone()).collect();
+    for id in complete {
+        if let Some(entry) = state.entries.get_mut(&id) {
+            entry.view.cost_pods = 0;
+        }
+        ledger::append_to_change_log(state, &id);
+        record_budget_release(state, cluster, true);
     }
 }

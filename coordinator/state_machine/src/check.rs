@@ -1,6 +1,7 @@
 //! Checks the invariants that are visible in the state.
 
 use crate::data::leases::LeaseHolder;
+use crate::level::RuleLevel;
 use crate::state::State;
 use crate::waiting::WaiterId;
 use crate::{budget, lease, ledger};
@@ -115,8 +116,8 @@ fn check_leases(state: &State, broken: &mut Vec<(Invariant, String)>) {
     }
 }
 
-/// I6: an entry is in the queue if and only if it is Queued, and every deadline is registered.
-/// Otherwise an entry could wait forever.
+/// I6: an entry is in the queue if and only if it is Queued and not parked, and every deadline is
+/// registered. Otherwise an entry could wait forever.
 fn check_queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
     let mut deadlines = BTreeSet::new();
     for entry in state.open.iter().filter_map(|id| state.entries.get(id)) {
@@ -124,7 +125,9 @@ fn check_queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
             .waiting
             .find(&WaiterId::Entry(entry.id().clone()))
             .is_some();
-        if waits != (entry.view.state == EntryState::Queued) {
+        let is_queued = entry.view.state == EntryState::Queued;
+        let may_be_parked = is_queued && !entry.is_undo() && state.rule_level() >= RuleLevel::SIXTH;
+        if waits != is_queued && !may_be_parked {
             broken.push((
                 Invariant::I6,
                 format!(

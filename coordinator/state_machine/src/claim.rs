@@ -64,7 +64,6 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
         .max()
         .copied()
         .unwrap_or_default();
-    let cluster = entry.cluster().clone();
     entry.view.claim = Some(claim.clone());
     entry.view.actuator_epoch = Some(claim.actuator_epoch);
     let covered = act_deadline.plus_ms(state.settings.clock_jump_ms);
@@ -85,7 +84,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
         Ok(_) => {
             history_limits::record_claim(state, &claim.entry);
             guard::count_unapproved_protected_claim(state, &claim.entry);
-            budget::record_reservation(state, &cluster);
+            budget::record_reservation(state, &claim.entry);
             let (entry, digest, actuator_epoch) = (
                 claim.entry.clone(),
                 claim.digest.clone(),

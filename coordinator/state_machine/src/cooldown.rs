@@ -2,11 +2,13 @@
 //! earlier action is resolved (I5, [M11]).
 
 use crate::entry::Entry;
+use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use picket_core::action::RemediationKind;
-use picket_core::ids::{EntryId, ServiceId};
+use picket_core::ids::ServiceId;
 use picket_core::ledger::EntryState;
+use picket_core::limits::{STEPS_PER_HOUR_MAX, is_further_step};
 use picket_core::time::Timestamp;
 
 const fn is_unresolved(state: EntryState) -> bool {
@@ -36,16 +38,13 @@ pub(crate) fn start(state: &mut State, service: ServiceId, kind: RemediationKind
         .insert(kind, until);
 }
 
-/// Returns when this kind of action is allowed on the service again. While an earlier one is still
-/// unresolved, this is the largest timestamp.
-pub(crate) fn ends_at(
-    state: &State,
-    service: &ServiceId,
-    kind: RemediationKind,
-    except: &EntryId,
-) -> Option<Timestamp> {
+/// Returns when the cooldown that applies to the entry ends. While an earlier action of its kind on
+/// the service is still unresolved, this is the largest timestamp.
+pub(crate) fn ends_at(state: &State, entry: &Entry) -> Option<Timestamp> {
+    let action = entry.view.work.action();
+    let (service, kind) = (&action.service, action.kind());
     let is_it = |e: &Entry| {
-        e.id() != except
+        e.id() != entry.id()
             && !e.is_undo()
             && is_unresolved(e.view.state)
             && e.view.work.action().kind() == kind
@@ -60,7 +59,38 @@ pub(crate) fn ends_at(
     if unresolved {
         return Some(Timestamp(i64::MAX));
     }
-    state.cooldowns.get(service)?.get(&kind).copied()
+    let until = *state.cooldowns.get(service)?.get(&kind)?;
+    let is_exempt = until > state.now()
+        && state.rule_level() >= RuleLevel::SIXTH
+        && is_next_step(state, entry, until);
+    (!is_exempt).then_some(until)
+}
+
+/// Returns true if the entry continues the action that started the cooldown which ends at `until`:
+/// that action is still in effect, and the entry goes further for the same incident.
+fn is_next_step(state: &State, entry: &Entry, until: Timestamp) -> bool {
+    let action = entry.view.work.action();
+    let settled = (
+        until.plus_ms(-state.settings.limits.cooldown_ms),
+        EntryState::Settled,
+    );
+    let is_previous = |e: &Entry| {
+        let earlier = e.view.work.action();
+        e.view.history.last() == Some(&settled)
+            && !e.is_undo()
+            && e.view.child.is_none()
+            && e.view.proposal.incident == entry.view.proposal.incident
+            && earlier.service == action.service
+            && is_further_step(&action.remediation, &earlier.remediation)
+    };
+    let hour_ago = state.now().plus_ms(-state.settings.hour_ms);
+    let recent = state.clusters.get(entry.cluster()).into_iter();
+    let steps = recent.flat_map(|book| &book.recent.acts).filter(|act| {
+        act.at > hour_ago
+            && act.service == action.service
+            && act.remediation.kind() == action.kind()
+    });
+    steps.count() < STEPS_PER_HOUR_MAX && state.entries.values().any(is_previous)
 }
 
 /// Removes cooldowns that have ended.

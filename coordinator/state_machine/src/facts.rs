@@ -5,8 +5,8 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{guard, validation};
-use picket_core::facts::ClusterFacts;
+use crate::{budget, guard, validation};
+use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
@@ -25,17 +25,32 @@ pub(crate) fn get_or_create_cluster<'a>(
     Some(state.clusters.entry(cluster.clone()).or_default())
 }
 
+/// Returns what the newest cluster facts say about a service.
+pub(crate) fn of_service<'a>(state: &'a State, service: &ServiceId) -> Option<&'a ServiceFacts> {
+    let facts = state.clusters.get(&service.cluster)?.facts.as_ref()?;
+    facts.services.get(service)
+}
+
+/// Returns the facts as they are stored. Nodes that do not know `rolled_out` drop it, so all nodes
+/// do below rule level 6. An id that no entry can have is dropped too, which bounds the state.
+fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> ClusterFacts {
+    let mut facts = ClusterFacts {
+        echo,
+        ..facts.clone()
+    };
+    for known in facts.services.values_mut() {
+        known
+            .rolled_out
+            .take_if(|id| level < RuleLevel::SIXTH || id.as_str().len() > validation::ID_BYTES_MAX);
+    }
+    guard::strip_facts_unknown_at_rule_level(level, facts)
+}
+
 /// Stores an observer's complete set of cluster facts, if it is newer than the stored one.
 pub(crate) fn store_full_cluster_facts(state: &mut State, facts: &ClusterFacts) -> Reply {
     let level = state.rule_level();
     store_facts_if_newer(state, facts, |book, echo| {
-        book.facts = Some(guard::strip_facts_unknown_at_rule_level(
-            level,
-            ClusterFacts {
-                echo,
-                ..facts.clone()
-            },
-        ))
+        book.facts = Some(storable_facts(level, facts, echo))
     })
 }
 
@@ -81,15 +96,10 @@ pub(crate) fn apply_cluster_facts_update(
             violations: vec![violation],
         };
     }
+    let level = state.rule_level();
     store_facts_if_newer(state, changes, |book, echo| {
         if let Some(known) = &mut book.facts {
-            known.apply_changes(
-                ClusterFacts {
-                    echo,
-                    ..changes.clone()
-                },
-                gone,
-            );
+            known.apply_changes(storable_facts(level, changes, echo), gone);
         }
     })
 }
@@ -147,6 +157,7 @@ fn store_facts_if_newer(
             facts.echo
         },
     );
+    budget::return_shares_of_complete_rollouts(state, &facts.cluster);
     Reply::Done
 }
 

@@ -35,7 +35,7 @@ pub(crate) fn insert(state: &mut State, mut entry: Entry) -> EntryId {
     if reserves && found {
         budget::record_journaled_reservation(state, &cluster);
     } else if reserves {
-        budget::record_reservation(state, &cluster);
+        budget::record_reservation(state, &id);
     }
     append_to_change_log(state, &id);
     evict_oldest_entries(state);
@@ -108,7 +108,7 @@ pub(crate) fn transition_with(
         state.waiting.remove_by_id(&WaiterId::Entry(id.clone()));
     }
     if !reserved && reserves {
-        budget::record_reservation(state, &cluster);
+        budget::record_reservation(state, id);
     }
     if claimed && !undo && cooldown::transition_starts_cooldown(from, to) {
         cooldown::start(state, service, kind);
@@ -292,9 +292,15 @@ fn release_scopes(state: &mut State, id: &EntryId) {
         return;
     };
     let (scopes, parent) = (entry.scopes(), entry.view.parent.clone());
+    // An undo that waited for the budget kept its scopes free by its place in the queue.
+    let kept_free = state.rule_level() >= RuleLevel::SIXTH
+        && entry.is_undo()
+        && entry.permit.is_none()
+        && !entry.was_claimed()
+        && state.leases.are_all_scopes_free(&scopes);
     let held: Vec<Scope> = scopes
         .into_iter()
-        .filter(|s| state.leases.is_held_by(s, id))
+        .filter(|s| kept_free || state.leases.is_held_by(s, id))
         .collect();
     if held.is_empty() {
         return;

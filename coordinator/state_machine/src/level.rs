@@ -33,8 +33,12 @@ impl RuleLevel {
     /// Actions can change StatefulSets, DaemonSets and Argo Rollouts. DaemonSet pods do not enlarge
     /// the disruption budget. Messages use [`Wording::Current`].
     pub const FIFTH: Self = Self(5);
+    /// Broken pods elsewhere count only against actions that take a ready pod away, and an
+    /// action returns its share of the budget when its rollout is complete. An action that has to
+    /// wait is queued. A further step passes the cooldown, and an approver can waive some limits.
+    pub const SIXTH: Self = Self(6);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::FIFTH;
+    pub const NEWEST: Self = Self::SIXTH;
 
     /// Returns the lowest level at which every node can parse this command. Below that level, the
     /// command must not enter the log.

@@ -32,6 +32,7 @@ mod lease;
 mod ledger;
 mod level;
 mod members;
+mod obstacles;
 mod permitted;
 mod phase;
 mod planted;

@@ -4,7 +4,8 @@ use crate::entry::{Entry, new_entry};
 use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use crate::{
-    admission, bounds, denials, guard, history_limits, ledger, permitted, phase, queue, sample,
+    admission, bounds, denials, guard, history_limits, ledger, obstacles, permitted, phase, queue,
+    sample,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -95,6 +96,12 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     } else {
         admission::limit_violations(state, &entry)
     };
+    let waits_for = if obstacles::will_pass(state, &entry, &broken) {
+        std::mem::take(&mut broken)
+    } else {
+        Vec::new()
+    };
+    let is_parked = !waits_for.is_empty();
     broken.extend(check_user_rules(state, proposal, rules));
     entry.view.asked = rules.map(|ruled| Box::new(ruled.question.clone()));
     broken.extend(capacity_violation(state));
@@ -122,16 +129,19 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
             .violations
             .extend(history_limits::oscillation_violation(state, &entry));
         guard::attach_approval_reasons(state, &mut entry);
+        let waived = admission::waived_violations(state, &entry);
+        entry.view.violations.extend(waived);
         EntryState::AwaitingApproval
-    } else if queue::can_start(state, &entry) {
+    } else if !is_parked && queue::can_start(state, &entry) {
         permitted::issue_permit(state, &mut entry, false);
         EntryState::Permitted
     } else {
+        obstacles::record_first_reasons(state, &mut entry, waits_for);
         EntryState::Queued
     };
     let queued = entry.view.state == EntryState::Queued;
     let id = ledger::insert(state, entry);
-    if queued {
+    if queued && !is_parked {
         queue::enqueue(state, &id);
     }
     decision_reply(state, &id)

@@ -6,7 +6,7 @@ use crate::entry::Entry;
 use crate::settings::Settings;
 use crate::state::State;
 use crate::waiting::{Waiter, WaiterId, WaiterRank};
-use crate::{admission, facts, guard, lease, ledger, permitted, phase, undo_budget};
+use crate::{admission, facts, guard, lease, ledger, obstacles, permitted, phase, undo_budget};
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::{AgentKind, EntryId};
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -77,15 +77,20 @@ pub(crate) fn position(state: &State, id: &EntryId) -> u32 {
     state.waiting.position(&WaiterId::Entry(id.clone()))
 }
 
-/// Returns true if the action can start now: it is next in the queue, its scopes are free, the
-/// cluster facts are current, and no other action is in progress on its target. Otherwise the entry
-/// stays queued, because all of these obstacles are temporary.
-pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
+/// Returns true if the entry's scopes are free and no waiter for them is ahead of it.
+pub(crate) fn has_its_turn(state: &State, entry: &Entry) -> bool {
     let scopes = entry.scopes();
     let asker = WaiterId::Entry(entry.id().clone());
     let first = state.waiting.is_next_in_line(&asker)
         || (state.waiting.find(&asker).is_none() && !state.waiting.has_waiter_for_any(&scopes));
-    if !first || !state.leases.are_all_scopes_free(&scopes) {
+    first && state.leases.are_all_scopes_free(&scopes)
+}
+
+/// Returns true if the action can start now: it is next in the queue, its scopes are free, the
+/// cluster facts are current, and no other action is in progress on its target. Otherwise the entry
+/// stays queued, because all of these obstacles are temporary.
+pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
+    if !has_its_turn(state, entry) {
         return false;
     }
     if entry.is_undo() {
@@ -299,6 +304,11 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
     if !entry.is_undo() && phase::effective_phase(state, &entry) == Phase::Observe {
         broken.push(phase::observe_phase_violation(&entry, state.wording()));
     }
+    if obstacles::will_pass(state, &entry, &broken) {
+        // The entry has left the queue of its scopes, and is now parked.
+        return;
+    }
+    obstacles::set_reasons(&mut entry, Vec::new());
     if !broken.is_empty() {
         let _ =
             ledger::transition_with(state, id, LedgerEvent::Deny, |e| e.view.violations = broken);
@@ -312,6 +322,7 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
         });
         return;
     }
+    undo_budget::reserve_share(state, &mut entry);
     permitted::issue_permit(state, &mut entry, starved);
     let _ = ledger::transition_with(state, id, LedgerEvent::Permit, |e| *e = entry);
 }

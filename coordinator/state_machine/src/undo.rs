@@ -4,7 +4,7 @@ use crate::entry::{Entry, new_entry};
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, bounds, ledger, permitted, queue, restore_gate, undo_budget};
+use crate::{authority, bounds, ledger, obstacles, permitted, queue, restore_gate, undo_budget};
 use picket_core::coordination::Resolution;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent};
@@ -163,10 +163,14 @@ fn create_undo_entry(state: &mut State, parent: &Entry, receipt: Receipt, child_
     for scope in child.scopes() {
         state.leases.release_if_held_by(&scope, id);
     }
-    if state.leases.are_all_scopes_free(&child.scopes()) {
+    if state.leases.are_all_scopes_free(&child.scopes())
+        && undo_budget::budget_violation(state, &child).is_none()
+    {
+        undo_budget::reserve_share(state, &mut child);
         permitted::issue_permit(state, &mut child, false);
         child.view.state = EntryState::Permitted;
     } else {
+        obstacles::record_first_reasons(state, &mut child, Vec::new());
         child.view.state = EntryState::Queued;
     }
     let queued = child.view.state == EntryState::Queued;

@@ -5,13 +5,59 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{budget, facts};
+use crate::{admission, budget, facts, ledger};
 use picket_core::action::RemediationKind;
-use picket_core::limits::{LimitRule, Violation, check_budget};
+use picket_core::ledger::EntryState;
+use picket_core::limits::{LimitRule, Violation};
+
+fn holds_share(entry: &Entry) -> bool {
+    entry.reserves_budget() && entry.view.cost_pods > 0
+}
+
+/// Returns true if the action is still open, but has returned the share that its undo needs. The
+/// undo then waits in the queue until it gets one [M14].
+fn has_returned_share(state: &State, parent: &Entry) -> bool {
+    state.rule_level() >= RuleLevel::SIXTH
+        && parent.reserves_budget()
+        && !holds_share(parent)
+        && undo_pod_cost(state, parent) > 0
+}
+
+/// Sets the cost of an undo that is about to be permitted. An open original action takes that
+/// share again, so that it keeps the share if the undo fails [M12].
+pub(crate) fn reserve_share(state: &mut State, undo: &mut Entry) {
+    let parent = undo
+        .view
+        .parent
+        .as_ref()
+        .and_then(|id| state.entries.get(id));
+    let Some(parent) = parent.filter(|p| state.rule_level() >= RuleLevel::SIXTH && !holds_share(p))
+    else {
+        return;
+    };
+    let (id, cost) = (parent.id().clone(), undo_pod_cost(state, parent));
+    undo.view.cost_pods = cost;
+    if let Some(parent) = state.entries.get_mut(&id)
+        && parent.view.state == EntryState::Undoing
+        && cost > 0
+    {
+        parent.view.cost_pods = cost;
+        ledger::append_to_change_log(state, &id);
+    }
+}
 
 /// Returns the number of pods that the undo takes down. Lifting a quarantine brings pods back and
 /// takes none, so that it is always possible.
 pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
+    if state.rule_level() >= RuleLevel::SIXTH && !holds_share(parent) {
+        // The undo of a rollout is another rollout. Other undos restore a number of replicas or
+        // lift a quarantine.
+        return if parent.view.work.action().kind().replaces_pods() {
+            admission::current_pod_cost(state, parent).max(1)
+        } else {
+            0
+        };
+    }
     let lifts = parent.view.work.action().kind() == RemediationKind::Quarantine;
     if lifts && state.rule_level() >= RuleLevel::FOURTH {
         0
@@ -24,7 +70,7 @@ pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
 /// its reservation.
 pub(crate) fn check_budget_allows_undo(state: &State, entry: &Entry) -> Result<(), Violation> {
     let (cluster, cost) = (entry.cluster(), undo_pod_cost(state, entry));
-    if cost == 0 && entry.view.cost_pods > 0 {
+    if cost == 0 && (entry.view.cost_pods > 0 || state.rule_level() >= RuleLevel::SIXTH) {
         return Ok(());
     }
     let old = |why: String| Violation::new(LimitRule::StaleFacts, None, why);
@@ -39,14 +85,7 @@ pub(crate) fn check_budget_allows_undo(state: &State, entry: &Entry) -> Result<(
         return Err(old(state.wording().facts_predate_last_action(cluster)));
     }
     let reserved = budget::total_reservations(state, cluster, Some(entry.id()));
-    let broken = check_budget(
-        &state.settings.limits,
-        budget::fleet_totals_at_rule_level(state.rule_level(), known),
-        entry.view.work.action(),
-        cost,
-        &reserved,
-        state.wording(),
-    );
+    let broken = budget::find_violations(state, known, entry.view.work.action(), cost, &reserved);
     match broken.into_iter().next() {
         None => Ok(()),
         Some(violation) if state.rule_level() < RuleLevel::FIFTH => Err(violation),
@@ -64,8 +103,8 @@ pub(crate) fn budget_violation(state: &State, entry: &Entry) -> Option<Violation
         .parent
         .as_ref()
         .and_then(|parent| state.entries.get(parent))?;
-    if parent.reserves_budget() || entry.reserves_budget() || state.rule_level() < RuleLevel::FOURTH
-    {
+    let inherits = parent.reserves_budget() && !has_returned_share(state, parent);
+    if inherits || entry.reserves_budget() || state.rule_level() < RuleLevel::FOURTH {
         return None;
     }
     check_budget_allows_undo(state, parent).err()

@@ -12,7 +12,7 @@ use picket_core::proposal::{Proposal, Work};
 use picket_core::restore::JournaledAct;
 use serde::Serialize;
 
-const ID_BYTES_MAX: usize = 256;
+pub(crate) const ID_BYTES_MAX: usize = 256;
 const TEXT_BYTES_MAX: usize = 4096;
 const SYMPTOMS_MAX: usize = 64;
 const RECEIPT_BYTES_MAX: usize = 256 * 1024;

@@ -2,7 +2,7 @@
 //! what an agent claims.
 
 use crate::guard::Guard;
-use crate::ids::{ClusterName, ServiceId};
+use crate::ids::{ClusterName, EntryId, ServiceId};
 use crate::time::Timestamp;
 use crate::workload::WorkloadKind;
 use schemars::JsonSchema;
@@ -175,6 +175,10 @@ pub struct ServiceFacts {
     /// unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_ready: Option<u32>,
+    /// The action whose rollout is complete: its old pods are gone and all new ones are ready. The
+    /// action then returns its share of the disruption budget.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rolled_out: Option<EntryId>,
 }
 
 impl ServiceFacts {

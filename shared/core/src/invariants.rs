@@ -61,9 +61,13 @@ impl Invariant {
                 "no target accepts a mutation whose token is lower than one it has accepted"
             }
             Self::I4 => {
-                "no action takes the number of unavailable pods above the disruption budget"
+                "reserved pods stay within the disruption budget; pods that are broken elsewhere \
+                 count against an action that takes a ready pod away"
             }
-            Self::I5 => "no two actions of one kind on one service within its cooldown",
+            Self::I5 => {
+                "no two actions of one kind on one service within its cooldown, except further \
+                 steps for one incident"
+            }
             Self::I6 => "every ledger entry follows the table, and its effect happens at most once",
             Self::I7 => {
                 "Observe changes nothing; Assist only what a person approved; Autonomous acts \

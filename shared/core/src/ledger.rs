@@ -15,7 +15,7 @@ pub enum EntryState {
     /// Recorded but not executed, because the agent may only observe. Terminal; the diagnosis is
     /// reviewed later.
     Shadowed,
-    /// Waits for a lease.
+    /// Waits for a lease, for room in the disruption budget, or for another obstacle to pass.
     Queued,
     /// Waits for approval.
     AwaitingApproval,
@@ -116,7 +116,7 @@ impl EntryState {
 pub enum LedgerEvent {
     /// No limit is violated, and the scopes are free.
     Permit,
-    /// No limit is violated, but the scopes are already leased.
+    /// The action is allowed, but has to wait.
     Queue,
     /// A limit is violated, or a user denied the action.
     Deny,

@@ -31,9 +31,10 @@ pub struct LedgerEntry {
     pub proposal: Proposal,
     /// The more severe of the agent's and the coordinator's assessments.
     pub severity: Severity,
-    /// Number of pods that the entry reserves from the disruption budget.
+    /// Number of pods that the entry reserves from the disruption budget; 0 once its rollout is
+    /// complete.
     pub cost_pods: u32,
-    /// The limits that the proposal violates, if it was denied.
+    /// Why the proposal was denied, why it needs approval, or what it waits for.
     pub violations: Vec<Violation>,
     /// The approver; the second one if two are required.
     pub approved_by: Option<String>,
@@ -127,15 +128,28 @@ impl LedgerEntry {
             (EntryState::Expired, Some(EntryState::Approved)) => {
                 "its agent did not confirm in time that it is still needed"
             }
-            (EntryState::Expired, Some(EntryState::Queued)) => {
-                "another action held its namespace for too long"
-            }
+            (EntryState::Expired, Some(EntryState::Queued)) => match self.wait_reasons() {
+                Some(why) => {
+                    return Some(format!(
+                        "it waited too long ({why}); make the change manually"
+                    ));
+                }
+                None => "another action held its namespace for too long",
+            },
             (EntryState::Expired, Some(EntryState::Permitted)) => {
                 "the cluster's actuator did not begin in time (`picket doctor`)"
             }
             _ => return None,
         };
         Some(why.to_owned())
+    }
+
+    /// Returns what the entry waits for, or waited for when it left the queue without a permit.
+    #[must_use]
+    pub fn wait_reasons(&self) -> Option<String> {
+        let waits = self.violations.iter().filter(|v| v.rule.is_wait_reason());
+        let reasons: Vec<_> = waits.map(|v| v.reason.as_str()).collect();
+        (!reasons.is_empty()).then(|| reasons.join("; "))
     }
 
     /// Returns true if the entry has ended and no write of it can land any more.

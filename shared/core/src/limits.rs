@@ -2,7 +2,7 @@
 //! the coordinator's state machine makes the decision.
 
 use crate::action::{Action, Remediation, RemediationKind, Reversibility};
-use crate::facts::{ClusterFacts, FleetTotals, ServiceFacts};
+use crate::facts::{ClusterFacts, ServiceFacts};
 use crate::ids::ServiceId;
 use crate::invariants::Invariant;
 use crate::time::Timestamp;
@@ -10,8 +10,14 @@ use crate::workload::{self, WorkloadKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+mod budget;
+mod exemptions;
 mod wording;
 
+pub use budget::{
+    ReservedBudget, allowed_pods, budget_pods, can_ever_fit, check_budget, check_share,
+};
+pub use exemptions::{STEPS_PER_HOUR_MAX, is_further_step, is_left_to_approver};
 pub use wording::Wording;
 
 /// How far a failure of the changed service may spread.
@@ -174,6 +180,21 @@ pub enum LimitRule {
 }
 
 impl LimitRule {
+    /// Returns true if a queued entry can wait for this obstacle to pass.
+    #[must_use]
+    pub const fn is_wait_reason(self) -> bool {
+        matches!(
+            self,
+            Self::FleetBudget
+                | Self::ServiceShare
+                | Self::OpenActions
+                | Self::StaleFacts
+                | Self::StaleEvidence
+                | Self::ColdStart
+                | Self::TargetBusy
+        )
+    }
+
     /// Returns the key of the policy that sets this limit, if one does.
     #[must_use]
     pub const fn policy_key(self) -> Option<&'static str> {
@@ -233,10 +254,12 @@ impl Violation {
 /// How to count the pods that a rollout makes unavailable.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum RolloutCost {
-    /// A quarter of the pods, regardless of the update strategy. The coordinator uses this until
-    /// all of its nodes support `Strategy`.
+    /// A quarter of the pods, regardless of the update strategy. Rule levels 1 and 2 use this.
     Quarter,
-    /// The number of pods that the workload's update strategy takes down.
+    /// The number of pods that the update strategy lets go, even if that many are broken already.
+    /// Rule levels 3 to 5 use this.
+    MaxUnavailable,
+    /// The number of ready pods that the workload's update strategy takes down.
     Strategy,
 }
 
@@ -259,10 +282,20 @@ pub fn cost_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) ->
 fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
     match &action.remediation {
         _ if action.kind().replaces_pods() => match facts.kept_ready {
+            // The Deployment controller counts broken pods against `maxUnavailable`, and removes
+            // them first. Other controllers may take down a ready pod next to a broken one.
+            Some(kept)
+                if counted == RolloutCost::Strategy
+                    && WorkloadKind::from_service(&action.service)
+                        == Some(WorkloadKind::Deployment) =>
+            {
+                facts.desired.min(facts.ready).saturating_sub(kept)
+            }
             // Only pods that are ready now can become unavailable.
-            Some(kept) if counted == RolloutCost::Strategy => {
+            Some(kept) if counted != RolloutCost::Quarter => {
                 facts.desired.saturating_sub(kept).min(facts.ready)
             }
+            None if counted == RolloutCost::Strategy && facts.ready == 0 => 0,
             _ => facts.desired.max(facts.total).div_ceil(4).max(1),
         },
         Remediation::Scale { replicas, .. }
@@ -286,76 +319,6 @@ fn leaves_callers_unaffected(action: &Action, facts: &ServiceFacts) -> bool {
         }
         _ => false,
     }
-}
-
-/// The totals that open ledger entries have already reserved from a cluster's disruption budget.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ReservedBudget {
-    pub pods: u32,
-    /// Services with an action that disrupts pods.
-    pub services: Vec<ServiceId>,
-    /// Number of entries that hold budget.
-    pub open_actions: u32,
-}
-
-/// Returns the floor of `ratio · fleet`; 0 if the ratio is not between 0 and 1.
-#[must_use]
-pub fn budget_pods(ratio: f64, fleet: u32) -> u32 {
-    // `NaN > 1.0` is false, so the test must be for valid values, not for invalid ones.
-    if !ratio.is_finite() || !(0.0..=1.0).contains(&ratio) {
-        return 0;
-    }
-    // A product of binary fractions can be slightly too small: `0.29 * 100.0` is
-    // 28.999999999999996. The addition corrects that, and is far less than one pod.
-    (ratio * f64::from(fleet) + 1e-7).floor() as u32
-}
-
-/// I4: checks that the action fits into the disruption budget of its cluster.
-#[must_use]
-pub fn check_budget(
-    rules: &LimitRules,
-    fleet: FleetTotals,
-    action: &Action,
-    cost: u32,
-    reserved: &ReservedBudget,
-    wording: Wording,
-) -> Vec<Violation> {
-    let mut broken = Vec::new();
-    if cost == 0 {
-        return broken;
-    }
-    let FleetTotals {
-        ready,
-        disrupted_by_others: others,
-        services,
-    } = fleet;
-    let budget = budget_pods(rules.max_fleet_restart_ratio, ready);
-    let sum = reserved.pods.saturating_add(others).saturating_add(cost);
-    if sum > budget {
-        let mut why = wording.budget_exceeded(reserved.pods, others, cost, sum, budget, ready);
-        if budget < cost {
-            why += &wording.fleet_too_small();
-        }
-        broken.push(Violation::new(
-            LimitRule::FleetBudget,
-            Some(Invariant::I4),
-            why,
-        ));
-    }
-    let allowed = budget_pods(rules.max_fleet_restart_ratio, services).max(1) as usize;
-    let already = reserved
-        .services
-        .iter()
-        .filter(|s| **s != action.service)
-        .count();
-    if already + 1 > allowed {
-        broken.push(Violation::new(
-            LimitRule::ServiceShare,
-            Some(Invariant::I4),
-            wording.too_many_services(already, allowed, services),
-        ));
-    }
-    broken
 }
 
 /// I5: checks the cooldown of this kind of action on this service. `until` is its end; `None` if
@@ -425,7 +388,7 @@ pub fn check_target(
         ));
     }
     let is_noticed =
-        disrupts && !(counted == RolloutCost::Strategy && leaves_callers_unaffected(action, known));
+        disrupts && !(counted != RolloutCost::Quarter && leaves_callers_unaffected(action, known));
     if let Some(reason) =
         blast_radius_violation(rules.blast_radius, service, known).filter(|_| is_noticed)
     {

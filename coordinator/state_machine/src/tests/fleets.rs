@@ -13,6 +13,7 @@ use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::proposal::Proposal;
 use proptest::prelude::*;
+use std::collections::BTreeMap;
 
 /// Returns a service in its own namespace, so that actions do not wait for each other's namespace
 /// leases.
@@ -86,29 +87,46 @@ fn expected_pod_cost(kind: u8, pods: &PodCounts) -> u32 {
     match kind {
         3 => all,
         4 => all - all / 2,
-        _ => all.div_ceil(4).max(1),
+        _ => pods.ready.saturating_sub(1).max(1),
     }
 }
 
 struct ExpectedBudget {
     fleet: Vec<PodCounts>,
     thousandths: u32,
+    /// The service and the kind of each proposal.
+    proposed: BTreeMap<EntryId, (usize, u8)>,
     open: Vec<(EntryId, usize, u32)>,
 }
 
 impl ExpectedBudget {
-    fn assert_within_budget(&self) {
-        let (ready, others) = self.fleet.iter().fold((0, 0), |(ready, others), pods| {
-            (ready + pods.ready, others + pods.others)
-        });
-        let taken: u32 = self.open.iter().map(|(_, _, cost)| cost).sum();
-        if taken > 0 {
-            assert!(
-                taken + others <= self.thousandths * ready / 1000,
-                "{taken} + {others} of {ready}: {:?}",
-                self.open
-            );
+    /// Checks the permits that were issued since the last call, oldest first.
+    fn check_new_permits(&mut self, w: &World) {
+        let mut permitted = w.state.entries(0);
+        permitted.retain(|e| e.holds_budget() && self.open.iter().all(|(id, ..)| *id != e.id));
+        permitted.sort_by_key(|e| e.tokens.values().max().copied());
+        for entry in permitted {
+            let (n, kind) = self.proposed[&entry.id];
+            let cost = expected_pod_cost(kind, &self.fleet[n]);
+            self.open.push((entry.id, n, cost));
+            if cost > 0 {
+                // Every rollout keeps one pod ready.
+                self.assert_within_budget(n, kind >= 3 || self.fleet[n].ready > 1);
+            }
         }
+    }
+
+    fn assert_within_budget(&self, n: usize, takes_ready_pod: bool) {
+        let sum = |count: fn(&PodCounts) -> u32| self.fleet.iter().map(count).sum::<u32>();
+        let (ready, own) = (sum(|pods| pods.ready), self.fleet[n].others);
+        let allowed = if takes_ready_pod {
+            (self.thousandths * (ready + own) / 1000).saturating_sub(sum(|pods| pods.others) - own)
+        } else {
+            (self.thousandths * (ready + sum(|pods| pods.missing)) / 1000)
+                .max(self.thousandths.min(1))
+        };
+        let taken: u32 = self.open.iter().map(|(_, _, cost)| cost).sum();
+        assert!(taken <= allowed, "{taken} of {allowed}: {:?}", self.open);
         let mut services: Vec<_> = self
             .open
             .iter()
@@ -181,7 +199,7 @@ proptest! {
         plans in prop::collection::vec(arbitrary_action(), 1..80),
     ) {
         let mut w = world_with_fleet(&fleet, thousandths);
-        let mut account = ExpectedBudget { fleet: fleet.clone(), thousandths, open: Vec::new() };
+        let mut account = ExpectedBudget { fleet: fleet.clone(), thousandths, proposed: BTreeMap::new(), open: Vec::new() };
         for plan in plans {
             let n = plan.service.index(fleet.len());
             let proposal = build_proposal(&plan, service_in_own_namespace(n), &fleet[n]);
@@ -191,31 +209,32 @@ proptest! {
                 continue;
             }
             let (id, ruling) = w.propose(proposal);
+            account.proposed.insert(id.clone(), (n, plan.kind));
+            account.check_new_permits(&w);
             if ruling != UnsignedDecision::Permitted {
                 continue;
             }
-            account.open.push((id.clone(), n, expected_pod_cost(plan.kind, &fleet[n])));
-            account.assert_within_budget();
             if plan.goes > 0 && w.try_claim(w.claim_request(&id)).is_ok() && plan.goes > 1 {
                 w.report(&id, applied_report());
                 w.grade(&id, recovered_outcome());
                 account.open.retain(|(open, ..)| *open != id);
                 w.advance_and_post_facts();
+                account.check_new_permits(&w);
             }
         }
     }
 }
 
 #[test]
-fn denies_actions_in_tiny_fleet() {
-    for ready in [0, 1] {
+fn denies_action_that_can_never_fit() {
+    for (ready, thousandths) in [(2, 250), (3, 250), (1, 0)] {
         let mut w = world_with_fleet(
             &[PodCounts {
                 ready,
                 missing: 0,
                 others: 0,
             }],
-            250,
+            thousandths,
         );
         let denied = w.expect_denied(memory_limit_proposal(service_in_own_namespace(0)));
         assert!(denied.contains(&L::FleetBudget), "{ready}: {denied:?}");

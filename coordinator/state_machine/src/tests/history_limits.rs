@@ -286,20 +286,17 @@ fn claim_rechecks_oscillation() {
 }
 
 #[test]
-fn denies_actions_during_warmup() {
+fn queues_actions_during_warmup() {
     let mut w = world_with(LimitRules {
         warmup_ms: 25_000,
         ..LimitRules::default()
     });
-    assert_eq!(
-        w.expect_denied(memory_limit_proposal(service("shop", 1))),
-        [L::ColdStart]
-    );
+    let (id, rules) = w.expect_queued(memory_limit_proposal(service("shop", 1)));
+    assert_eq!(rules, [L::ColdStart]);
     for _ in 0..3 {
         w.advance_ms(9_000);
         w.advance_and_post_facts();
     }
-    let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     w.claim(&id);
     w.report(&id, applied_report());
     w.grade(&id, recovered_outcome());
@@ -307,7 +304,7 @@ fn denies_actions_during_warmup() {
     w.advance_ms(60_000);
     w.advance_and_post_facts();
     assert_eq!(
-        w.expect_denied(memory_limit_proposal(service("shop", 2))),
+        w.expect_queued(memory_limit_proposal(service("shop", 2))).1,
         [L::ColdStart],
         "the warm-up should restart after a gap in the observer's posts"
     );

@@ -407,6 +407,18 @@ impl World {
         }
     }
 
+    /// Returns the queued entry and what it waits for.
+    pub fn expect_queued(&mut self, proposal: Proposal) -> (EntryId, Vec<LimitRule>) {
+        let (entry, _) = self.propose(proposal);
+        assert_eq!(self.entry_state(&entry), EntryState::Queued);
+        let rules = self.violated_rules(&entry);
+        (entry, rules)
+    }
+
+    pub fn violated_rules(&self, id: &EntryId) -> Vec<LimitRule> {
+        self.entry(id).violations.iter().map(|v| v.rule).collect()
+    }
+
     pub fn entry(&self, id: &EntryId) -> LedgerEntry {
         self.state.entry(id).unwrap().clone()
     }

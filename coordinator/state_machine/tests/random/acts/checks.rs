@@ -57,6 +57,7 @@ impl CheckedWorld {
                 && !is_from_journal(e)
                 && before.get(&e.id).is_none_or(|b| {
                     !b.holds_budget()
+                        || b.cost_pods == 0
                         || (e.state == EntryState::Claimed && b.state == EntryState::Permitted)
                 })
         });
@@ -156,7 +157,7 @@ impl CheckedWorld {
             .filter(|was| was.holds_budget() && was.claim.is_some() && was.cost_pods > 0)
         {
             let is = self.w.state.entry(&was.id);
-            if !is.is_some_and(LedgerEntry::holds_budget) {
+            if !is.is_some_and(|e| e.holds_budget() && e.cost_pods > 0) {
                 // Use the time of the entry's last state change. Confirming a fence does not change
                 // the state, so in that case use the current time.
                 let stepped = is

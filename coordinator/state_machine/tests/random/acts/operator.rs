@@ -221,6 +221,13 @@ impl CheckedWorld {
                     .get_mut(&service("shop", 4))
                     .unwrap()
                     .kept_ready = Some(if others.is_multiple_of(4) { 0 } else { 3 });
+                // Half of the readings show every rollout as complete.
+                for entry in self.w.state.entries(0) {
+                    let known = self.w.facts.services.get_mut(&entry.work.action().service);
+                    if entry.state == EntryState::Observing && others % 2 == 1 {
+                        known.unwrap().rolled_out = Some(entry.id);
+                    }
+                }
                 self.w.post_facts();
             }
             // More actions are proposed at one moment than the budget allows.

@@ -2,10 +2,13 @@
 //! coordinator.
 
 use super::{Observer, latency_and_error_ratio, to_json_bytes};
-use picket_core::action::Remediation;
+use picket_core::action::{Remediation, RemediationKind};
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{EntryId, ServiceId};
+use picket_core::ledger::EntryState;
+use picket_core::outcome::Report;
+use picket_core::pods::WorkloadPods;
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult};
 use picket_core::time::Timestamp;
 use picket_core::topics::{self, PublishedFacts};
@@ -46,6 +49,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .filter(|service| service.cluster == self.settings.cluster);
         self.targets
             .extend(of_cluster.map(|service| (service.clone(), echo)));
+        let rolling_out = self.actions_rolling_out(&open).await;
         let read = self
             .reader
             .read(&reserved, &self.targets.keys().cloned().collect())
@@ -55,7 +59,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let echo = echo.plus_ms(-self.reader.staleness_ms());
         let mut readings = BTreeMap::new();
         let mut services = BTreeMap::new();
-        for (id, facts, sizes) in read {
+        for (id, mut facts, sizes) in read {
+            if sizes.pods.is_some_and(is_rollout_complete) {
+                facts.rolled_out = rolling_out.get(&id).cloned();
+            }
             self.graph.observe_service(&id);
             self.foreign_changes
                 .match_manual_changes_to_proposals(&id, &sizes, echo);
@@ -92,6 +99,35 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 to_json_bytes(&published),
             )
             .await
+    }
+
+    /// Returns the actions that hold a share of the budget and whose change has reached their
+    /// workload. Call this before reading the cluster: until the change arrives, the previous
+    /// rollout looks complete.
+    async fn actions_rolling_out(&self, open: &[LedgerEntry]) -> BTreeMap<ServiceId, EntryId> {
+        let mut actions = BTreeMap::new();
+        for entry in open
+            .iter()
+            .filter(|e| e.state == EntryState::Observing && e.cost_pods > 0)
+        {
+            let action = entry.work.action();
+            let Some(Report::Applied { receipt }) = &entry.report else {
+                continue;
+            };
+            // Only a Deployment shows whether a commit has been synced.
+            let is_traceable = receipt
+                .object
+                .to_cluster_object()
+                .is_none_or(|at| at.kind == "Deployment");
+            if action.service.cluster == self.settings.cluster
+                && (action.kind().replaces_pods() || action.kind() == RemediationKind::Scale)
+                && is_traceable
+                && self.reader.shows(receipt).await.unwrap_or(false)
+            {
+                actions.insert(action.service.clone(), entry.id.clone());
+            }
+        }
+        actions
     }
 
     /// Sends the coordinator the changes since the last accepted report, or the full cluster state
@@ -215,4 +251,43 @@ fn expected_unready_pods(entry: &LedgerEntry) -> (EntryId, u32) {
         _ => 0,
     };
     (entry.id.clone(), entry.cost_pods.max(added))
+}
+
+/// Returns true if the workload has exactly the desired pods, all of them new and ready.
+const fn is_rollout_complete(pods: WorkloadPods) -> bool {
+    !pods.is_rolling_out
+        && pods.old.total == 0
+        && pods.current.total == pods.desired
+        && pods.current.ready == pods.desired
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::pods::PodGroup;
+
+    #[test]
+    fn rollout_is_complete_when_only_ready_new_pods_remain() {
+        let group = |total, ready| PodGroup {
+            total,
+            ready,
+            ..PodGroup::default()
+        };
+        for (is_rolling_out, current, old, expected) in [
+            (false, group(2, 2), group(0, 0), true),
+            (true, group(2, 2), group(0, 0), false),
+            (false, group(2, 1), group(0, 0), false),
+            (false, group(2, 2), group(1, 0), false),
+            (false, group(3, 2), group(0, 0), false),
+        ] {
+            let pods = WorkloadPods {
+                desired: 2,
+                is_rolling_out,
+                current,
+                old,
+                startup_ms: None,
+            };
+            assert_eq!(is_rollout_complete(pods), expected, "{pods:?}");
+        }
+    }
 }

@@ -1,0 +1,154 @@
+//! Lets an entry wait for obstacles that pass by themselves, and records what it waits for. All of
+//! this applies from rule level 6 on.
+//!
+//! An entry that a limit holds back is *parked*: it is Queued, but not in the queue of its scopes.
+//! There it would block later actions, which the same limit may allow.
+
+use crate::entry::Entry;
+use crate::level::RuleLevel;
+use crate::state::State;
+use crate::waiting::WaiterId;
+use crate::{admission, facts, ledger, queue, undo_budget};
+use picket_core::ids::EntryId;
+use picket_core::invariants::Invariant;
+use picket_core::ledger::EntryState;
+use picket_core::limits::{LimitRule, Violation, can_ever_fit};
+
+/// Returns true if there are violations, and waiting can end all of them. Old evidence passes only
+/// for an entry that is already queued, because only then is its agent asked to refresh it.
+pub(crate) fn will_pass(state: &State, entry: &Entry, broken: &[Violation]) -> bool {
+    let known = state.clusters.get(entry.cluster());
+    let Some(known) = known.and_then(|book| book.facts.as_ref()) else {
+        return false;
+    };
+    let (rules, action) = (&state.settings.limits, entry.view.work.action());
+    let passes = |violation: &Violation| match violation.rule {
+        LimitRule::FleetBudget => can_ever_fit(rules, known, action, entry.view.cost_pods),
+        LimitRule::StaleEvidence => entry.view.state == EntryState::Queued,
+        // A second proposal of one agent for one service must not become a second queued entry.
+        LimitRule::TargetBusy => false,
+        rule => rule.is_wait_reason(),
+    };
+    state.rule_level() >= RuleLevel::SIXTH && !broken.is_empty() && broken.iter().all(passes)
+}
+
+fn is_parked(state: &State, entry: &Entry) -> bool {
+    state
+        .waiting
+        .find(&WaiterId::Entry(entry.id().clone()))
+        .is_none()
+}
+
+fn queued_entries(state: &State) -> impl Iterator<Item = &Entry> {
+    let open = state.open.iter().filter_map(|id| state.entries.get(id));
+    open.filter(|e| e.view.state == EntryState::Queued)
+}
+
+/// Returns the limits that hold the entry back now; `None` if it can be permitted or denied.
+fn passing_violations(state: &State, entry: &Entry) -> Option<Vec<Violation>> {
+    let mut entry = entry.clone();
+    entry.view.cost_pods = admission::current_pod_cost(state, &entry);
+    let broken = admission::limit_violations(state, &entry);
+    will_pass(state, &entry, &broken).then_some(broken)
+}
+
+/// Grants free scopes, also to parked entries that no limit holds back any more, and then records
+/// what the remaining entries wait for.
+pub(crate) fn serve_queued_entries(state: &mut State) {
+    let is_due = |e: &&Entry| {
+        is_parked(state, e)
+            && facts::were_read_after_budget_release(state, e.cluster())
+            && passing_violations(state, e).is_none()
+    };
+    let due: Vec<EntryId> = queued_entries(state)
+        .filter(is_due)
+        .map(|e| e.id().clone())
+        .collect();
+    for id in due {
+        queue::enqueue(state, &id);
+    }
+    queue::grant_free_scopes(state);
+    let changed: Vec<_> = queued_entries(state)
+        .filter_map(|e| Some((e.id().clone(), changed_reasons(state, e)?)))
+        .collect();
+    for (id, reasons) in changed {
+        if let Some(entry) = state.entries.get_mut(&id) {
+            set_reasons(entry, reasons);
+        }
+        ledger::append_to_change_log(state, &id);
+    }
+}
+
+/// Replaces what the entry waits for. The reasons for its approval stay.
+pub(crate) fn set_reasons(entry: &mut Entry, reasons: Vec<Violation>) {
+    entry.view.violations.retain(|v| !v.rule.is_wait_reason());
+    entry.view.violations.extend(reasons);
+}
+
+/// Records what an entry waits for when it becomes Queued. `broken` are its passing violations.
+pub(crate) fn record_first_reasons(state: &State, entry: &mut Entry, mut broken: Vec<Violation>) {
+    if state.rule_level() < RuleLevel::SIXTH {
+        return;
+    }
+    if broken.is_empty() {
+        broken.push(reason_in_queue(state, entry));
+    }
+    set_reasons(entry, broken);
+}
+
+/// Returns what the entry waits for, if that is news. Other numbers in a reason are no news,
+/// because they change with every report of the observer.
+fn changed_reasons(state: &State, entry: &Entry) -> Option<Vec<Violation>> {
+    let mut reasons = if is_parked(state, entry) {
+        passing_violations(state, entry)?
+    } else {
+        vec![reason_in_queue(state, entry)]
+    };
+    reasons.retain(|v| v.rule != LimitRule::StaleEvidence);
+    let request = request_for_evidence(state, entry);
+    let is_new_request = request
+        .as_ref()
+        .is_some_and(|v| !entry.view.violations.contains(v));
+    reasons.extend(request);
+    let shown = entry.view.violations.iter().map(|v| v.rule);
+    let is_same = shown
+        .filter(|rule| rule.is_wait_reason())
+        .eq(reasons.iter().map(|v| v.rule));
+    (is_new_request || !is_same).then_some(reasons)
+}
+
+/// Returns why an entry in the queue of its scopes cannot start.
+fn reason_in_queue(state: &State, entry: &Entry) -> Violation {
+    let (cluster, service) = (entry.cluster(), &entry.view.work.action().service);
+    let stale = |why| Violation::new(LimitRule::StaleFacts, None, why);
+    let busy = || {
+        let why = format!("another action or lock in the namespace of {service} must end first");
+        Violation::new(LimitRule::TargetBusy, None, why)
+    };
+    if !queue::has_its_turn(state, entry) {
+        busy()
+    } else if entry.is_undo() {
+        undo_budget::budget_violation(state, entry).unwrap_or_else(busy)
+    } else if !facts::are_fresh(state, cluster) {
+        stale(state.wording().facts_too_old(cluster))
+    } else if !facts::were_read_after_budget_release(state, cluster) {
+        stale(format!(
+            "the observer has not read {cluster} since the last action ended"
+        ))
+    } else {
+        busy()
+    }
+}
+
+/// Asks the agent for new evidence once the old one would not outlast a permit. The text changes
+/// every `refresh_ttl_ms`, which repeats the request to an agent that missed it.
+fn request_for_evidence(state: &State, entry: &Entry) -> Option<Violation> {
+    let settings = &state.settings;
+    let due_ms = settings.limits.evidence_ttl_ms - settings.permit_ttl_ms;
+    let overdue_ms = state.now().since_ms(entry.evidence_echo) - due_ms;
+    (overdue_ms > 0 && !entry.is_undo()).then(|| {
+        let age_s = (due_ms + overdue_ms - overdue_ms % settings.refresh_ttl_ms.max(1)) / 1000;
+        let why = format!("the evidence is more than {age_s} s old, and its agent must refresh it");
+        Violation::new(LimitRule::StaleEvidence, Some(Invariant::I11), why)
+    })
+}
