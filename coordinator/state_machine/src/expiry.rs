@@ -1,7 +1,7 @@
 //! Expires entries, leases and other deadlines by the replicated clock.
 
 use crate::state::State;
-use crate::{cooldown, denials, lease, ledger, phase};
+use crate::{cooldown, denials, lease, ledger, obstacles, phase};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 
@@ -34,6 +34,11 @@ pub(crate) fn expire_overdue(state: &mut State) {
         else {
             continue;
         };
+        if let Some(until) = obstacles::extended_deadline(state, &id) {
+            ledger::set_deadline(state, &id, Some(until));
+            ledger::append_to_change_log(state, &id);
+            continue;
+        }
         let event = match at {
             EntryState::Queued
             | EntryState::AwaitingApproval

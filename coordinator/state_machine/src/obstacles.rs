@@ -13,6 +13,33 @@ use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation, can_ever_fit};
+use picket_core::time::Timestamp;
+
+/// An entry waits this many times `queue_ttl_ms` for room or for the warm-up. With the default that
+/// is six minutes, which covers the warm-up, or two rollouts of slow pods.
+const QUEUE_TTLS_FOR_LIMITS: i64 = 3;
+
+/// Returns the later deadline of an entry that waits for a limit, if it is still ahead.
+pub(crate) fn extended_deadline(state: &State, id: &EntryId) -> Option<Timestamp> {
+    use LimitRule as L;
+    let entry = &state.entries.get(id)?.view;
+    let (since, EntryState::Queued) = entry.history.last()? else {
+        return None;
+    };
+    let waits_for_limit = entry.violations.iter().any(|v| {
+        matches!(
+            v.rule,
+            L::FleetBudget | L::ServiceShare | L::OpenActions | L::ColdStart
+        )
+    });
+    let until = since.plus_ms(
+        state
+            .settings
+            .queue_ttl_ms
+            .saturating_mul(QUEUE_TTLS_FOR_LIMITS),
+    );
+    (waits_for_limit && until > state.now()).then_some(until)
+}
 
 /// Returns true if there are violations, and waiting can end all of them. Old evidence passes only
 /// for an entry that is already queued, because only then is its agent asked to refresh it.

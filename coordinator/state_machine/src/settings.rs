@@ -75,7 +75,8 @@ pub struct Settings {
     pub report_grace_ms: i64,
     /// Time within which an operator must approve an action before it expires.
     pub approval_ttl_ms: i64,
-    /// Maximum time that an entry waits for its scopes, the disruption budget or another obstacle.
+    /// Maximum time that an entry waits for its scopes. It waits three times as long for the
+    /// disruption budget or the warm-up.
     pub queue_ttl_ms: i64,
     /// Time within which a change that was merged in Git must be synced to the cluster.
     pub sync_ttl_ms: i64,

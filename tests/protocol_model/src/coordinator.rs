@@ -56,6 +56,8 @@ pub struct Entry {
     pub by_content: bool,
     /// True once it is proven that none of the entry's writes can still take effect.
     pub fenced: bool,
+    /// True if the entry is still open, but has returned its share of the budget.
+    pub share_returned: bool,
     /// True if the current observer graded it.
     pub graded: bool,
     /// True if it was graded as a regression.

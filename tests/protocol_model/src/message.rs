@@ -50,6 +50,8 @@ pub struct ObserverReport {
     pub releases: u8,
     /// Disrupted pods that the observer attributes to others.
     pub others: u8,
+    /// Actions whose rollout is complete, as bits.
+    pub rolled_out: u8,
     /// Ground truth: the pods that others really took down.
     pub foreign: u8,
     /// Ground truth: when the observer read the cluster.

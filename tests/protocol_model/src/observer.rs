@@ -10,6 +10,8 @@ pub struct PendingClusterRead {
     pub releases: u8,
     /// Entries with a reservation, as bits. Their disrupted pods count as Picket's own.
     pub reserved: u8,
+    /// Actions that were reported as applied, as bits.
+    pub applied: u8,
 }
 
 /// A process that registers as the cluster's observer.

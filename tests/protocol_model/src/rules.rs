@@ -104,10 +104,15 @@ pub enum Rule {
     /// A refused write is sent again only if the actuator's epoch is still current after it has
     /// reread the target.
     RetryCurrentEpoch,
+    /// An action that is not graded yet returns its share of the budget only when its rollout is
+    /// complete.
+    ReturnWhenRolledOut,
+    /// The undo of an action that has returned its share waits until the budget has room.
+    UndoWaitsForShare,
 }
 
 impl Rule {
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 43] = [
         Self::M1,
         Self::M2,
         Self::M3,
@@ -149,6 +154,8 @@ impl Rule {
         Self::LateUndoAsksAgain,
         Self::RetryUnchanged,
         Self::RetryCurrentEpoch,
+        Self::ReturnWhenRolledOut,
+        Self::UndoWaitsForShare,
     ];
 }
 

@@ -39,6 +39,8 @@ pub struct ActionSpec {
     pub writes: &'static [u8],
     /// Number of pods that it takes down.
     pub cost: u8,
+    /// True if it starts new pods first. It then reserves its cost, but takes no ready pod away.
+    pub surges: bool,
     /// True if the incident has severity 1 or 2 from the start.
     pub severe: bool,
     /// 0 is the highest priority.
@@ -60,6 +62,7 @@ impl ActionSpec {
         scopes: 1,
         writes: &[0],
         cost: 0,
+        surges: false,
         severe: false,
         priority: 2,
         group: 0,
@@ -127,6 +130,8 @@ pub struct Bounds {
     pub foreign_disruptions: u8,
     /// True if pods that an action took down can recover.
     pub heals: bool,
+    /// True if observers report complete rollouts, which return their share of the budget.
+    pub rollouts: bool,
     /// True if cooldowns apply.
     pub cooldowns: bool,
     /// Restores from a backup. The model supports one backup and one restore.
@@ -195,6 +200,7 @@ impl Setup {
             grade_messages: 0,
             foreign_disruptions: 0,
             heals: false,
+            rollouts: false,
             cooldowns: false,
             restores: 0,
             waivers: false,

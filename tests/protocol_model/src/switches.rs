@@ -186,6 +186,14 @@ pub const ALL: &[RuleOffCase] = &[
     ),
     rule_off_case(Rule::RetryUnchanged, &[], c::RETRY, Invariant::I6, 9),
     rule_off_case(Rule::RetryCurrentEpoch, &[], c::RETRY, Invariant::I6, 14),
+    rule_off_case(Rule::ReturnWhenRolledOut, &[], c::SURGE, Invariant::I4, 16),
+    rule_off_case(
+        Rule::UndoWaitsForShare,
+        &[],
+        c::RETURNED_SHARES,
+        Invariant::I4,
+        22,
+    ),
 ];
 
 impl RuleOffCase {

@@ -75,6 +75,12 @@ pub enum Witness {
     UndoneLate,
     /// Harm was found after a good grade, and its undo failed, which pages a user.
     LateHarmPaged,
+    /// An action was claimed while an earlier one still waited for its grade.
+    ClaimBeforeGrade,
+    /// An undo had to wait for a share of the budget.
+    UndoWaitsForShare,
+    /// An action that surges was claimed although others had used up the budget.
+    SurgeBesideBrokenPods,
 }
 
 impl Witness {
@@ -276,6 +282,28 @@ impl Witness {
                     })
                 })
             }
+            Self::ClaimBeforeGrade => Property::sometimes(
+                "a returned share is used before the grade",
+                |_, s: &State| {
+                    entries(s).any(|e| e.state == EntryState::Observing && e.share_returned)
+                        && any_in_state(s, EntryState::Claimed)
+                },
+            ),
+            Self::UndoWaitsForShare => {
+                Property::sometimes("an undo waits for a share", |_, s: &State| {
+                    entries(s).any(|e| e.state == EntryState::Undoing && e.share_returned)
+                })
+            }
+            Self::SurgeBesideBrokenPods => Property::sometimes(
+                "an action that surges is claimed beside broken pods",
+                |setup: &Setup, s: &State| {
+                    // A claim needs a report, so this claim was checked against the first one.
+                    s.coordinator
+                        .facts
+                        .is_some_and(|f| f.seq == 1 && f.others >= setup.budget)
+                        && any_in_state(s, EntryState::Claimed)
+                },
+            ),
             Self::LateHarmPaged => Property::sometimes(
                 "harm found after a good grade pages a person",
                 |_, s: &State| {

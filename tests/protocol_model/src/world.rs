@@ -1,6 +1,7 @@
 //! The environment: other writers, other automation, time, and pods that come back.
 
 use crate::coordinator::entries::{grant_lease, next_token};
+use crate::coordinator::limits::observed_action_bits;
 use crate::coordinator::{LeaseHolder, authority};
 use crate::invariant::Invariant;
 use crate::message::{Message, ObserverReport};
@@ -145,6 +146,11 @@ pub fn begin_cluster_read(setup: &Setup, s: &mut State, observer: usize) -> bool
         echo: s.coordinator.clock,
         releases: s.coordinator.releases,
         reserved,
+        applied: if setup.bounds.rollouts {
+            observed_action_bits(s)
+        } else {
+            0
+        },
     });
     true
 }
@@ -172,6 +178,11 @@ pub fn read_cluster_and_report(setup: &Setup, s: &mut State, observer: usize) ->
         echo: begun.echo,
         releases: begun.releases,
         others: s.truth.foreign_down + left,
+        rolled_out: if setup.rules.has(Rule::ReturnWhenRolledOut) {
+            begun.applied & !s.truth.down
+        } else {
+            begun.applied
+        },
         foreign: s.truth.foreign_down,
         read_at: s.coordinator.clock,
     }));

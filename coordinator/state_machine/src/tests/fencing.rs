@@ -50,7 +50,7 @@ fn resolved_entry_keeps_scope_and_budget_until_fenced() {
             .disrupted_by_others = 15;
         w.advance_and_post_facts();
         assert_eq!(
-            w.expect_denied(resize_proposal(service("pay", 2))),
+            w.expect_queued(resize_proposal(service("pay", 2))).1,
             [L::FleetBudget]
         );
         w.facts

@@ -213,18 +213,6 @@ fn denies_proposal_that_breaks_any_limit() {
             L::BlastRadius,
         ),
         (
-            "others disrupt",
-            Box::new(|w| {
-                w.facts
-                    .services
-                    .get_mut(&service("pay", 1))
-                    .unwrap()
-                    .disrupted_by_others = 16
-            }),
-            shop(),
-            L::FleetBudget,
-        ),
-        (
             "too small a fleet",
             Box::new(|w| w.facts.services.retain(|s, _| s.name == "s1")),
             shop(),
@@ -241,14 +229,13 @@ fn denies_proposal_that_breaks_any_limit() {
 }
 
 #[test]
-fn denies_proposal_with_stale_evidence_or_facts() {
+fn waits_for_new_facts_but_denies_stale_evidence() {
     let mut w = World::new();
     w.advance_ms(10_001);
-    assert_eq!(
-        w.expect_denied(memory_limit_proposal(service("shop", 1))),
-        [L::StaleFacts]
-    );
+    let (id, rules) = w.expect_queued(memory_limit_proposal(service("shop", 2)));
+    assert_eq!(rules, [L::StaleFacts]);
     w.advance_and_post_facts();
+    w.claim(&id);
     let old = Proposal {
         evidence_echo: w.now.plus_ms(-120_001),
         id: "old".into(),
@@ -289,7 +276,7 @@ fn only_records_proposals_in_observe_phase_or_from_replays() {
 }
 
 #[test]
-fn denies_proposal_when_too_many_actions_are_open() {
+fn queues_proposal_when_too_many_actions_are_open() {
     let mut w = World::with_settings_and_phase(
         crate::Settings {
             limits: picket_core::limits::LimitRules {
@@ -302,7 +289,7 @@ fn denies_proposal_when_too_many_actions_are_open() {
     );
     w.expect_permitted(memory_limit_proposal(service("shop", 1)));
     assert_eq!(
-        w.expect_denied(resize_proposal(service("pay", 1))),
+        w.expect_queued(resize_proposal(service("pay", 1))).1,
         [L::OpenActions]
     );
 }

@@ -112,7 +112,7 @@ fn m9_facts_are_ordered_by_epoch_and_seq_and_aged_from_read_time() {
     );
     assert_eq!(post(&mut w, next, 1, now.plus_ms(-10_001)), Reply::Done);
     assert_eq!(
-        w.expect_denied(memory_limit_proposal(service("shop", 1))),
+        w.expect_queued(memory_limit_proposal(service("shop", 1))).1,
         [L::StaleFacts],
         "cluster facts collected long ago should be stale even if they just arrived"
     );
@@ -258,7 +258,7 @@ fn m14_undo_inherits_reservation_and_reports_failure_to_parent() {
     assert_eq!(w.entry_state(&child), S::Permitted);
     w.claim(&child);
     assert_eq!(
-        w.expect_denied(resize_proposal(service("pay", 2))),
+        w.expect_queued(resize_proposal(service("pay", 2))).1,
         [L::FleetBudget],
         "the reserved disruption budget should stay in use during the undo"
     );
@@ -269,7 +269,7 @@ fn m14_undo_inherits_reservation_and_reports_failure_to_parent() {
     );
     w.advance_and_post_facts();
     assert_eq!(
-        w.expect_denied(resize_proposal(service("pay", 2))),
+        w.expect_queued(resize_proposal(service("pay", 3))).1,
         [L::FleetBudget],
         "the disruption budget should stay reserved after the undo failed"
     );

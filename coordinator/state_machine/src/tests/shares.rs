@@ -176,7 +176,7 @@ fn undo_waits_for_a_share_and_goes_first() {
 fn undo_that_gets_no_share_pages_and_can_be_repeated() {
     let (mut w, first, second) = world_with_share_passed_on();
     w.grade(&first, regressed_outcome());
-    w.advance_ms(demo_settings().queue_ttl_ms);
+    w.advance_ms(3 * demo_settings().queue_ttl_ms);
     assert_eq!(
         (w.entry_state(&first), w.entry(&first).paging),
         (S::UndoFailed, true)
@@ -197,13 +197,7 @@ fn undo_that_gets_no_share_pages_and_can_be_repeated() {
 
 #[test]
 fn waiting_entry_needs_new_evidence() {
-    let mut w = World::with_settings_and_phase(
-        crate::Settings {
-            queue_ttl_ms: 300_000,
-            ..demo_settings()
-        },
-        picket_core::phase::Phase::Autonomous,
-    );
+    let mut w = World::new();
     break_pods_elsewhere(&mut w, 16);
     let (id, _) = w.expect_queued(restart_proposal(service("shop", 1)));
     w.advance_ms(101_000);
@@ -252,7 +246,9 @@ fn entry_that_waits_too_long_says_what_to_do() {
         w.expect_denied(restart_proposal(service("shop", 1))),
         [L::TargetBusy]
     );
-    w.advance_ms(demo_settings().queue_ttl_ms);
+    w.advance_ms(3 * demo_settings().queue_ttl_ms - 1);
+    assert_eq!(w.entry_state(&id), S::Queued);
+    w.advance_ms(1);
     let why = w.entry(&id).why_not_done().unwrap();
     assert!(
         why.contains("16 unavailable for other reasons")

@@ -352,7 +352,8 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
         | S::Expired
         | S::Cancelled => return None,
         S::Inconclusive | S::Indeterminate | S::UndoFailed => return None,
-        S::Queued => settings.queue_ttl_ms,
+        // The longest wait, which is that for the disruption budget.
+        S::Queued => 3 * settings.queue_ttl_ms,
         S::AwaitingApproval => settings.approval_ttl_ms,
         S::Approved => settings.refresh_ttl_ms,
         S::Permitted => settings.permit_ttl_ms,

@@ -107,7 +107,8 @@ fn apply_write(setup: &Setup, s: &mut State, write: &InFlightWrite) {
     let accepted = &mut s.truth.accepted[write.sink as usize];
     *accepted = (*accepted).max(write.token);
     s.truth.landed[write.id.restore_epoch as usize][write.id.slot as usize] |= 1 << write.write;
-    if setup.action_spec(write.id.slot).cost > 0 {
+    let action = setup.action_spec(write.id.slot);
+    if action.cost > 0 && !action.surges {
         s.truth.down |= 1 << (write.id.slot as usize % ACTIONS_MAX);
         check_disruption(setup, s);
     }

@@ -151,3 +151,42 @@ pub const UNDO_AFTER_GOOD_GRADE_WITH_BUDGET: Setup = Setup {
     states_min: 220_000,
     ..Setup::DEFAULTS
 };
+
+/// Actions return their share when their rollout is complete, and may be undone afterwards.
+pub const RETURNED_SHARES: Setup = Setup {
+    name: "returned shares",
+    bounds: Bounds {
+        readings: 3,
+        rollouts: true,
+        ..BUDGET.bounds
+    },
+    witnesses: &[
+        Witness::ClaimBeforeGrade,
+        Witness::UndoWaitsForShare,
+        Witness::RolledBack,
+    ],
+    states_min: 90_000,
+    ..BUDGET
+};
+
+/// One of two actions takes no ready pod away, and other causes take pods down.
+pub const SURGE: Setup = Setup {
+    name: "surge",
+    acts: &[
+        CONCURRENT_ACTIONS[0],
+        ActionSpec {
+            surges: true,
+            ..CONCURRENT_ACTIONS[1]
+        },
+    ],
+    bounds: Bounds {
+        readings: 3,
+        heals: true,
+        rollouts: true,
+        foreign_disruptions: 1,
+        ..ZERO_BOUNDS
+    },
+    witnesses: &[Witness::SurgeBesideBrokenPods, Witness::ClaimBeforeGrade],
+    states_min: 6_500,
+    ..Setup::DEFAULTS
+};

@@ -8,7 +8,7 @@ use super::{Entry, LeaseHolder};
 use crate::id::Id;
 use crate::ledger::{EntryState, Event};
 use crate::rules::Rule;
-use crate::setup::{ACTIONS_MAX, AutonomyPhase, LEDGER_SLOTS, SCOPES, Setup, is_undo};
+use crate::setup::{ACTIONS_MAX, AutonomyPhase, LEDGER_SLOTS, SCOPES, Setup, is_undo, parent_of};
 use crate::state::State;
 
 /// Returns true if the entry needs manual approval, because its agent is not in the Autonomous
@@ -79,16 +79,14 @@ fn target_is_busy(setup: &Setup, s: &State, slot: u8) -> bool {
 }
 
 fn can_permit(setup: &Setup, s: &State, slot: u8) -> bool {
-    scopes_free(setup, s, slot, None)
+    scopes_free(setup, s, slot, is_undo(slot).then(|| parent_of(slot)))
         && if is_undo(slot) {
             can_permit_undo(setup, s, slot)
         } else {
-            observer_report_is_fresh(setup, s, slot) && !target_is_busy(setup, s, slot)
+            budget_allows(setup, s, slot)
+                && observer_report_is_fresh(setup, s, slot)
+                && !target_is_busy(setup, s, slot)
         }
-}
-
-fn limits_allow(setup: &Setup, s: &State, slot: u8) -> bool {
-    budget_allows(setup, s, slot) && cooldown_allows(setup, s, slot)
 }
 
 /// An agent proposes an action. Proposals that would be shadowed or denied at once are left out,
@@ -105,7 +103,7 @@ pub fn propose(setup: &Setup, s: &mut State, slot: u8) -> bool {
         || phase == AutonomyPhase::Observe
         || is_stop_enforced(setup, s)
         || s.coordinator.gates.is_some()
-        || !limits_allow(setup, s, slot)
+        || !cooldown_allows(setup, s, slot)
     {
         return false;
     }
@@ -157,7 +155,9 @@ pub fn advance_waiting_entry(setup: &Setup, s: &mut State, slot: u8) -> bool {
     {
         return false;
     }
-    if !limits_allow(setup, s, slot) {
+    // An entry without room waits by not taking this step. It is denied if it can never fit.
+    let never_fits = entry.state == EntryState::Queued && !budget_allows(setup, s, slot);
+    if never_fits || !cooldown_allows(setup, s, slot) {
         return transition(setup, s, slot, Event::Deny);
     }
     if !can_permit(setup, s, slot) {

@@ -65,5 +65,12 @@ pub fn store_observer_report(setup: &Setup, s: &mut State, mut facts: ObserverRe
         (facts.echo, facts.releases) = (s.coordinator.clock, s.coordinator.releases);
     }
     s.coordinator.facts = Some(facts);
+    let complete = facts.rolled_out & super::limits::observed_action_bits(s);
+    for entry in s.coordinator.entries.iter_mut().flatten() {
+        if complete & (1 << entry.id.slot) != 0 && !entry.share_returned {
+            entry.share_returned = true;
+            s.coordinator.releases += 1;
+        }
+    }
     true
 }

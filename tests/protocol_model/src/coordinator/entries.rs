@@ -30,6 +30,7 @@ pub const fn new_entry(id: Id, state: EntryState) -> Entry {
         landed: 0,
         by_content: false,
         fenced: false,
+        share_returned: false,
         graded: false,
         regressed: false,
         resolved: false,
@@ -75,7 +76,7 @@ pub const fn is_waiting_for_fence(setup: &Setup, entry: &Entry) -> bool {
 pub fn reserves_budget(setup: &Setup, entry: &Entry) -> bool {
     let inherited = matches!(entry.state, EntryState::Undoing | EntryState::UndoFailed)
         || is_undo(entry.id.slot);
-    if inherited && !setup.rules.has(Rule::M14Budget) {
+    if entry.share_returned || (inherited && !setup.rules.has(Rule::M14Budget)) {
         return false;
     }
     entry.state.holds_budget_reservation() || is_waiting_for_fence(setup, entry)
@@ -110,6 +111,12 @@ pub fn next_token(setup: &Setup, s: &mut State) -> u8 {
 pub fn issue_permit(setup: &Setup, s: &mut State, entry: &mut Entry) {
     let token = next_token(setup, s);
     entry.token = token;
+    if is_undo(entry.id.slot)
+        && let Some(parent) = &mut s.coordinator.entries[parent_of(entry.id.slot) as usize]
+    {
+        // The original action keeps the undo's share if the undo fails.
+        parent.share_returned = false;
+    }
     entry.stop_epoch = s.coordinator.stop_epoch;
     entry.severe_at_permit =
         s.coordinator.severe & (1 << (entry.id.slot as usize % crate::setup::ACTIONS_MAX)) != 0;
@@ -152,6 +159,7 @@ pub fn transition_with(
     let before = entry;
     edit(&mut entry);
     entry.state = to;
+    entry.share_returned &= to.is_unresolved();
     s.coordinator.entries[slot as usize] = Some(entry);
     start_cooldown_if_resolved(setup, s, &before, &entry);
     if is_undo(slot) {

@@ -25,6 +25,15 @@ pub fn reserved_action_bits(setup: &Setup, s: &State) -> u8 {
         .fold(0, |bits, a| bits | 1 << a)
 }
 
+/// Returns the actions that are applied and wait for their grade, as bits.
+#[must_use]
+pub fn observed_action_bits(s: &State) -> u8 {
+    let actions = s.coordinator.entries[..ACTIONS_MAX].iter().flatten();
+    actions
+        .filter(|e| e.state == EntryState::Observing)
+        .fold(0, |bits, e| bits | 1 << e.id.slot)
+}
+
 /// Returns the number of pods that the actions in `bits` take down.
 fn pods_taken_down(setup: &Setup, bits: u8) -> u8 {
     (0..setup.acts.len())
@@ -46,7 +55,11 @@ pub fn budget_allows(setup: &Setup, s: &State, slot: u8) -> bool {
 
 fn fits_budget(setup: &Setup, s: &State, slot: u8) -> bool {
     let cost = setup.action_spec(slot).cost;
-    let others = s.coordinator.facts.map_or(0, |f| f.others);
+    let counted = s
+        .coordinator
+        .facts
+        .filter(|_| !setup.action_spec(slot).surges);
+    let others = counted.map_or(0, |f| f.others);
     cost == 0
         || pods_taken_down(setup, without_action(reserved_action_bits(setup, s), slot))
             + others
@@ -54,29 +67,34 @@ fn fits_budget(setup: &Setup, s: &State, slot: u8) -> bool {
             <= setup.budget
 }
 
-/// Returns true if the budget allows a permit for a queued undo. Only the undo of a finished action
-/// needs this check, because the original action has released its reservation.
+/// Returns true if the budget allows a permit for a queued undo. This check is needed only if the
+/// original action has finished or has returned its share.
 #[must_use]
 pub fn can_permit_undo(setup: &Setup, s: &State, undo: u8) -> bool {
-    let late = s.coordinator.entries[parent_of(undo) as usize]
-        .is_some_and(|e| e.state == EntryState::Settled);
-    !late
-        || !setup.rules.has(Rule::LateUndoAsksAgain)
-        || (is_report_newer_than_budget_release(setup, s) && fits_budget(setup, s, undo))
+    let needs_share = s.coordinator.entries[parent_of(undo) as usize].is_some_and(|e| {
+        (e.state == EntryState::Settled && setup.rules.has(Rule::LateUndoAsksAgain))
+            || (e.share_returned && setup.rules.has(Rule::UndoWaitsForShare))
+    });
+    !needs_share || (is_report_newer_than_budget_release(setup, s) && fits_budget(setup, s, undo))
 }
 
 /// Checks invariant I4 (the disruption budget). Adds up the pods that Picket has reserved or taken
 /// down, the pods that others had taken down according to the newest observer report, and the pods
-/// for this action.
+/// for this action. An action that surges is checked only against Picket's open actions.
 pub fn check_budget(setup: &Setup, s: &mut State, slot: u8) {
     let cost = setup.action_spec(slot).cost;
     if cost > 0 && !is_undo(slot) {
+        let (down, others) = if setup.action_spec(slot).surges {
+            (s.truth.down & observed_action_bits(s), 0)
+        } else {
+            (s.truth.down, s.truth.newest.2)
+        };
         let own = pods_taken_down(
             setup,
-            without_action(reserved_action_bits(setup, s) | s.truth.down, slot),
+            without_action(reserved_action_bits(setup, s) | down, slot),
         );
         s.broken
-            .record_if(Invariant::I4, own + s.truth.newest.2 + cost > setup.budget);
+            .record_if(Invariant::I4, own + others + cost > setup.budget);
     }
 }
 

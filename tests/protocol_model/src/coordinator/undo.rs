@@ -3,7 +3,7 @@
 use super::entries::{
     find_entry, issue_permit, new_entry, reserves_budget, scopes_free, transition,
 };
-use super::limits::{budget_allows, is_report_newer_than_budget_release};
+use super::limits::{budget_allows, can_permit_undo, is_report_newer_than_budget_release};
 use crate::id::Id;
 use crate::invariant::Invariant;
 use crate::ledger::{EntryState, Event};
@@ -19,7 +19,9 @@ pub fn can_begin_undo(setup: &Setup, s: &State, slot: u8) -> bool {
         return false;
     };
     let landed = entry.landed != 0;
-    (reserves_budget(setup, &entry) || can_reserve_own_budget(setup, s, slot))
+    (reserves_budget(setup, &entry)
+        || entry.share_returned
+        || can_reserve_own_budget(setup, s, slot))
         && !is_undo(slot)
         && setup.action_spec(slot).reversible
         && landed
@@ -56,7 +58,9 @@ fn create_undo_entry(setup: &Setup, s: &mut State, slot: u8) -> bool {
         },
         EntryState::Queued,
     );
-    if scopes_free(setup, s, child, Some(slot)) {
+    let waits_for_share = s.coordinator.entries[slot as usize].is_some_and(|e| e.share_returned)
+        && !can_permit_undo(setup, s, child);
+    if scopes_free(setup, s, child, Some(slot)) && !waits_for_share {
         entry.state = EntryState::Permitted;
         issue_permit(setup, s, &mut entry);
     }

@@ -40,6 +40,8 @@ holds! {
     facts: c::STALE_OBSERVER_REPORTS;
     budget: c::BUDGET;
     budget_with_unknown_ends: c::BUDGET_WITH_UNKNOWN_OUTCOMES;
+    returned_shares: c::RETURNED_SHARES;
+    surge: c::SURGE;
     cooldown: c::COOLDOWN;
     preemption: c::PREEMPTION;
     two_scopes: c::TWO_SCOPES;

@@ -115,4 +115,6 @@ necessary! {
     a_late_undo_asks_for_budget_again: LateUndoAsksAgain;
     retry_needs_an_unchanged_target: RetryUnchanged;
     retry_needs_the_current_epoch: RetryCurrentEpoch;
+    share_is_kept_during_the_rollout: ReturnWhenRolledOut;
+    undo_waits_for_a_returned_share: UndoWaitsForShare;
 }
