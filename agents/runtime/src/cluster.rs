@@ -176,6 +176,13 @@ impl ClusterView {
         self.facts_cache.refresh(bus, &self.cluster).await
     }
 
+    /// Resolves an incident whose levels a person has accepted.
+    pub(super) fn accept(&mut self, incident: &Incident, now: Timestamp) -> Option<IncidentEvent> {
+        let mut correlators = self.correlators.iter_mut();
+        let (_, correlator) = correlators.find(|(profile, _)| profile.kind == incident.agent)?;
+        correlator.accept(&incident.fingerprint, now)
+    }
+
     /// Returns the counts of signals that could not be attributed to a workload.
     pub(super) fn unattributed_signals(&self) -> impl Iterator<Item = UnattributedSignals> {
         self.detector.unattributed_signals()
@@ -210,6 +217,12 @@ impl ClusterView {
             self.live_ms += now.since_ms(before);
         }
         self.last_live_step = live_step;
+        // The API shows the present, so it says nothing about old or recorded telemetry.
+        if let (Some(facts), Some(_), false) = (&self.facts_cache.facts, live_step, settings.replay)
+        {
+            let readings = |service: &ServiceId| self.facts_cache.readings.get(service);
+            self.detector.observe_workloads(facts, readings, now);
+        }
         let Some(newest) = self.intake.newest_event_time() else {
             return Ok(Vec::new());
         };
@@ -286,6 +299,7 @@ impl ClusterView {
             correlator.record_rollouts(&changes, seen);
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
+            correlator.check_recoveries(&self.detector, now);
             let before = correlator.suppressed_incident_count();
             events.extend(correlator.ingest(
                 &anomalies,

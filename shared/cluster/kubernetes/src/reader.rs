@@ -371,6 +371,7 @@ fn workload_settings(workload: &Value, sets: &[&Value]) -> Readings {
         memory_limit_bytes: resource("/resources/limits/memory"),
         memory_request_bytes: resource("/resources/requests/memory"),
         cpu_request_cores: resource("/resources/requests/cpu"),
+        cpu_limit_cores: resource("/resources/limits/cpu"),
         replicas_desired: count_at(workload, "/spec/replicas"),
         replicas_before_zero: replicas_before_zero(workload)
             .or_else(|| writers::replicas_before_zero(workload)),
