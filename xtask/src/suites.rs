@@ -3,7 +3,7 @@
 
 use crate::cargo::{cargo, target_directory, workspace};
 use crate::test_programs::{self, Options, cargo_command};
-use crate::{dashboard, model, packages};
+use crate::{dashboard, model, packages, python};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::path::Path;
 use std::process::Command;
@@ -186,6 +186,9 @@ pub fn test(thorough: bool) -> Result<()> {
     packages::ensure_pgvector()?;
     stages.end_stage("set-up");
     run("format", FORMAT_CHECK_ARGS, &mut stages)?;
+    print_heading("Python");
+    python::check()?;
+    stages.end_stage("Python");
 
     print_heading("tests");
     let mut programs = test_programs::build(XTASK_SELECTION_ARGS)?;

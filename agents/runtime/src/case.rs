@@ -36,8 +36,6 @@ const IN_FLIGHT_CASE_RETENTION_MS: i64 = 60 * 60_000;
 
 /// The coordinator lets this many growing actions of one kind pass the cooldown, the first included.
 const STEPS_MAX: usize = 3;
-/// The observer's words in the grade of an action that improved the service without restoring it.
-const HELPED_PARTLY: &str = "helped, but not enough";
 
 /// Why the agent expects to make progress without a person.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -230,7 +228,8 @@ impl IncidentCase {
     pub(super) fn may_step_further(&self, entry: &LedgerEntry) -> bool {
         let action = entry.work.action();
         let is_promising = |why: &str| {
-            action.kind() == RemediationKind::SetMemoryLimit || why.contains(HELPED_PARTLY)
+            action.kind() == RemediationKind::SetMemoryLimit
+                || why.starts_with(Outcome::HELPED_PARTLY)
         };
         entry.state == EntryState::Settled
             && matches!(&entry.outcome, Some(Outcome::NoEffect { why }) if is_promising(why))

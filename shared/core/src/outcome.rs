@@ -104,6 +104,10 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// Begins the reason of a `NoEffect` whose action improved the service. A variant of its own
+    /// would be unreadable to nodes of earlier releases.
+    pub const HELPED_PARTLY: &'static str = "it helped, but not enough";
+
     #[must_use]
     pub const fn as_str(&self) -> &'static str {
         match self {

@@ -123,7 +123,7 @@ impl WatchedAction {
             // sooner.
             let before = self.state_without_action().target;
             let what = if last.is_some_and(|last| has_improved(&before, last)) {
-                "it helped, but not enough".to_owned()
+                Outcome::HELPED_PARTLY.to_owned()
             } else {
                 format!("no improvement in {STAGNANT_SAMPLES_MIN} samples")
             };
