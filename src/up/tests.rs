@@ -37,6 +37,16 @@ async fn watch_simulated_cluster(namespaces: &[String], token: &str) -> WatchedC
         .store
         .create(standalone_pod("broken", crashing, false))
         .unwrap();
+    let killed = json!({"name": "app", "restartCount": 7, "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+        "lastState": {"terminated": {"exitCode": 137}}});
+    let mut probed = standalone_pod("probed", killed, false);
+    probed["metadata"]["namespace"] = json!("probes");
+    let kill = json!({"apiVersion": "v1", "kind": "Event", "metadata": {"namespace": "probes", "name": "kill"},
+        "involvedObject": {"kind": "Pod", "name": "probed"}, "type": "Normal", "reason": "Killing",
+        "message": "Container app failed liveness probe, will be restarted"});
+    for object in [probed, kill] {
+        cluster.store.create(object).unwrap();
+    }
     let tokens = ApiTokens {
         read: "reads".into(),
         write: "writes".into(),
@@ -115,4 +125,11 @@ async fn tells_what_is_switched_off() {
         text.contains("OFF       lab/CronJob/import  Suspended  by kubectl  for 3 h\n"),
         "{text}"
     );
+}
+
+#[tokio::test]
+async fn reads_the_kill_by_a_probe_although_it_is_no_warning() {
+    let cluster = watch_simulated_cluster(&["probes".to_owned()], "admin").await;
+    let text = ClusterReport::new("test", &cluster).to_text(NOW);
+    assert!(text.contains("its liveness probe fails"), "{text}");
 }

@@ -128,7 +128,8 @@ fn parse_field_requirement(text: &str) -> Result<(&'static str, String, bool), S
     match name {
         "metadata.name" => Ok(("/metadata/name", value.to_owned(), equal)),
         "metadata.namespace" => Ok(("/metadata/namespace", value.to_owned(), equal)),
-        // Only Event objects have this field.
+        // Only Event objects have these fields.
+        "reason" => Ok(("/reason", value.to_owned(), equal)),
         "type" => Ok(("/type", value.to_owned(), equal)),
         other => Err(Status::bad_request(format!(
             "field label not supported: {other}"

@@ -261,11 +261,16 @@ impl ApiObjects {
     }
 }
 
-/// Returns the field selector for lists and watches of a kind. For Events it selects only warnings,
-/// because other Events do not indicate problems.
+/// Returns the field selector for lists and watches of a kind. For Events it leaves out the many
+/// that report routine. It cannot select only warnings, because a kill by a probe is no warning.
 const fn field_selector(kind: Kind) -> &'static str {
     match kind {
-        Kind::Event => "&fieldSelector=type%3DWarning",
+        Kind::Event => {
+            "&fieldSelector=reason%21%3DScheduled,reason%21%3DPulling,reason%21%3DPulled,\
+             reason%21%3DCreated,reason%21%3DStarted,reason%21%3DSuccessfulCreate,\
+             reason%21%3DSuccessfulDelete,reason%21%3DScalingReplicaSet,reason%21%3DCompleted,\
+             reason%21%3DSawCompletedJob"
+        }
         _ => "",
     }
 }

@@ -60,9 +60,9 @@ const ADVICE_BY_OBSTACLE: [(&str, &str); 12] = [
 pub fn scheduling_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
     let since = pod.scheduled.since.unwrap_or(pod.created);
     let found = |reason, what| PodProblem::new(pod, reason, what, since);
-    // The rest of the message says why preemption does not help.
+    // The later sentences say why preemption and other last resorts do not help.
     let message = &pod.scheduled.message;
-    let obstacles = message.split(" preemption:").next().unwrap_or_default();
+    let obstacles = message.split_inclusive(". ").next().unwrap_or_default();
     let (grace_ms, finding) = if !pod.gates.is_empty() {
         let what = format!(
             "held back by the scheduling gate {}",
