@@ -7,6 +7,7 @@ use crate::waiting::WaiterId;
 use crate::{budget, lease, ledger};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, LedgerEvent, next_state};
+use picket_core::limits::LimitRule;
 use std::collections::BTreeSet;
 
 /// Returns every violated invariant with a description.
@@ -126,7 +127,15 @@ fn check_queue(state: &State, broken: &mut Vec<(Invariant, String)>) {
             .find(&WaiterId::Entry(entry.id().clone()))
             .is_some();
         let is_queued = entry.view.state == EntryState::Queued;
-        let may_be_parked = is_queued && !entry.is_undo() && state.rule_level() >= RuleLevel::SIXTH;
+        let waits_for_turn = entry
+            .view
+            .violations
+            .iter()
+            .any(|v| v.rule == LimitRule::TargetBusy);
+        let may_be_parked = is_queued
+            && !entry.is_undo()
+            && !waits_for_turn
+            && state.rule_level() >= RuleLevel::SIXTH;
         if waits != is_queued && !may_be_parked {
             broken.push((
                 Invariant::I6,

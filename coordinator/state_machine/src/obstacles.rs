@@ -95,14 +95,21 @@ pub(crate) fn serve_queued_entries(state: &mut State) {
         queue::enqueue(state, &id);
     }
     queue::grant_free_scopes(state);
-    let changed: Vec<_> = queued_entries(state)
-        .filter_map(|e| Some((e.id().clone(), changed_reasons(state, e)?)))
-        .collect();
-    for (id, reasons) in changed {
-        if let Some(entry) = state.entries.get_mut(&id) {
-            set_reasons(entry, reasons);
-        }
-        ledger::append_to_change_log(state, &id);
+    let queued: Vec<EntryId> = queued_entries(state).map(|e| e.id().clone()).collect();
+    for id in queued {
+        update_reasons(state, &id);
+    }
+}
+
+/// Records and announces what a queued entry waits for, if that has changed.
+pub(crate) fn update_reasons(state: &mut State, id: &EntryId) {
+    let reasons = state
+        .entries
+        .get(id)
+        .and_then(|e| changed_reasons(state, e));
+    if let (Some(reasons), Some(entry)) = (reasons, state.entries.get_mut(id)) {
+        set_reasons(entry, reasons);
+        ledger::append_to_change_log(state, id);
     }
 }
 

@@ -306,6 +306,7 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
     }
     if obstacles::will_pass(state, &entry, &broken) {
         // The entry has left the queue of its scopes, and is now parked.
+        obstacles::update_reasons(state, id);
         return;
     }
     obstacles::set_reasons(&mut entry, Vec::new());

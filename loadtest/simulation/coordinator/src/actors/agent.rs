@@ -1,5 +1,5 @@
 //! A simulated agent: proposes actions on fresh or outdated evidence, and renews the evidence of
-//! approved proposals.
+//! approved and queued proposals.
 
 use super::fleet;
 use crate::client::Client;
@@ -35,7 +35,7 @@ pub async fn run(mut client: Client, kind: AgentKind) {
         let answer = client.submit(Command::Propose { proposal }).await;
         if let Some(Answer::Decided {
             entry,
-            decision: Decision::AwaitingApproval,
+            decision: Decision::AwaitingApproval | Decision::Queued { .. },
         }) = answer
         {
             refresh_proposal(&mut client, &entry).await;
@@ -54,7 +54,7 @@ async fn refresh_proposal(client: &mut Client, entry: &EntryId) {
         };
         match known.state {
             EntryState::AwaitingApproval => {}
-            EntryState::Approved => {
+            EntryState::Approved | EntryState::Queued => {
                 let Ok(status) = client.read_status().await else {
                     return;
                 };

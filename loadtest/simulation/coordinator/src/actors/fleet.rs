@@ -39,6 +39,8 @@ pub fn nth_service(n: usize) -> ServiceId {
 const CLUSTER_DEPENDENCY_SERVICE: usize = 4;
 /// The number of the service whose update stops all of its pods before new ones start.
 const RECREATE_STRATEGY_SERVICE: usize = 7;
+/// The number of the service whose update starts a new pod before it stops an old one.
+const SURGING_SERVICE: usize = 2;
 
 /// Returns why the action always needs manual approval. Returns `None` if it does not, or if its
 /// service is not in this cluster.
@@ -84,7 +86,11 @@ pub fn build_cluster_facts(others: u32, tier_of_first: u8) -> ClusterFacts {
             } else {
                 Guard::Free
             },
-            kept_ready: Some(if n == RECREATE_STRATEGY_SERVICE { 0 } else { 3 }),
+            kept_ready: Some(match n {
+                RECREATE_STRATEGY_SERVICE => 0,
+                SURGING_SERVICE => 4,
+                _ => 3,
+            }),
             ..ServiceFacts::default()
         };
         (id, facts)
@@ -111,7 +117,7 @@ pub fn build_proposal(
             Cause::MemoryLimitTooLow,
             Remediation::SetMemoryLimit {
                 container,
-                limit_bytes: 1 << 30,
+                limit_bytes: (1 << 30) + number,
             },
         ),
         (AgentKind::Sre, false) => (Cause::StuckProcess, Remediation::RolloutRestart),
@@ -135,7 +141,8 @@ pub fn build_proposal(
     Proposal {
         id: format!("{agent}-{number}").into(),
         agent,
-        incident: format!("inc-{}-{number}", service.name).into(),
+        // Several proposals share an incident, so that some are further steps.
+        incident: format!("inc-{agent}-{service}-{}", number / 16).into(),
         cause,
         severity: if agent == AgentKind::FinOps {
             Severity::Four

@@ -41,6 +41,9 @@ pub async fn run(mut client: Client) {
                 .values_mut()
                 .for_each(|known| (known.guard, known.kept_ready) = (Guard::Unknown, None));
         }
+        if client.rng.random_bool(0.3) {
+            mark_rollouts_complete(&mut client, &mut facts).await;
+        }
         let command = match taken
             .take()
             .filter(|taken| seq % 2 == 0 && taken.observer_epoch == epoch)
@@ -64,6 +67,18 @@ pub async fn run(mut client: Client) {
             submit_random_grades(&mut client, epoch).await;
         }
         client.pause(200, 900).await;
+    }
+}
+
+async fn mark_rollouts_complete(client: &mut Client, facts: &mut ClusterFacts) {
+    let entries = client.read_entries(0).await.unwrap_or_default();
+    for entry in entries
+        .into_iter()
+        .filter(|e| e.state == EntryState::Observing)
+    {
+        if let Some(known) = facts.services.get_mut(&entry.work.action().service) {
+            known.rolled_out = Some(entry.id);
+        }
     }
 }
 

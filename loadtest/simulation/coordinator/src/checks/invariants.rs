@@ -48,11 +48,11 @@ pub struct InvariantChecker<'a> {
     /// Stop epoch and time of each entry's newest permit.
     permitted: BTreeMap<EntryId, (u64, Timestamp)>,
     claims: BTreeMap<EntryId, u64>,
-    /// Claimed entries by service and kind of action, with the time when they were resolved.
-    acts: BTreeMap<(ServiceId, RemediationKind), BTreeMap<EntryId, Option<Timestamp>>>,
+    /// Claimed entries by service and kind of action.
+    acts: BTreeMap<(ServiceId, RemediationKind), BTreeMap<EntryId, LedgerEntry>>,
     /// Claimed ledger entries that take pods down and still reserve disruption budget.
     disrupting: BTreeSet<EntryId>,
-    /// All ledger entries that reserve disruption budget.
+    /// All ledger entries that reserve pods of the disruption budget.
     reserved: BTreeSet<EntryId>,
     /// When the budget of an action was last released, by cluster.
     released: BTreeMap<ClusterName, Timestamp>,
@@ -325,13 +325,14 @@ impl<'a> InvariantChecker<'a> {
                     .acts
                     .entry((action.service.clone(), action.kind()))
                     .or_default();
-                acts.insert(entry.id.clone(), resolved_at(entry));
+                acts.insert(entry.id.clone(), entry.clone());
             }
         }
     }
 
     /// Checks invariant I4: if an undo takes pods down after the original action has released its
-    /// disruption budget, the cluster facts must be newer than the last release.
+    /// disruption budget, the cluster facts must be newer than the last release and show room for
+    /// it. An action that waits for its grade releases its share only after its rollout.
     fn check_reservations(
         &mut self,
         state: &State,
@@ -341,8 +342,21 @@ impl<'a> InvariantChecker<'a> {
         for entry in response.changed.iter().filter_map(|id| state.entry(id)) {
             let disrupts = entry.holds_budget() && entry.claim.is_some() && entry.cost_pods > 0;
             if !disrupts && self.disrupting.remove(&entry.id) {
-                self.released
-                    .insert(entry.work.action().service.cluster.clone(), state.now());
+                let service = &entry.work.action().service;
+                self.released.insert(service.cluster.clone(), state.now());
+                let known = self
+                    .facts
+                    .get(&service.cluster)
+                    .and_then(|f| f.services.get(service));
+                let is_rolled_out = entry.state == EntryState::Observing
+                    && known.is_some_and(|known| known.rolled_out.as_ref() == Some(&entry.id));
+                if entry.holds_budget() && !is_rolled_out {
+                    let why = format!(
+                        "{} returned its share before its rollout was complete",
+                        entry.id
+                    );
+                    broken.push((Invariant::I4, why));
+                }
             }
         }
         for entry in response.changed.iter().filter_map(|id| state.entry(id)) {
@@ -365,7 +379,10 @@ impl<'a> InvariantChecker<'a> {
                     ),
                 ));
             }
-            if entry.holds_budget() {
+            if anew {
+                self.check_budget(state, entry, broken);
+            }
+            if entry.holds_budget() && entry.cost_pods > 0 {
                 self.reserved.insert(entry.id.clone());
             } else {
                 self.reserved.remove(&entry.id);

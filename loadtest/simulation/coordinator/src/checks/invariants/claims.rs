@@ -1,13 +1,24 @@
 //! Checks each claim against its permit, approval, cooldown and budget.
 
-use super::{InvariantChecker, is_undo};
-use picket_core::action::Digest;
+use super::{InvariantChecker, is_undo, resolved_at};
+use picket_core::action::{Digest, Remediation};
 use picket_core::coordination::LedgerEntry;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
-use picket_core::time::Timestamp;
-use picket_state_machine::State;
+use picket_state_machine::{RuleLevel, State};
+
+/// Returns the amount that a further step must raise; `None` if the action has no steps.
+fn step_size(entry: &LedgerEntry) -> Option<u64> {
+    match entry.work.action().remediation {
+        Remediation::Scale { replicas, from } if replicas > from => Some(replicas.into()),
+        Remediation::SetReplicaBounds {
+            min, max, from_max, ..
+        } if max >= from_max => Some(u64::from(min) + u64::from(max)),
+        Remediation::SetMemoryLimit { limit_bytes, .. } => Some(limit_bytes),
+        _ => None,
+    }
+}
 
 impl InvariantChecker<'_> {
     /// Checks that a claim respects the disruption budget (I4), the cooldown (I5), the autonomy
@@ -80,7 +91,7 @@ impl InvariantChecker<'_> {
             ));
         }
         self.check_approval(state, entry, broken);
-        self.check_cooldown(now, entry, broken);
+        self.check_cooldown(state, entry, broken);
         self.check_budget(state, entry, broken);
     }
 
@@ -112,7 +123,7 @@ impl InvariantChecker<'_> {
 
     fn check_cooldown(
         &self,
-        now: Timestamp,
+        state: &State,
         entry: &LedgerEntry,
         broken: &mut Vec<(Invariant, String)>,
     ) {
@@ -120,8 +131,23 @@ impl InvariantChecker<'_> {
         let Some(acts) = self.acts.get(&(action.service.clone(), action.kind())) else {
             return;
         };
-        for (other, resolved) in acts.iter().filter(|(other, _)| **other != entry.id) {
-            if resolved.is_none_or(|at| now.since_ms(at) < self.settings.limits.cooldown_ms) {
+        let now = state.now();
+        let earlier = || acts.iter().filter(|(other, _)| **other != entry.id);
+        let steps = earlier()
+            .flat_map(|(_, act)| &act.history)
+            .filter(|(at, state)| {
+                *state == EntryState::Claimed && now.since_ms(*at) < self.settings.hour_ms
+            });
+        let may_step = state.rule_level() >= RuleLevel::SIXTH && steps.count() < 3;
+        for (other, act) in earlier() {
+            let resolved = resolved_at(act);
+            let is_step = may_step
+                && act.state == EntryState::Settled
+                && act.proposal.incident == entry.proposal.incident
+                && step_size(act).is_some_and(|before| step_size(entry) > Some(before));
+            if !is_step
+                && resolved.is_none_or(|at| now.since_ms(at) < self.settings.limits.cooldown_ms)
+            {
                 let why = format!(
                     "{} is claimed at {now}, during the cooldown of {other}, which was resolved \
                      at {resolved:?}",
@@ -132,7 +158,7 @@ impl InvariantChecker<'_> {
         }
     }
 
-    fn check_budget(
+    pub(super) fn check_budget(
         &self,
         state: &State,
         entry: &LedgerEntry,
@@ -146,6 +172,8 @@ impl InvariantChecker<'_> {
         let holders: Vec<_> = entries
             .iter()
             .filter(|e| e.holds_budget() && e.work.action().service.cluster == *cluster)
+            // Shares that the same command granted afterwards had to fit beside this one.
+            .filter(|e| e.id == entry.id || self.reserved.contains(&e.id))
             .collect();
         // An undo uses the disruption budget that the original action reserved.
         let inherits = |e: &LedgerEntry| {
@@ -158,10 +186,28 @@ impl InvariantChecker<'_> {
             .filter(|e| !inherits(e))
             .map(|e| e.cost_pods)
             .sum();
+        let share_of = |pods: u32| {
+            (self.settings.limits.max_fleet_restart_ratio * f64::from(pods) + 1e-7).floor() as u32
+        };
         let others: u32 = facts.services.values().map(|s| s.disrupted_by_others).sum();
         let ready: u32 = facts.services.values().map(|s| s.ready).sum();
-        let allowed =
-            (self.settings.limits.max_fleet_restart_ratio * f64::from(ready) + 1e-7).floor() as u32;
+        let action = entry.work.action();
+        let target = facts.services.get(&action.service);
+        let (others, allowed) = match target.filter(|_| state.rule_level() >= RuleLevel::SIXTH) {
+            None => (others, share_of(ready)),
+            // The rollout takes no ready pod away.
+            Some(own)
+                if action.kind().replaces_pods()
+                    && own.ready.min(own.desired) <= own.kept_ready.unwrap_or(0) =>
+            {
+                let healthy = facts.services.values().map(|s| s.ready.max(s.desired));
+                (0, share_of(healthy.sum()).max(1))
+            }
+            Some(own) => (
+                others - own.disrupted_by_others,
+                share_of(ready + own.disrupted_by_others),
+            ),
+        };
         let own = state.entry(&entry.id).map_or(0, |e| e.cost_pods);
         if own > 0 && reserved + others > allowed {
             broken.push((
