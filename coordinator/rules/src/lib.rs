@@ -5,6 +5,7 @@
 //! fails; an action that Cedar allows must still pass every hard limit. Architecture invariant: an
 //! answer depends on the arguments alone; no clock is read.
 
+mod complexity;
 mod early;
 mod question;
 mod set;

@@ -1,5 +1,6 @@
 //! A set of rules that was parsed and validated.
 
+use crate::complexity::{self, on_large_stack};
 use crate::{SCHEMA, question};
 use cedar_policy::{Authorizer, Decision, PolicyId, PolicySet, Schema, ValidationMode, Validator};
 use picket_core::rules::{RULES_BYTES_MAX, RuleAnswer, RuleQuestion};
@@ -12,6 +13,9 @@ pub enum RuleError {
         /// The size of the rules' text.
         bytes: usize,
     },
+    /// The rules exceed a limit on nesting or operators.
+    #[error("line {line}: {why}; simplify the rule or split it")]
+    TooComplex { line: usize, why: String },
     /// The text is not valid Cedar.
     #[error("the rules are not valid Cedar: {0}")]
     Unreadable(String),
@@ -45,6 +49,11 @@ impl RuleSet {
         if text.len() > RULES_BYTES_MAX {
             return Err(RuleError::TooLong { bytes: text.len() });
         }
+        complexity::check(text)?;
+        on_large_stack(|| Self::parse_and_validate(text, version))
+    }
+
+    fn parse_and_validate(text: &str, version: u64) -> Result<Self, RuleError> {
         let (schema, _) =
             Schema::from_cedarschema_str(SCHEMA).map_err(|e| RuleError::Schema(e.to_string()))?;
         let rules: PolicySet = text
@@ -88,7 +97,8 @@ impl RuleSet {
             Ok(asked) => asked,
             Err(why) => return no(why),
         };
-        let response = Authorizer::new().is_authorized(&request, &self.rules, &entities);
+        let response =
+            on_large_stack(|| Authorizer::new().is_authorized(&request, &self.rules, &entities));
         let errors: Vec<String> = response
             .diagnostics()
             .errors()

@@ -324,3 +324,51 @@ fn agent_side_check_uses_current_rules() {
     early.update(AgentKind::Sre, &policy(2, PERMIT_ALL_RULE), Phase::Assist);
     assert_eq!(violations(true), []);
 }
+
+fn nested(before: &str, inner: &str, after: &str, times: usize) -> String {
+    format!("{}{inner}{}", before.repeat(times), after.repeat(times))
+}
+
+#[test]
+fn refuses_rules_that_are_too_complex() {
+    let (depth, operators, expansion) = ("limit of 64", "limit of 1000", "limit of 32768");
+    for (condition, limit) in [
+        (nested("(", "true", ")", 7000), depth),
+        (nested("[", "1", "]", 7000), depth),
+        (nested("{a:", "1", "}", 3000), depth),
+        (nested("if ", "true", " then 1 else 1", 900), depth),
+        (nested("if true then 1 else ", "1", "", 700), depth),
+        (nested("(\"\\\")\"==", "1", ")", 100), depth),
+        (nested("(//)\r", "1", ")", 100), depth),
+        (nested("", "true", "||true", 2500), operators),
+        (nested("", "1", "+1", 7000), operators),
+        (nested("", "context", ".a", 7000), operators),
+        (nested("", "context", "[\"a\"]", 3000), operators),
+        (nested("", "true", "}when{true", 1500), operators),
+        (nested("(", "resource", " is A in resource)", 40), expansion),
+        (nested("(", "context", " has a.b.c)", 40), expansion),
+    ] {
+        let text = format!("\nforbid (principal, action, resource) when {{ {condition} }};");
+        let error = RuleSet::parse(&text, 1).unwrap_err().to_string();
+        assert!(
+            error.starts_with("line 2: ") && error.contains(limit),
+            "{condition:.40}: {error}"
+        );
+    }
+}
+
+#[test]
+fn evaluates_rules_at_the_limits() {
+    use crate::complexity::{NESTING_MAX, OPERATORS_MAX};
+    // The rule around the condition takes one level and one operator.
+    let (levels, operators) = (NESTING_MAX - 1, OPERATORS_MAX - 2);
+    let sum = format!("resource.tier{} == 1", "+0".repeat(operators));
+    for condition in [
+        nested("(", &sum, ")", levels),
+        nested("", "resource.tier == 1", "&&true", operators),
+        nested("if false then false else ", "true", "", levels),
+        format!("\"{0}\" != \"\" // {0}\n", "(+".repeat(1100)),
+    ] {
+        assert!(forbidden_when(&condition, &sample_rule_input()));
+    }
+}

@@ -50,7 +50,7 @@ impl RuleCache {
                 CALL_NAME,
                 "only the leader may record the result of the rules; send `propose` instead",
             )),
-            Command::SetPolicy { policy } => check_rules_parse(policy).map(|()| encoded),
+            Command::SetPolicy { policy } => check_rules_parse(machine, policy).map(|()| encoded),
             Command::Propose { proposal } => {
                 let command = Command::ProposeRuled {
                     proposal: proposal.clone(),
@@ -119,9 +119,16 @@ impl RuleCache {
     }
 }
 
-/// Rejects a policy whose rules cannot be parsed.
-fn check_rules_parse(policy: &Policy) -> Result<(), Problem> {
+/// Rejects a policy whose new rules cannot be parsed. Rules in force may exceed the limits of this
+/// release, and must not keep a user from changing the rest of the policy, such as a freeze.
+fn check_rules_parse<C: NodeEnvironment>(
+    machine: &ReplicatedStateMachine<C>,
+    policy: &Policy,
+) -> Result<(), Problem> {
     for (agent, rules) in &policy.rules {
+        if machine.read(|state| state.policy_version_and_rules(*agent).1 == Some(rules.as_str())) {
+            continue;
+        }
         RuleSet::parse(rules, policy.version)
             .map_err(|e| Problem::bad_request("policy", format!("the rules of {agent}: {e}")))?;
     }
