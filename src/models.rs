@@ -59,16 +59,9 @@ pub fn build_model_panel(
         }
         let ca_pem = match server.ca_file.as_str() {
             "" => None,
-            // Comments in CA bundles may use any encoding, so read the bytes if the file is not
-            // valid text.
-            path => Some(
-                picket_files::read_text(path)
-                    .map(String::into_bytes)
-                    .or_else(|_| std::fs::read(path))
-                    .with_context(|| {
-                        format!("{path}: cannot be read; it is named in diagnostics.models")
-                    })?,
-            ),
+            path => Some(picket_files::read_pem(path).with_context(|| {
+                format!("{path}: cannot be read; it is named in diagnostics.models")
+            })?),
         };
         let client = HttpModel::new(ModelSettings {
             provider,

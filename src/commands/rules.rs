@@ -131,6 +131,7 @@ pub async fn explain(
     let question = match picket_files::read_text(question) {
         Ok(text) => parse_rule_query(&text)
             .with_context(|| format!("{question}: neither a rule query nor a ledger entry"))?,
+        Err(error) if Path::new(question).is_file() => bail!("{question}: cannot be read: {error}"),
         Err(_) => {
             let entries = super::user_client(wiring)?.entries(ENTRIES_MAX).await?;
             let entry = entries

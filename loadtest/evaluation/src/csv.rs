@@ -18,10 +18,11 @@ pub(crate) struct CsvTable {
 impl CsvTable {
     /// Reads a file. Every row must have as many cells as the first.
     pub fn read(path: &Path) -> Result<Self, DatasetError> {
-        let text = picket_files::read_text(path).map_err(|error| DatasetError::Io {
-            path: path.to_owned(),
-            error,
-        })?;
+        let text = picket_files::read_text_up_to(path, picket_files::table::TABLE_BYTES_MAX)
+            .map_err(|error| DatasetError::Io {
+                path: path.to_owned(),
+                error,
+            })?;
         Self::parse(path, &text)
     }
 

@@ -8,7 +8,7 @@
 pub mod table;
 pub mod text;
 
-pub use text::read_text;
+pub use text::{read_pem, read_text, read_text_up_to};
 
 use std::fs::{File, Metadata};
 use std::io::Read as _;
@@ -22,8 +22,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A file that has not changed for this long counts as fully written. Not all writers replace the
 /// file atomically.
 const FULLY_WRITTEN_AFTER: Duration = Duration::from_secs(1);
-/// Maximum size of the file. Real tokens are much shorter.
-const FILE_BYTES_MAX: u64 = 64 << 10;
+/// Maximum size of a token's file. Real tokens are much shorter.
+pub const TOKEN_BYTES_MAX: u64 = 64 << 10;
 
 /// Why no token could be read from a file.
 #[derive(Debug, thiserror::Error)]
@@ -177,12 +177,12 @@ fn read_token(path: &Path) -> Result<(Option<FileVersion>, Arc<str>), String> {
     let before = version(&file)?;
     let mut bytes = Vec::new();
     (&mut file)
-        .take(FILE_BYTES_MAX + 1)
+        .take(TOKEN_BYTES_MAX + 1)
         .read_to_end(&mut bytes)
         .map_err(unreadable)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
+    if bytes.len() as u64 > TOKEN_BYTES_MAX {
         return Err(format!(
-            "is longer than {FILE_BYTES_MAX} bytes, too long for a token"
+            "is longer than {TOKEN_BYTES_MAX} bytes, too long for a token"
         ));
     }
     let text = text::decode(&bytes).map_err(|error| error.to_string())?;

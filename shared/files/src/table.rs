@@ -1,6 +1,11 @@
 //! Reads tables that spreadsheets export: separated by commas, semicolons or tabs, with or without
 //! quotes, with a decimal point or comma.
 
+/// Maximum size of a table or recording. The Collector's file exporter starts a new file at 100 MB.
+pub const TABLE_BYTES_MAX: u64 = 128 << 20;
+/// Maximum number of cells. A cell takes far more memory than its text, even if it is empty.
+const CELLS_MAX: usize = 10_000_000;
+
 /// The cells of a table as text, without empty rows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
@@ -38,7 +43,7 @@ impl Table {
     /// `sep=` line names it.
     ///
     /// # Errors
-    /// Returns an error if a closing quote is missing.
+    /// Returns an error if a closing quote is missing, or if the table has too many cells.
     pub fn parse(text: &str) -> Result<Self, TableError> {
         let text = text.trim_start_matches('\u{feff}');
         // A line such as `sep=;` before the header names the separator. Excel supports such lines.
@@ -53,6 +58,7 @@ impl Table {
             body,
             declared.unwrap_or_else(|| detect_separator(body)),
             first_line,
+            CELLS_MAX,
         )?;
         let decimal = detect_decimal_mark(&rows);
         Ok(Self { rows, decimal })
@@ -112,12 +118,23 @@ fn detect_separator(text: &str) -> char {
         .map_or(',', |(separator, _)| *separator)
 }
 
-fn parse_rows(text: &str, separator: char, first_line: usize) -> Result<Vec<Row>, TableError> {
+fn parse_rows(
+    text: &str,
+    separator: char,
+    first_line: usize,
+    cells_max: usize,
+) -> Result<Vec<Row>, TableError> {
     let mut rows = Vec::new();
     let (mut cells, mut cell) = (Vec::new(), String::new());
     let (mut line, mut begins, mut quote) = (first_line, first_line, None);
     let mut letters = text.chars().peekable();
+    let mut cells_seen = 0;
     while let Some(letter) = letters.next() {
+        cells_seen += usize::from(quote.is_none() && (letter == separator || letter == '\n'));
+        if cells_seen > cells_max {
+            let why = format!("the table has more than the limit of {cells_max} cells; split it");
+            return Err(TableError { line, why });
+        }
         line += usize::from(letter == '\n');
         match letter {
             // Two quotes inside a quoted cell stand for one quote.
@@ -231,6 +248,17 @@ mod tests {
             (Some(0), Some(1), None)
         );
         assert_eq!(Table::parse("a,b\n1,2\n3,\"4\n").unwrap_err().line, 3);
+    }
+
+    #[test]
+    fn refuses_too_many_cells() {
+        let parse = |text| parse_rows(text, ',', 1, 4);
+        assert_eq!(parse("a,b\n\"1,,\",2\n").unwrap().len(), 2);
+        let error = parse("a,b\n1,2\n,,").unwrap_err().to_string();
+        assert!(
+            error.starts_with("line 3") && error.contains("limit of 4 cells"),
+            "{error}"
+        );
     }
 
     #[test]

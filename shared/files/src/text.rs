@@ -2,7 +2,12 @@
 //! any system.
 
 use std::borrow::Cow;
+use std::io::{Error, ErrorKind, Read as _};
 use std::path::Path;
+
+/// Maximum size of a file, unless its reader names another limit. The largest usual file, a
+/// system's bundle of CA certificates, has a quarter of this size.
+pub const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The reason why bytes are not valid text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,12 +47,50 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
 ///
 /// # Errors
 /// Returns an error if the file cannot be read. The error has the kind `InvalidData` if the file
-/// does not contain text.
+/// does not contain text, and `FileTooLarge` if it exceeds [`FILE_BYTES_MAX`].
 pub fn read_text(path: impl AsRef<Path>) -> std::io::Result<String> {
-    let bytes = std::fs::read(path)?;
-    decode(&bytes)
+    read_text_up_to(path, FILE_BYTES_MAX)
+}
+
+/// Reads a text file that may have up to `bytes_max` bytes.
+///
+/// # Errors
+/// As for [`read_text`].
+pub fn read_text_up_to(path: impl AsRef<Path>, bytes_max: u64) -> std::io::Result<String> {
+    decode(&read_bytes(path.as_ref(), bytes_max)?)
         .map(Cow::into_owned)
-        .map_err(|error| std::io::Error::new(std::io::ErrorKind::InvalidData, error))
+        .map_err(|error| Error::new(ErrorKind::InvalidData, error))
+}
+
+/// Reads certificates or keys. Returns the bytes unchanged if they are not text, because bundles
+/// may contain comments in any encoding.
+///
+/// # Errors
+/// Returns an error if the file cannot be read or exceeds [`FILE_BYTES_MAX`].
+pub fn read_pem(path: impl AsRef<Path>) -> std::io::Result<Vec<u8>> {
+    let bytes = read_bytes(path.as_ref(), FILE_BYTES_MAX)?;
+    let text = decode(&bytes).map(|text| text.into_owned().into_bytes());
+    Ok(text.unwrap_or(bytes))
+}
+
+fn read_bytes(path: &Path, bytes_max: u64) -> std::io::Result<Vec<u8>> {
+    let file = std::fs::File::open(path)?;
+    if file.metadata()?.len() <= bytes_max {
+        // A pipe has no size, so the read needs a bound of its own.
+        let mut bytes = Vec::new();
+        file.take(bytes_max + 1).read_to_end(&mut bytes)?;
+        if bytes.len() as u64 <= bytes_max {
+            return Ok(bytes);
+        }
+    }
+    let limit = match bytes_max >> 20 {
+        0 => format!("{} KiB", bytes_max >> 10),
+        mebibytes => format!("{mebibytes} MiB"),
+    };
+    Err(Error::new(
+        ErrorKind::FileTooLarge,
+        format!("the file is larger than the limit of {limit}"),
+    ))
 }
 
 fn decode_utf8(bytes: &[u8]) -> Result<&str, DecodeError> {
@@ -92,6 +135,23 @@ mod tests {
             assert_eq!(decode(&bytes).unwrap(), text, "{bytes:?}");
         }
         assert_eq!(decode(b"").unwrap(), "");
+    }
+
+    #[test]
+    fn refuses_file_over_the_limit_without_reading_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(FILE_BYTES_MAX).unwrap();
+        assert!(read_text(file.path()).is_ok());
+        file.as_file().set_len(1 << 36).unwrap();
+        // The device has no size and no end.
+        for path in [file.path(), Path::new("/dev/zero")] {
+            for error in [read_text(path).unwrap_err(), read_pem(path).unwrap_err()] {
+                assert_eq!(
+                    error.to_string(),
+                    "the file is larger than the limit of 1 MiB"
+                );
+            }
+        }
     }
 
     #[test]

@@ -157,7 +157,8 @@ fn build_store_request(
     let bytes = serde_json::to_vec(&question)?.len();
     ensure!(
         bytes <= STORE_REQUEST_BYTES_MAX,
-        "the document is too long; split it"
+        "with its embeddings, the document exceeds the limit of {STORE_REQUEST_BYTES_MAX} bytes; \
+         split it"
     );
     Ok(question)
 }

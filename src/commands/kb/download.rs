@@ -40,7 +40,7 @@ pub async fn download_runbook(url: Url, folder: &Path) -> anyhow::Result<Runbook
     ensure!(!is_page, "{source} is a web page; {advice}");
     ensure!(
         !response.is_truncated,
-        "{source}: the document is too long; split it"
+        "{source}: the document is too long: the limit is {DOWNLOAD_BYTES_MAX} bytes; split it"
     );
     let remote = Path::new(url.path());
     let name = files::name_without_extensions(remote);

@@ -111,9 +111,11 @@ impl LabelledCorpus {
 }
 
 fn read_file(path: &Path) -> Result<String, DatasetError> {
-    picket_files::read_text(path).map_err(|error| DatasetError::Io {
-        path: path.to_owned(),
-        error,
+    picket_files::read_text_up_to(path, picket_files::table::TABLE_BYTES_MAX).map_err(|error| {
+        DatasetError::Io {
+            path: path.to_owned(),
+            error,
+        }
     })
 }
 

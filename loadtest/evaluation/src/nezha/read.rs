@@ -158,10 +158,11 @@ fn read_faults(
         .into_iter()
         .filter(|p| p.extension().is_some_and(|e| e == "json"))
     {
-        let text = picket_files::read_text(&path).map_err(|error| DatasetError::Io {
-            path: path.clone(),
-            error,
-        })?;
+        let text = picket_files::read_text_up_to(&path, picket_files::table::TABLE_BYTES_MAX)
+            .map_err(|error| DatasetError::Io {
+                path: path.clone(),
+                error,
+            })?;
         let place = path
             .strip_prefix(set.folder())
             .unwrap_or(&path)

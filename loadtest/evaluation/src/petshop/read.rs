@@ -116,10 +116,12 @@ fn parse_metrics(table: &CsvTable) -> Result<MetricsTable, DatasetError> {
 struct IncidentLabel(String, String, String, f64, String);
 
 fn read_incident_label(path: &Path) -> Result<IncidentLabel, DatasetError> {
-    let text = picket_files::read_text(path).map_err(|error| DatasetError::Io {
-        path: path.to_owned(),
-        error,
-    })?;
+    let text = picket_files::read_text_up_to(path, picket_files::table::TABLE_BYTES_MAX).map_err(
+        |error| DatasetError::Io {
+            path: path.to_owned(),
+            error,
+        },
+    )?;
     let wrong = |line: usize, why: String| DatasetError::Malformed {
         path: path.to_owned(),
         line,

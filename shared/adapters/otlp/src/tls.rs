@@ -128,7 +128,8 @@ fn read_certified_key(
         path: path.to_owned(),
         why,
     };
-    let bytes = |path: &Path| std::fs::read(path).map_err(|error| bad(path, error.to_string()));
+    let bytes =
+        |path: &Path| picket_files::read_pem(path).map_err(|error| bad(path, error.to_string()));
     let chain: Vec<CertificateDer<'static>> =
         CertificateDer::pem_slice_iter(&bytes(certificate_file)?)
             .collect::<Result<_, _>>()

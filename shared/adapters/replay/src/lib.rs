@@ -56,8 +56,10 @@ pub enum ReplayError {
 }
 
 fn read_text_file(path: &Path) -> Result<String, ReplayError> {
-    picket_files::read_text(path).map_err(|error| ReplayError::Io {
-        path: path.to_owned(),
-        error,
+    picket_files::read_text_up_to(path, picket_files::table::TABLE_BYTES_MAX).map_err(|error| {
+        ReplayError::Io {
+            path: path.to_owned(),
+            error,
+        }
     })
 }

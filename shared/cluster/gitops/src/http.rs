@@ -55,11 +55,8 @@ impl JsonClient {
         let base = Url::parse(url).map_err(|e| format!("{url}: {e}"))?;
         let mut builder = picket_http::client_for(&base);
         if !ca_file.is_empty() {
-            // CA bundles may contain comments in any encoding.
-            let pem = picket_files::read_text(ca_file)
-                .map(String::into_bytes)
-                .or_else(|_| std::fs::read(ca_file));
-            let pem = pem.map_err(|e| format!("{ca_file}: cannot be read: {e}"))?;
+            let pem = picket_files::read_pem(ca_file)
+                .map_err(|e| format!("{ca_file}: cannot be read: {e}"))?;
             let roots =
                 picket_http::ca_certificates(&pem).map_err(|e| format!("{ca_file}: {e}"))?;
             builder = builder.tls_certs_only(roots);
@@ -176,11 +173,12 @@ impl JsonClient {
 
     async fn read_token(&self) -> PortResult<String> {
         let file = &self.token_file;
-        let bytes = tokio::fs::read(file)
+        let path = file.clone();
+        let read = move || picket_files::read_text_up_to(path, picket_files::TOKEN_BYTES_MAX);
+        let text = tokio::task::spawn_blocking(read)
             .await
+            .unwrap_or_else(|e| Err(e.into()))
             .map_err(|e| self.refused_error(&format!("{}: cannot be read: {e}", file.display())))?;
-        let text = picket_files::text::decode(&bytes)
-            .map_err(|e| self.refused_error(&format!("{}: {e}", file.display())))?;
         let token = picket_files::parse_token(&text).ok_or_else(|| {
             self.refused_error(&format!("{}: it contains no token", file.display()))
         })?;

@@ -16,6 +16,8 @@ use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream}
 use tokio_postgres::{Client, Config, Error, Socket};
 use tokio_rustls::TlsConnector;
 
+/// Maximum size of the file with CA certificates.
+const CA_BYTES_MAX: u64 = 1 << 20;
 /// Timeout for a connection attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -129,6 +131,16 @@ impl Tls {
     fn new(ca_file: Option<&Path>) -> Result<Self, String> {
         let mut roots = RootCertStore::empty();
         let certificates = match ca_file {
+            Some(file)
+                if file
+                    .metadata()
+                    .is_ok_and(|found| found.len() > CA_BYTES_MAX) =>
+            {
+                return Err(format!(
+                    "{}: the file is larger than the limit of {CA_BYTES_MAX} bytes",
+                    file.display()
+                ));
+            }
             Some(file) => {
                 let read = CertificateDer::pem_file_iter(file)
                     .and_then(Iterator::collect::<Result<Vec<_>, _>>);

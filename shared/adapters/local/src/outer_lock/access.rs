@@ -41,18 +41,14 @@ impl LockServerAccess {
     /// # Errors
     /// Returns an error that names the unreadable file.
     pub fn read(named: &picket_core::config::ServerAccess) -> Result<Self, AccessError> {
-        // Certificate bundles may contain comments in any encoding.
-        let read = |path: &str| {
-            picket_files::read_text(path)
-                .map(String::into_bytes)
-                .or_else(|_| std::fs::read(path))
-        };
         let optional = |path: &str| match path {
             "" => Ok(None),
-            path => read(path).map(Some).map_err(|error| AccessError {
-                path: path.into(),
-                error,
-            }),
+            path => picket_files::read_pem(path)
+                .map(Some)
+                .map_err(|error| AccessError {
+                    path: path.into(),
+                    error,
+                }),
         };
         let password = optional(&named.password_file)?
             .map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
