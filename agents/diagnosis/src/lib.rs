@@ -18,6 +18,7 @@ pub mod document;
 pub mod embed_hash;
 pub mod engine;
 mod experience;
+pub mod fence;
 mod intervals;
 mod late_interaction;
 pub mod library;

@@ -1,5 +1,6 @@
 //! Divides documents into passages at their headings.
 
+use crate::fence::Fences;
 use picket_core::knowledge::Document;
 
 /// Longer sections are split into several passages, so that the embedder does not truncate them.
@@ -28,7 +29,8 @@ impl DocumentChunk {
 #[must_use]
 pub fn split_into_passages(number: usize, document: &Document) -> Vec<DocumentChunk> {
     let mut chunks = Vec::new();
-    let (mut heading, mut text, mut in_code) = (document.title.clone(), String::new(), false);
+    let (mut heading, mut text) = (document.title.clone(), String::new());
+    let mut fences = Fences::default();
     let mut close = |heading: &str, text: &mut String| {
         for part in split_at_paragraphs(text.trim()) {
             chunks.push(DocumentChunk {
@@ -40,11 +42,8 @@ pub fn split_into_passages(number: usize, document: &Document) -> Vec<DocumentCh
         text.clear();
     };
     for line in document.text.lines() {
-        if line.trim_start().starts_with("```") {
-            in_code = !in_code;
-        }
         // In a code block, a line with `#` is a comment and not a heading.
-        if line.starts_with('#') && !in_code {
+        if !fences.is_code(line) && line.starts_with('#') {
             close(&heading, &mut text);
             heading = line.trim_start_matches('#').trim().to_owned();
         } else {
@@ -56,11 +55,20 @@ pub fn split_into_passages(number: usize, document: &Document) -> Vec<DocumentCh
     chunks
 }
 
+/// Splits a long section at blank lines. A code block stays whole, because half of a procedure may
+/// do harm.
 fn split_at_paragraphs(text: &str) -> Vec<String> {
     let (mut parts, mut part) = (Vec::new(), String::new());
+    let mut fences = Fences::default();
     for paragraph in text.split("\n\n").filter(|p| !p.trim().is_empty()) {
-        if !part.is_empty() && part.len() + paragraph.len() > PASSAGE_MAX_CHARS {
+        // The blank line before the paragraph is code only if a block is open.
+        let is_between_blocks = !fences.is_code("");
+        if is_between_blocks && !part.is_empty() && part.len() + paragraph.len() > PASSAGE_MAX_CHARS
+        {
             parts.push(std::mem::take(&mut part));
+        }
+        for line in paragraph.lines() {
+            fences.place_of(line);
         }
         if !part.is_empty() {
             part.push_str("\n\n");

@@ -7,6 +7,7 @@ use picket_core::ports::PortResult;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::bm25::Bm25;
 use picket_diagnosis::compress::compress_passages;
+use picket_diagnosis::fence::{Fences, LinePlace};
 use serde::Serialize;
 
 /// Number of passages that the search returns for each query, as in the default configuration.
@@ -44,16 +45,11 @@ fn best_passage_is_relevant(passages: &[Passage], question: &LabelledQuery) -> b
 }
 
 fn code_lines(text: &str) -> Vec<&str> {
-    let mut in_code = false;
-    let mut found = Vec::new();
-    for line in text.lines().map(str::trim) {
-        if line.starts_with("```") {
-            in_code = !in_code;
-        } else if in_code && !line.is_empty() {
-            found.push(line);
-        }
-    }
-    found
+    let mut fences = Fences::default();
+    text.lines()
+        .map(str::trim)
+        .filter(|line| fences.place_of(line) == LinePlace::Inside && !line.is_empty())
+        .collect()
 }
 
 fn numbers_in(text: &str) -> Vec<&str> {

@@ -1,6 +1,7 @@
 //! Divides Markdown into units that are kept or left out as a whole: code blocks, headings, list
 //! items, table rows and sentences.
 
+use crate::fence::{Fences, LinePlace, list_item_text};
 use std::ops::Range;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -27,6 +28,7 @@ pub(super) fn split_into_units(text: &str) -> Vec<TextUnit> {
         text,
         units: Vec::new(),
         open: None,
+        fences: Fences::default(),
     };
     for line in text.split_inclusive('\n') {
         // Both are slices of the same text, so the difference of their addresses
@@ -40,8 +42,7 @@ pub(super) fn split_into_units(text: &str) -> Vec<TextUnit> {
 
 /// A Markdown block that has started and may continue on the next line.
 enum OpenBlock {
-    /// A fenced code block, which ends at the next line that contains this delimiter.
-    Fence(&'static str),
+    Fence,
     Indented,
     Item,
     Paragraph,
@@ -52,33 +53,32 @@ struct MarkdownSplitter<'a> {
     units: Vec<TextUnit>,
     /// The current block and its range so far.
     open: Option<(OpenBlock, Range<usize>)>,
+    fences: Fences,
 }
 
 impl MarkdownSplitter<'_> {
     fn push_line(&mut self, line: &str, start: usize) {
         let (end, trimmed) = (start + line.len(), line.trim());
-        if let Some((OpenBlock::Fence(fence), range)) = &mut self.open {
+        let place = self.fences.place_of(line);
+        if let Some((OpenBlock::Fence, range)) = &mut self.open {
             range.end = end;
-            if trimmed.starts_with(*fence) && trimmed.trim_start_matches(&fence[..1]).is_empty() {
+            if place == LinePlace::Closing {
                 self.close_block();
             }
             return;
         }
-        let fence = ["```", "~~~"]
-            .into_iter()
-            .find(|fence| trimmed.starts_with(fence));
         let indented = line.starts_with("    ") || line.starts_with('\t');
         if trimmed.is_empty() {
             // A blank line may be part of an indented code block. It ends every other block.
             if !matches!(self.open, Some((OpenBlock::Indented, _))) {
                 self.close_block();
             }
-        } else if let Some(fence) = fence {
-            self.start_block(OpenBlock::Fence(fence), start..end);
+        } else if place == LinePlace::Opening {
+            self.start_block(OpenBlock::Fence, start..end);
         } else if trimmed.starts_with('#') {
             self.start_block(OpenBlock::Paragraph, start..end);
             self.emit_open_block(UnitKind::Heading);
-        } else if is_list_item(trimmed) {
+        } else if list_item_text(trimmed).is_some() {
             self.start_block(OpenBlock::Item, start..end);
         } else if trimmed.starts_with('|') {
             self.start_block(OpenBlock::Item, start..end);
@@ -106,7 +106,7 @@ impl MarkdownSplitter<'_> {
 
     fn close_block(&mut self) {
         match self.open {
-            Some((OpenBlock::Fence(_) | OpenBlock::Indented, _)) => {
+            Some((OpenBlock::Fence | OpenBlock::Indented, _)) => {
                 self.emit_open_block(UnitKind::Code)
             }
             Some((OpenBlock::Item, _)) => self.emit_open_block(UnitKind::Line),
@@ -142,15 +142,6 @@ fn trim_range(text: &str, range: Range<usize>, kind: UnitKind) -> Range<usize> {
         part.len() - part.trim_start().len()
     };
     range.start + lead..range.start + part.trim_end().len()
-}
-
-fn is_list_item(trimmed: &str) -> bool {
-    let after_number = trimmed.trim_start_matches(|c: char| c.is_ascii_digit());
-    ["- ", "* ", "+ "]
-        .iter()
-        .any(|mark| trimmed.starts_with(mark))
-        || (after_number.len() < trimmed.len()
-            && (after_number.starts_with(". ") || after_number.starts_with(") ")))
 }
 
 /// Abbreviations that do not end a sentence.

@@ -1,5 +1,6 @@
 //! Strips HTML tags and static site generator directives from Markdown.
 
+use crate::fence::Fences;
 use regex::Regex;
 use std::sync::LazyLock;
 
@@ -13,8 +14,6 @@ static HTML_TAG_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     ))
     .expect("the expression is valid")
 });
-static HTML_COMMENT_REGEX: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"(?s)<!--.*?-->").expect("the expression is valid"));
 /// Matches Hugo shortcodes and Jekyll tags.
 static SITE_GENERATOR_SHORTCODE_REGEX: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\{\{[<%].*?[%>]\}\}|\{%.*?%\}|\{:[^}]*\}").expect("the expression is valid")
@@ -36,16 +35,17 @@ const HTML_ENTITIES: [(&str, &str); 7] = [
 /// stay as they are. Underlined headings become headings with `#`.
 pub fn to_plain_markdown(text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
-    let mut in_code = false;
-    for line in HTML_COMMENT_REGEX.replace_all(text, "").lines() {
-        let is_fence = ["```", "~~~"]
-            .iter()
-            .any(|fence| line.trim_start().starts_with(fence));
-        in_code ^= is_fence;
-        if in_code || is_fence {
-            lines.push(line.to_owned());
+    let mut fences = Fences::default();
+    let mut rest = text;
+    let tail_len = text.rsplit("-->").next().map_or(0, str::len);
+    while !rest.is_empty() {
+        let (line, after) = rest.split_once('\n').unwrap_or((rest, ""));
+        if fences.is_code(line) {
+            lines.push(line.trim_end_matches('\r').to_owned());
+            rest = after;
             continue;
         }
+        let line = &take_line_without_comments(&mut rest, tail_len);
         if let Some(level) = underline_level(line)
             && let Some(above) = lines
                 .last_mut()
@@ -57,6 +57,25 @@ pub fn to_plain_markdown(text: &str) -> String {
         lines.push(without_tags(line));
     }
     lines.join("\n").trim().to_owned()
+}
+
+/// Removes the first line from `rest`, with every HTML comment that begins in it. A comment without
+/// an end is text. None ends in the last `tail_len` bytes, which saves a search for each line.
+fn take_line_without_comments(rest: &mut &str, tail_len: usize) -> String {
+    let mut kept = String::new();
+    loop {
+        let (line, after) = rest.split_once('\n').unwrap_or((rest, ""));
+        let comment = line
+            .find("<!--")
+            .filter(|start| rest.len() - start > tail_len)
+            .and_then(|start| Some((start, rest[start..].split_once("-->")?.1)));
+        let Some((start, after_comment)) = comment else {
+            *rest = after;
+            return kept + line;
+        };
+        kept.push_str(&line[..start]);
+        *rest = after_comment;
+    }
 }
 
 /// Returns the level of the heading that this line underlines.

@@ -4,6 +4,7 @@ use super::TeamPassage;
 use super::markdown::to_plain_markdown;
 use super::supports::{mentioned_remedies, most_mentioned_cause};
 use crate::document::DOCUMENT_MAX_BYTES;
+use crate::fence::Fences;
 use crate::passages::split_into_passages;
 use crate::redact::redact;
 use picket_core::action::RemediationKind;
@@ -44,8 +45,10 @@ pub fn parse_team_runbook(name: &str, text: &str) -> Result<ParsedRunbook, Runbo
     }
     let (front, body) = split_front_matter(text);
     let body = to_plain_markdown(body);
+    let mut fences = Fences::default();
     let heading = body
         .lines()
+        .filter(|line| !fences.is_code(line))
         .find_map(|line| line.strip_prefix("# "))
         .map(|line| line.trim().trim_matches(['*', '`']).to_owned());
     let title = front

@@ -159,3 +159,23 @@ fn ranks_team_runbook_among_built_in_runbooks() {
         );
     }
 }
+
+#[test]
+fn code_block_stays_whole_with_either_fence() {
+    for fence in ["```", "~~~"] {
+        let steps = "# only on a replica\ndbctl vacuum <!-- table -->\n\n".repeat(40);
+        let block = format!("{fence}sh\n{steps}dbctl status\n{fence}");
+        let text = format!("## Free space\n\n{block}\n\n## Escalate\n\nCall Ann.\n");
+        let runbook = parse_team_runbook("disk", &text).unwrap();
+        let passages: Vec<_> = runbook
+            .passages
+            .iter()
+            .map(|p| (p.heading.as_str(), p.text.as_str()))
+            .collect();
+        assert_eq!(runbook.title, "disk");
+        assert_eq!(
+            passages,
+            [("Free space", block.as_str()), ("Escalate", "Call Ann.")]
+        );
+    }
+}
