@@ -228,6 +228,15 @@ const HTTP_STATUS_ATTRIBUTES: [&str; 7] = [
     "status",
     "code",
 ];
+/// Attributes with the status code of gRPC, in their spellings.
+const GRPC_STATUS_ATTRIBUTES: [&str; 6] = [
+    "rpc.grpc.status_code",
+    "rpc.response.status_code",
+    "rpc_grpc_status_code",
+    "rpc_response_status_code",
+    "grpc.status_code",
+    "grpc.status",
+];
 /// Codes of gRPC that are the callee's fault, as numbers and by name.
 const GRPC_CALLEE_FAILURE_CODES: [(&str, &str); 6] = [
     ("2", "UNKNOWN"),
@@ -269,7 +278,7 @@ pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
     };
     // In the old conventions, a call without a response has no status.
     let unanswered = side == CallSide::Sent && source == CallMetricSource::HttpOld;
-    let failed = is_callee_failure(&point.attributes).unwrap_or(unanswered);
+    let failed = is_callee_failure(&point.attributes, false).unwrap_or(unanswered);
     let to_ms = match point.unit.as_str() {
         "s" | "seconds" => SECONDS_TO_MS,
         "ms" | "milliseconds" => MS_TO_MS,
@@ -294,31 +303,44 @@ fn call_side_of_span_kind(kind: &str) -> Option<CallSide> {
     }
 }
 
-/// Returns whether the status indicates a failure of the callee, or `None` if there is no status.
-pub(super) fn is_callee_failure(attributes: &BTreeMap<String, String>) -> Option<bool> {
+/// Returns whether the callee failed, or `None` if there is no status. `is_error` is the status of
+/// a span.
+///
+/// A success at one layer hides no failure at another: gRPC fails with HTTP status 200, and so does
+/// a response that breaks off after its headers.
+pub(super) fn is_callee_failure(
+    attributes: &BTreeMap<String, String>,
+    is_error: bool,
+) -> Option<bool> {
     let get = |key: &str| {
         attributes
             .get(key)
             .map(String::as_str)
             .filter(|text| !text.is_empty())
     };
-    if let Some(code) = HTTP_STATUS_ATTRIBUTES
+    // Proxies and browsers write 0 for a call without a response.
+    let http = HTTP_STATUS_ATTRIBUTES
         .iter()
-        .find_map(|key| get(key)?.parse::<u16>().ok())
-    {
-        return Some(code >= 500);
+        .find_map(|key| get(key)?.parse::<u16>().ok().filter(|code| *code >= 100));
+    let grpc = GRPC_STATUS_ATTRIBUTES.iter().find_map(|key| get(key));
+    let is_grpc = |(number, name): (&str, &str)| {
+        grpc.is_some_and(|code| code == number || code.eq_ignore_ascii_case(name))
+    };
+    if http.is_some_and(|code| code >= 500) || GRPC_CALLEE_FAILURE_CODES.into_iter().any(is_grpc) {
+        return Some(true);
     }
-    if let Some(code) = get("rpc.grpc.status_code").or_else(|| get("rpc.response.status_code")) {
-        return Some(
-            GRPC_CALLEE_FAILURE_CODES
-                .iter()
-                .any(|(number, name)| code == *number || code.eq_ignore_ascii_case(name)),
-        );
+    // Clients also mark their own bad requests as errors. The code shows which side is at fault.
+    if http.is_some_and(|code| code >= 300) || (grpc.is_some() && !is_grpc(("0", "OK"))) {
+        return Some(false);
     }
-    if let Some(status) = get("status.code").or_else(|| get("failed")) {
-        return Some(matches!(status, "STATUS_CODE_ERROR" | "true"));
+    let marks = ["status.code", "status_code", "failed"].map(get);
+    let is_marked = marks
+        .iter()
+        .any(|mark| matches!(mark, Some("STATUS_CODE_ERROR" | "true")));
+    if is_error || is_marked || get("error.type").is_some() {
+        return Some(true);
     }
-    get("error.type").map(|_| true)
+    (http.is_some() || grpc.is_some() || marks.iter().any(Option::is_some)).then_some(false)
 }
 
 /// Client and server of a point from the Collector's servicegraph connector.
@@ -356,4 +378,42 @@ pub(crate) fn service_graph_endpoints(point: &MetricPoint) -> Option<ServiceGrap
         server: side("server")?,
         by_client: view.starts_with("client"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn success_at_one_layer_hides_no_failure_at_another() {
+        let (http, grpc) = ("http.response.status_code", "rpc.grpc.status_code");
+        for (attributes, is_error, failed) in [
+            (&[(http, "200"), (grpc, "13")][..], true, Some(true)),
+            (&[(http, "200"), (grpc, "13")], false, Some(true)),
+            (&[(http, "503"), (grpc, "0")], false, Some(true)),
+            (&[(http, "200"), (grpc, "0")], false, Some(false)),
+            (&[(http, "200"), (grpc, "5")], true, Some(false)),
+            (&[(http, "200")], true, Some(true)),
+            (
+                &[(http, "200"), ("error.type", "timeout")],
+                false,
+                Some(true),
+            ),
+            (&[(http, "404"), ("error.type", "404")], true, Some(false)),
+            (&[(http, "0")], true, Some(true)),
+            (&[("status_code", "STATUS_CODE_ERROR")], false, Some(true)),
+            (&[("status.code", "STATUS_CODE_UNSET")], false, Some(false)),
+            (&[], false, None),
+        ] {
+            let map = attributes
+                .iter()
+                .map(|&(key, value)| (key.into(), value.into()))
+                .collect();
+            assert_eq!(
+                is_callee_failure(&map, is_error),
+                failed,
+                "{attributes:?} {is_error}"
+            );
+        }
+    }
 }

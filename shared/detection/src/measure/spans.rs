@@ -31,9 +31,7 @@ pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
     } else {
         None
     };
-    // Clients also mark their own bad requests as errors. The status code shows which side is at
-    // fault.
-    let failed = is_callee_failure(&span.attributes).unwrap_or(span.error);
+    let failed = is_callee_failure(&span.attributes, span.error) == Some(true);
     let to_store = ["db.system", "db.system.name", "messaging.system"]
         .iter()
         .any(|key| span.attributes.contains_key(*key));
@@ -44,4 +42,51 @@ pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
         ms: span.end.since_ms(span.start).max(0) as f64,
         to_store,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{DetectionSettings, Detector};
+    use picket_core::anomaly::Symptom;
+    use picket_core::ids::ServiceId;
+    use picket_core::signal::{Resource, Signal, Span, SpanKind};
+    use picket_core::time::Timestamp;
+
+    #[test]
+    fn detects_failed_grpc_calls_with_http_status_200() {
+        let mut detector = Detector::new(DetectionSettings::default());
+        let first_found_s = (0..200).find(|second| {
+            let (end, error) = (Timestamp(1_700_000_000_000 + second * 1000), *second >= 150);
+            let attributes = [
+                ("http.response.status_code", "200"),
+                ("rpc.grpc.status_code", if error { "13" } else { "0" }),
+            ];
+            let span = Signal::Span(Span {
+                resource: Resource {
+                    service: ServiceId::new("east", "shop", "stock"),
+                    pod: Some("stock-1".into()),
+                    ..Resource::default()
+                },
+                trace_id: String::new(),
+                span_id: String::new(),
+                parent_span_id: String::new(),
+                name: "Stock/Count".into(),
+                kind: SpanKind::Server,
+                start: end.plus_ms(-20),
+                end,
+                error,
+                peer_service: None,
+                attributes: attributes
+                    .map(|(key, value)| (key.into(), value.into()))
+                    .into(),
+            });
+            (0..10).for_each(|_| detector.observe(&span));
+            second % 5 == 0
+                && detector
+                    .tick(end)
+                    .iter()
+                    .any(|found| found.symptom == Symptom::ErrorRateHigh)
+        });
+        assert!(first_found_s >= Some(150), "{first_found_s:?}");
+    }
 }
