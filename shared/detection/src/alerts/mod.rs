@@ -18,7 +18,8 @@ use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{LogRecord, Resource, Signal};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Limit that applies separately to the numbers of firing alerts, resolved alerts and heartbeat
 /// alerts.
@@ -32,6 +33,8 @@ const RECOVERED_NODE_BLAMED_FOR_MS: i64 = 15 * 60_000;
 /// Maximum length of an annotation or rule expression, in characters.
 const ANNOTATION_CHARS_MAX: usize = 400;
 const ALERT_NAME_CHARS_MAX: usize = 200;
+/// Maximum number of different texts in one anomaly. A rule may fire for hundreds of pods.
+const TEXTS_PER_ANOMALY_MAX: usize = 3;
 
 /// Cluster and fingerprint of an alert.
 type AlertKey = (ClusterName, String);
@@ -210,16 +213,14 @@ impl AlertTracker {
             .collect();
         failed.sort_by_key(|node| node.is_address);
         nodes::attribute_alerts_to_failed_nodes(self.firing.values_mut(), &failed, services);
-        let mut grouped: BTreeMap<(ServiceId, Symptom, Option<String>), Anomaly> = BTreeMap::new();
+        let mut grouped: BTreeMap<_, Vec<&FiringAlert>> = BTreeMap::new();
         for alert in self.firing.values() {
-            let key = (alert.service.clone(), alert.symptom, alert.object.clone());
-            grouped
-                .entry(key)
-                .and_modify(|known| merge_alert(known, alert, now))
-                .or_insert_with(|| anomaly_from_alert(alert, now));
+            let key = (&alert.service, alert.symptom, &alert.object);
+            grouped.entry(key).or_default().push(alert);
         }
         grouped
             .into_values()
+            .filter_map(|group| anomaly_from_group(group, now))
             .chain(
                 self.heartbeats
                     .iter()
@@ -310,12 +311,26 @@ fn anomaly_from_alert(alert: &FiringAlert, now: Timestamp) -> Anomaly {
     }
 }
 
-/// Merges another alert into an anomaly. The most severe alert provides the score and the text.
-fn merge_alert(known: &mut Anomaly, alert: &FiringAlert, now: Timestamp) {
-    if alert.level.score() > known.score {
-        (known.score, known.series) = (alert.level.score(), alert.text.clone());
-        known.alert = Some(alert.name.clone());
+/// Merges alerts into one anomaly. The most severe provides the score and the name, and its text
+/// comes first.
+fn anomaly_from_group(mut group: Vec<&FiringAlert>, now: Timestamp) -> Option<Anomaly> {
+    group.sort_by_key(|alert| (Reverse(alert.level), alert.since));
+    let (leading, others) = group.split_first()?;
+    let mut anomaly = anomaly_from_alert(leading, now);
+    let mut texts = BTreeSet::from([&leading.text]);
+    for alert in others {
+        merge_alert(&mut anomaly, alert, now);
+        if texts.insert(&alert.text) && texts.len() <= TEXTS_PER_ANOMALY_MAX {
+            anomaly.series += &format!("; also {}", alert.text);
+        }
     }
+    if texts.len() > TEXTS_PER_ANOMALY_MAX {
+        anomaly.series += &format!("; and {} more", texts.len() - TEXTS_PER_ANOMALY_MAX);
+    }
+    Some(anomaly)
+}
+
+fn merge_alert(known: &mut Anomaly, alert: &FiringAlert, now: Timestamp) {
     if known.pod != alert.pod {
         known.pod = None;
     }

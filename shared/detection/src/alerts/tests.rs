@@ -300,6 +300,36 @@ fn groups_alerts_by_workload() {
 }
 
 #[test]
+fn anomaly_describes_every_alert_of_its_group() {
+    let mut bench = AlertPipeline::new();
+    let summary = format!("{ANNOTATION_ATTRIBUTE_PREFIX}summary");
+    for (queue, level) in [
+        ("a", Level::Warning),
+        ("b", Level::Warning),
+        ("b", Level::Error),
+        ("c", Level::Warning),
+        ("d", Level::Warning),
+        ("e", Level::Critical),
+    ] {
+        bench.send_firing(&[Alert::new("Backlog", "Deployment", "cart", 0)
+            .with_level(level)
+            .with_attribute(FINGERPRINT_ATTRIBUTE, &format!("{queue}{level:?}"))
+            .with_attribute(&summary, queue)]);
+    }
+    let [anomaly] = &bench.anomalies()[..] else {
+        panic!()
+    };
+    assert_eq!(
+        (anomaly.value, anomaly.score),
+        (6.0, Level::Critical.score())
+    );
+    assert_eq!(
+        anomaly.series,
+        "Backlog: e; also Backlog: b; also Backlog: a; and 2 more"
+    );
+}
+
+#[test]
 fn anomaly_includes_annotations() {
     let mut bench = AlertPipeline::new();
     let alert = Alert::new("HighErrorRate", "Deployment", "cart", 0)
