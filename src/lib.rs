@@ -26,3 +26,4 @@ pub mod team_library;
 pub mod unattributed;
 pub mod up;
 pub mod wiring;
+pub mod yaml_file;

@@ -2,7 +2,7 @@
 
 use crate::{config_file, side_files};
 use picket_core::config::{Config, render_reference_page};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Validate a configuration file, or print its schema.
@@ -34,7 +34,7 @@ pub enum ConfigCommand {
 /// Runs the command.
 ///
 /// # Errors
-/// Returns an error if the file cannot be read or contains an unknown key.
+/// Returns an error if the file cannot be read.
 pub fn run(command: &ConfigCommand) -> anyhow::Result<ExitCode> {
     match command {
         ConfigCommand::Schema { .. } | ConfigCommand::Reference { json: true } => {
@@ -46,28 +46,29 @@ pub fn run(command: &ConfigCommand) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn validate(file: &PathBuf, json: bool) -> anyhow::Result<ExitCode> {
-    let config = config_file::parse(file)?;
-    let text = picket_files::read_text(file)?;
-    let problems = config.problems();
-    let rows: Vec<_> = problems
+fn validate(file: &Path, json: bool) -> anyhow::Result<ExitCode> {
+    let parsed = config_file::parse(file)?;
+    let problems = config_file::find_value_problems(&parsed);
+    let beside: Vec<_> = parsed
+        .value
         .iter()
-        .map(|p| (config_file::line_of_key(&text, &p.key), p))
+        .flat_map(side_files::find_problems)
         .collect();
-    let beside = side_files::find_problems(&config);
-    let valid = rows.is_empty() && beside.is_empty();
+    let valid = parsed.mistakes.is_empty() && problems.is_empty() && beside.is_empty();
     if json {
-        let rows: Vec<_> = rows
-            .iter()
-            .map(|(line, p)| serde_json::json!({ "line": line, "key": p.key, "why": p.why }))
+        let rows: Vec<_> = (parsed.mistakes.iter().chain(&problems))
+            .map(|p| serde_json::json!({ "line": p.line, "key": p.key, "why": p.why }))
             .collect();
         super::print_json(
             &serde_json::json!({ "valid": valid, "problems": rows, "side_files": beside }),
         )?;
     } else {
-        for (line, problem) in &rows {
-            let line = line.map(|n| format!("{n}:")).unwrap_or_default();
-            eprintln!("{}:{line} {problem}", file.display());
+        for mistake in &parsed.mistakes {
+            eprintln!("{}: {mistake}", file.display());
+        }
+        for problem in &problems {
+            let line = problem.line.map(|n| format!("{n}:")).unwrap_or_default();
+            eprintln!("{}:{line} {}: {}", file.display(), problem.key, problem.why);
         }
         for problem in &beside {
             eprintln!("{problem}");

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A duration: `250ms`, `30s`, `15m`, `2h`, `7d`.
+/// A duration: `250ms`, `30s`, `15m`, `2h`, `7d`, or a sum as Go prints it, such as `1h0m1.5s`.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Span {
@@ -17,7 +17,7 @@ impl JsonSchema for Span {
     }
 
     fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        schemars::json_schema!({ "type": "string", "pattern": "^[0-9]+(ms|s|m|h|d)$" })
+        schemars::json_schema!({ "type": "string", "pattern": r"^([0-9]+(\.[0-9]+)?(ms|s|m|h|d))+$" })
     }
 }
 
@@ -66,24 +66,36 @@ impl TryFrom<String> for Span {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let bad = || {
+        sum_of_parts_ms(&text).map(Self::from_ms).ok_or_else(|| {
             format!(
-                "`{text}` is not a duration: use an integer followed by ms, s, m, h or d, as in \
-                 `30s`"
+                "`{text}` is not a duration: use a number followed by ms, s, m, h or d, as in \
+                 `30s` or `1h30m`"
             )
-        };
-        let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
-        let (number, unit) = text.split_at(digits);
-        let number: i64 = number.parse().map_err(|_| bad())?;
-        let size = MS_PER_UNIT
-            .into_iter()
-            .find(|(name, _)| *name == unit)
-            .ok_or_else(bad)?
-            .1;
-        number
-            .checked_mul(size)
-            .map(|ms| Self { ms })
-            .ok_or_else(bad)
+        })
+    }
+}
+
+/// Returns `None` if a part has no unit or is not a whole number of milliseconds.
+fn sum_of_parts_ms(mut text: &str) -> Option<i64> {
+    let mut sum: i64 = 0;
+    loop {
+        let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+        let unit_end = rest.find(|c: char| c.is_ascii_digit());
+        let (unit, rest) = rest.split_at(unit_end.unwrap_or(rest.len()));
+        let (_, size) = MS_PER_UNIT.into_iter().find(|(name, _)| *name == unit)?;
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+        let scale = 10_i64.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+        let fraction = fraction.parse::<i64>().ok()?.checked_mul(size)?;
+        if fraction % scale != 0 {
+            return None;
+        }
+        sum = sum
+            .checked_add(whole.parse::<i64>().ok()?.checked_mul(size)?)?
+            .checked_add(fraction / scale)?;
+        if rest.is_empty() {
+            return Some(sum);
+        }
+        text = rest;
     }
 }
 
@@ -111,7 +123,20 @@ mod tests {
             let span = Span::try_from(text.to_owned()).unwrap();
             assert_eq!((span.ms(), span.to_string().as_str()), (ms, text));
         }
-        for bad in ["", "30", "s", "-1s", "1.5s", "30 s", "99999999999999999d"] {
+        for (text, ms) in [("0h15m0s", 900_000), ("1m30.5s", 90_500), ("0s", 0)] {
+            assert_eq!(text.parse(), Ok(Span::from_ms(ms)), "{text}");
+        }
+        for bad in [
+            "",
+            "30",
+            "s",
+            "-1s",
+            "1.5ms",
+            "1..5s",
+            "1h30",
+            "30 s",
+            "99999999999999999d",
+        ] {
             assert!(Span::try_from(bad.to_owned()).is_err(), "{bad}");
         }
     }

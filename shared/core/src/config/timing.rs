@@ -24,7 +24,8 @@ pub struct Timing {
     pub facts_ttl: Span,
     /// How long a cluster must be observed without interruption before Picket acts on it.
     pub warmup: Span,
-    /// How long a proposal may wait in the queue for a lease.
+    /// How long an action may wait for its lock before it goes to a person. It may wait three times
+    /// as long for the disruption budget or the warm-up.
     pub queue_ttl: Span,
     /// How long the GitOps controller may take to sync a merged change to the cluster.
     pub sync_ttl: Span,
