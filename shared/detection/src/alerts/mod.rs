@@ -194,7 +194,7 @@ impl AlertTracker {
         self.firing.insert(key, alert);
     }
 
-    /// Returns the firing alerts as anomalies, one per workload, symptom and object.
+    /// Returns the firing alerts as anomalies, one per workload, rule and object.
     pub fn anomalies(
         &mut self,
         now: Timestamp,
@@ -215,7 +215,7 @@ impl AlertTracker {
         nodes::attribute_alerts_to_failed_nodes(self.firing.values_mut(), &failed, services);
         let mut grouped: BTreeMap<_, Vec<&FiringAlert>> = BTreeMap::new();
         for alert in self.firing.values() {
-            let key = (&alert.service, alert.symptom, &alert.object);
+            let key = (&alert.service, alert.symptom, &alert.object, &alert.name);
             grouped.entry(key).or_default().push(alert);
         }
         grouped
@@ -311,8 +311,7 @@ fn anomaly_from_alert(alert: &FiringAlert, now: Timestamp) -> Anomaly {
     }
 }
 
-/// Merges alerts into one anomaly. The most severe provides the score and the name, and its text
-/// comes first.
+/// Merges the alerts of one rule. The most severe provides the score, and its text comes first.
 fn anomaly_from_group(mut group: Vec<&FiringAlert>, now: Timestamp) -> Option<Anomaly> {
     group.sort_by_key(|alert| (Reverse(alert.level), alert.since));
     let (leading, others) = group.split_first()?;

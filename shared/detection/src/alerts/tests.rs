@@ -330,6 +330,19 @@ fn anomaly_describes_every_alert_of_its_group() {
 }
 
 #[test]
+fn each_rule_about_one_volume_is_reported() {
+    let mut bench = AlertPipeline::new();
+    let claim = format!("{LABEL_ATTRIBUTE_PREFIX}persistentvolumeclaim");
+    let names = ["VolumeFullInFourDays", "VolumeOutOfDiskSpace"];
+    bench.send_firing(
+        &names.map(|name| Alert::new(name, "Deployment", "db", 0).with_attribute(&claim, "data")),
+    );
+    let anomalies = bench.anomalies();
+    let found: Vec<_> = anomalies.iter().filter_map(Anomaly::alert_name).collect();
+    assert_eq!(found, names);
+}
+
+#[test]
 fn anomaly_includes_annotations() {
     let mut bench = AlertPipeline::new();
     let alert = Alert::new("HighErrorRate", "Deployment", "cart", 0)
