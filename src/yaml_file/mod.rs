@@ -121,7 +121,6 @@ fn options() -> Options {
         budget: serde_saphyr::budget! { max_depth: DEPTH_MAX, max_nodes: NODES_MAX },
         // A snippet would quote the lines around the error, which may contain secrets.
         with_snippet: false,
-        reject_non_finite_typeless_float: false,
     }
 }
 

@@ -405,9 +405,9 @@ mod tests {
             (&[("status.code", "STATUS_CODE_UNSET")], false, Some(false)),
             (&[], false, None),
         ] {
-            let map = attributes
+            let map: BTreeMap<_, _> = attributes
                 .iter()
-                .map(|&(key, value)| (key.into(), value.into()))
+                .map(|&(key, value)| (key.to_owned(), value.to_owned()))
                 .collect();
             assert_eq!(
                 is_callee_failure(&map, is_error),

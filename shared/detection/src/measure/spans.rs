@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn detects_failed_grpc_calls_with_http_status_200() {
         let mut detector = Detector::new(DetectionSettings::default());
-        let first_found_s = (0..200).find(|second| {
+        let first_found_s = (0..200_i64).find(|second| {
             let (end, error) = (Timestamp(1_700_000_000_000 + second * 1000), *second >= 150);
             let attributes = [
                 ("http.response.status_code", "200"),
@@ -77,7 +77,7 @@ mod tests {
                 error,
                 peer_service: None,
                 attributes: attributes
-                    .map(|(key, value)| (key.into(), value.into()))
+                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
                     .into(),
             });
             (0..10).for_each(|_| detector.observe(&span));
