@@ -365,7 +365,13 @@ pub(crate) fn manual_rollback_reason(
     if repeats_rollback(cause, service, context) {
         return Some("it has already been rolled back".to_owned());
     }
-    if cause != Cause::BadDeployment || has_lasting_severe_harm(service, incident, context) {
+    // A pod that crashes may never live to report its requests.
+    let pods = context.readings.get(service).and_then(|r| r.pods);
+    let has_crashed = pods.is_some_and(|pods| pods.current.crashed_at.is_some());
+    if cause != Cause::BadDeployment
+        || has_crashed
+        || has_lasting_severe_harm(service, incident, context)
+    {
         return None;
     }
     let complaint = |symptom| {

@@ -33,7 +33,7 @@ pub(crate) fn crash_anomalies(
     } else {
         CRASH_HOLD_MS
     };
-    let is_looping = is_down && pods.restarts >= CRASH_LOOP_RESTARTS_MIN;
+    let is_looping = pods.restarts >= CRASH_LOOP_RESTARTS_MIN;
     let anomaly = |(symptom, at): (Symptom, Option<Timestamp>)| {
         let at = at.filter(|at| now.since_ms(*at) <= hold_ms)?.min(now);
         Some(Anomaly {

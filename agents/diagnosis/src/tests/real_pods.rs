@@ -153,3 +153,28 @@ fn limit_is_raised_only_for_kills_of_current_pods() {
         None
     );
 }
+
+#[test]
+fn crashes_explain_a_silent_service_whose_callers_time_out() {
+    let silent = || {
+        IncidentScene::new(100)
+            .with_symptom("search", Symptom::LatencyHigh, 65)
+            .with_symptom("search", Symptom::ErrorRateHigh, 65)
+            .with_slow_dependency("search", "index", 65)
+            .with_symptom("search", Symptom::DependencyErrorsHigh, 65)
+            .edit_last_anomaly(|a| a.peer = Some(service_id("index")))
+            .with_symptom("index", Symptom::Restarts, 60)
+            .edit_readings("index", |r| {
+                (r.request_rate, r.receding) = (None, PeakRatios::default());
+                let pods = &mut r.pods.insert(WorkloadPods::default()).current;
+                (pods.crashed_at, pods.oom_killed_at) = (Some(Timestamp(1)), Some(Timestamp(1)));
+            })
+    };
+    let cause = |scene: IncidentScene| remedy(&scene).map(|(cause, _)| cause);
+    let killed = silent().with_symptom("index", Symptom::OomKilled, 60);
+    assert_eq!(cause(killed), Some(Cause::MemoryLimitTooLow));
+    let release = || silent().with_rollout("index", 40);
+    assert_eq!(cause(release()), Some(Cause::BadDeployment));
+    let looping = release().with_symptom("index", Symptom::CrashLoop, 80);
+    assert_eq!(cause(looping), Some(Cause::CrashLoop));
+}
