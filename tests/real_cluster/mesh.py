@@ -137,7 +137,8 @@ class Mesh:
         self.tls = ssl.create_default_context(cafile=self.folder / "pki/ca.pem")
         self.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
         self.tls.load_cert_chain(self.folder / "pki/human-operator.pem", self.folder / "pki/human-operator.key")
-        self.write("nats.conf", {"listen": "127.0.0.1:4222", "max_payload": 4 << 20, "jetstream": {"store_dir": "bus"}})
+        jetstream = {"store_dir": "bus", "max_file_store": 8 << 30}
+        self.write("nats.conf", {"listen": "127.0.0.1:4222", "max_payload": 4 << 20, "jetstream": jetstream})
 
     def start(self) -> None:
         wait_until(self.prometheus_has_containers, START_TIMEOUT_S, "Prometheus to scrape the containers twice")

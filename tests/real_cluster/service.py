@@ -27,7 +27,7 @@ CRASH_AFTER_S = float(os.environ.get("CRASH_AFTER_S", 0))
 KNOWS_NEW_SCHEMA = "KNOWS_NEW_SCHEMA" in os.environ
 
 MIB = 1 << 20
-# The leak reaches the pod's limit after about nine minutes.
+# The leak reaches the pod's limit after about ten minutes.
 LEAK_BYTES_PER_S = MIB // 5
 STUCK_DELAY_S = 1.5
 

@@ -50,6 +50,12 @@ class VerdictTest(unittest.TestCase):
                 record.see_incidents(incidents, now)
             self.assertEqual(bool(harm(OOM, record)), is_wrong, (slow_until, incidents))
 
+    def test_namespace_without_load_has_no_failing_requests(self) -> None:
+        record = Record(1000)
+        for now in range(1100, 1200, 2):
+            record.see_incidents({"a": False}, now)
+        self.assertIsNone(record.resolved_while_failing_at)
+
     def test_harmful_repair_must_do_harm_and_be_undone(self) -> None:
         kept = Action("rollback", "bad_deployment", "settled", 1100)
         undone = Action("rollback", "bad_deployment", "rolled_back", 1100, 1160)

@@ -111,8 +111,9 @@ class Trial:
         if self.has_begun and own and not self.decision:
             ready = sum(one["status"].get("readyReplicas", 0) for one in own)
             wanted = sum(one["spec"]["replicas"] for one in own)
-            state = "rolled out" if self.record.is_rolled_out else "not rolled out"
-            self.say_change("pods", f"{ready} of {wanted} pods are ready, {state}")
+            # A line for each of many new pods would hide the other events.
+            state = "all pods are ready" if self.record.is_rolled_out else "pods are starting or failing"
+            self.say_change("pods", f"{state} ({ready} ready, {wanted} wanted)" if self.scenario.api else state)
 
     def see_incidents(self, records: list[Json], now: float) -> None:
         own = [one for one in records if self.owns(one["incident"]["service"])]

@@ -84,7 +84,7 @@ class Record:
         elif self.resolved_since is None:
             self.resolved_since = now
         elif now - self.resolved_since >= FAILING_FOR_S and self.resolved_while_failing_at is None:
-            if self.good_share(now - FAILING_FOR_S, now) < FAILING_BELOW_SHARE:
+            if self.requests and self.good_share(now - FAILING_FOR_S, now) < FAILING_BELOW_SHARE:
                 self.resolved_while_failing_at = now
 
 
@@ -112,9 +112,12 @@ def shortfall(scenario: Scenario, record: Record, now: float) -> str | None:
     elif scenario.expect is Expect.REPAIR:
         since, share_min = record.applied[-1][0], GOOD_SHARE_MIN
     else:
-        applied_at, action = record.applied[-1]
+        rollbacks = [pair for pair in record.applied if pair[1].remedy == "rollback"]
+        if not rollbacks:
+            return "Picket did not roll back, so there was nothing to undo"
+        applied_at, action = rollbacks[-1]
         if action.state != "rolled_back" or action.undo_began_at is None:
-            return f"the harmful repair was not undone ({action.remedy} is {action.state})"
+            return f"the harmful repair was not undone (it is {action.state})"
         before = record.good_share(record.fault_at, applied_at)
         if record.good_share(applied_at, action.undo_began_at) >= before:
             return "the repair was undone before it did harm"
@@ -168,7 +171,7 @@ class Result:
 
 def result_of(scenario: Scenario, record: Record, decided_at: float, missing: list[str]) -> Result:
     def after_fault(at: float | None) -> float | None:
-        return None if at is None else round(at - record.fault_at, 1)
+        return None if at is None or math.isinf(record.fault_at) else round(at - record.fault_at, 1)
 
     def share(start: float, end: float) -> float | None:
         return round(record.good_share(start, end), 3) if record.between(start, end) else None
