@@ -51,8 +51,8 @@ impl PlantedFault {
     /// detect it, which keeps the test fast.
     const fn first_seed(self) -> u64 {
         match self {
-            Self::Node(node::Fault::TornTailAccepted) => 42,
-            Self::Node(node::Fault::HintAfterFailure) => 109,
+            Self::Node(node::Fault::TornTailAccepted) => 89,
+            Self::Node(node::Fault::HintAfterFailure) => 137,
             _ => 1,
         }
     }
