@@ -187,6 +187,7 @@ const fn state_label(record: &IncidentRecord) -> &'static str {
     match (record.incident.status, record.needs_person_since) {
         (IncidentStatus::Open, Some(_)) => "needs a person",
         (IncidentStatus::Open, None) => "open",
+        _ if record.incident.merged_into.is_some() => "merged",
         (IncidentStatus::Resolved, _) => "resolved",
     }
 }

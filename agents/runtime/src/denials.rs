@@ -94,6 +94,7 @@ mod tests {
             updated_at: Timestamp(onset),
             status: IncidentStatus::Open,
             anomalies: Vec::new(),
+            merged_into: None,
             subgraph: Vec::new(),
         }
     }

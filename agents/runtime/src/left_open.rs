@@ -182,6 +182,7 @@ mod tests {
             updated_at: Timestamp(0),
             status: IncidentStatus::Open,
             anomalies: Vec::new(),
+            merged_into: None,
             subgraph: Vec::new(),
         }
     }

@@ -104,6 +104,9 @@ fn incident_state(
             over: false,
             ..entry.state.clone()
         },
+        _ if record.incident.merged_into.is_some() => {
+            of("merged", "merged into its cause", Tone::Quiet)
+        }
         _ if !open => of("resolved", "resolved", Tone::Good),
         _ if record.is_from_api() => of("reported", "reported by the cluster", Tone::Quiet),
         _ if abstained => of("abstained", "abstained", Tone::Quiet),

@@ -47,6 +47,7 @@ pub(crate) fn build_and_rank_incident(
         agent: AgentKind::Sre,
         fingerprint: String::new(),
         service: services.first()?.clone(),
+        merged_into: None,
         subgraph: context.graph.calls_around(&services),
         services,
         severity: Severity::Three,

@@ -129,6 +129,7 @@ fn incident(id: &str, service: &ServiceId, at: Timestamp) -> Incident {
         updated_at: at,
         status: IncidentStatus::Open,
         anomalies: Vec::new(),
+        merged_into: None,
         subgraph: Vec::new(),
     }
 }

@@ -73,6 +73,7 @@ fn incident(id: &str, name: &str, opened_s: i64, symptom: Symptom) -> Incident {
         updated_at: at,
         status: IncidentStatus::Open,
         anomalies: vec![anomaly],
+        merged_into: None,
         subgraph: vec![],
     }
 }

@@ -36,6 +36,10 @@ pub struct Incident {
     /// Time of the last change.
     pub updated_at: Timestamp,
     pub status: IncidentStatus,
+    /// The incident of the cause, in which this one goes on. Its status is `Resolved`, but the
+    /// service has not recovered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merged_into: Option<IncidentId>,
     /// The anomalies, ordered by their start; at most [`Incident::ANOMALIES_MAX`].
     pub anomalies: Vec<Anomaly>,
     /// Calls (caller, callee) among its services and their neighbours.

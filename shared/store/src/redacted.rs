@@ -13,6 +13,7 @@ const UNREDACTED_KEYS: &[&str] = &[
     "incident",
     "entry",
     "undoes",
+    "merged_into",
     "agent",
     "fingerprint",
     "service",

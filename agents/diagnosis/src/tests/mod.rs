@@ -177,6 +177,7 @@ impl IncidentScene {
             agent: self.agent,
             fingerprint: "f".into(),
             service: services[0].clone(),
+            merged_into: None,
             subgraph: self.context.graph.calls_around(&services),
             services,
             severity: Severity::Three,

@@ -21,6 +21,7 @@ fn sample_case() -> IncidentCase {
         updated_at: Timestamp(0),
         status: IncidentStatus::Open,
         anomalies: Vec::new(),
+        merged_into: None,
         subgraph: Vec::new(),
     };
     IncidentCase::new(incident, Timestamp(5_000), Timestamp(0))

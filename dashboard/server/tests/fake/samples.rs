@@ -105,6 +105,7 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
                 5.2,
             ),
         ],
+        merged_into: None,
         subgraph: vec![(service_id("checkout"), service_id(name))],
     };
     IncidentRecord {

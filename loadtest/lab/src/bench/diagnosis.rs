@@ -236,6 +236,7 @@ fn generate_incident(
         agent: AgentKind::Sre,
         fingerprint: String::new(),
         service: root,
+        merged_into: None,
         subgraph: graph.calls_around(&touched),
         services: touched,
         severity: Severity::Three,

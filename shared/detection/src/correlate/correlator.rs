@@ -396,6 +396,7 @@ impl Correlator {
                     into.incident.severity.more_severe(merged.incident.severity);
                 into.members.append(&mut merged.members);
                 merged.incident.status = IncidentStatus::Resolved;
+                merged.incident.merged_into = Some(into.incident.id.clone());
                 merged.incident.updated_at = now;
                 events.push(IncidentEvent::Resolved(merged.incident));
             } else {

@@ -227,13 +227,12 @@ fn incidents_of_one_cause_are_merged() {
     );
     assert_eq!(bench.open_incidents().len(), 1);
     assert_eq!(bench.open_incidents()[0].service, service_id("db"));
-    assert_eq!(
-        events
-            .iter()
-            .filter(|e| matches!(e, IncidentEvent::Resolved(_)))
-            .count(),
-        1
-    );
+    let merged: Vec<_> = events
+        .iter()
+        .filter(|e| matches!(e, IncidentEvent::Resolved(_)))
+        .map(|e| e.incident().merged_into.clone())
+        .collect();
+    assert_eq!(merged, [Some(bench.open_incidents()[0].id.clone())]);
 }
 
 #[test]

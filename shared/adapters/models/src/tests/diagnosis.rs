@@ -40,6 +40,7 @@ fn bad_deployment_incident() -> (Incident, DiagnosisContext) {
         agent: AgentKind::Sre,
         fingerprint: "f".into(),
         service: service_id("pricing"),
+        merged_into: None,
         subgraph: graph.calls_around(&services),
         services,
         severity: Severity::Three,

@@ -301,6 +301,7 @@ fn incident_for_problem(
             updated_at: known.map_or(now, |known| known.incident.updated_at),
             status: IncidentStatus::Open,
             anomalies: symptoms.into_iter().map(anomaly).collect(),
+            merged_into: None,
             subgraph: Vec::new(),
             service: workload.clone(),
         },

@@ -57,6 +57,7 @@ impl TrackedIncident {
             updated_at: now,
             status: IncidentStatus::Open,
             anomalies: Vec::new(),
+            merged_into: None,
             subgraph: Vec::new(),
         };
         Self {
