@@ -72,6 +72,8 @@ evictionHard: { memory.available: 100Mi, nodefs.available: 0%, imagefs.available
 YAML
 printf 'cluster.local:53 {\n bind %s\n kubernetes cluster.local {\n  kubeconfig %s %s\n  pods insecure\n }\n}\n.:53 {\n bind %s\n template ANY ANY {\n  rcode NXDOMAIN\n }\n}\n' "$ip" "$dir/admin.kubeconfig" "$name" "$ip" > Corefile
 
+# The node's programs share one CPU weight. With one per thread, starting a few pods would stall all others.
+for c in cpu memory; do mkdir "/sys/fs/cgroup/$c/system"; echo $$ > "/sys/fs/cgroup/$c/system/cgroup.procs"; done
 declare -A started
 start() { local log=$1; shift; "$@" > "logs/$log.log" 2>&1 & started[$log]=$!; }
 # Waits until a command succeeds. Fails at once if a program of the node has ended.
@@ -101,6 +103,7 @@ start scheduler kube-scheduler --kubeconfig "$KUBECONFIG" --secure-port 0 --lead
 start kubelet kubelet --config kubelet.yaml --kubeconfig "$KUBECONFIG" --root-dir "$dir/kubelet" --cert-dir "$dir/certs" --node-ip "$ip"
 start proxy kube-proxy --kubeconfig "$KUBECONFIG" --cluster-cidr "10.$n.1.0/24" --oom-score-adj 0 --conntrack-max-per-core 0
 start coredns coredns -conf Corefile
+echo $! > /sys/fs/cgroup/cpu/cgroup.procs  # Every request between pods waits for CoreDNS.
 await "the node" node_takes_pods
 await "the controller manager" api /api/v1/namespaces/default/serviceaccounts/default
 echo ready

@@ -193,6 +193,9 @@ def main() -> bool:
             cleanup.enter_context(node.started())
         images.load_python(node.socket, workloads.IMAGE, HERE / "service.py", sdk)
         node.enter_network()
+        # A load generator that waits for the CPU would count the wait as latency.
+        with contextlib.suppress(PermissionError):
+            os.nice(-10)
         run = Run(node, copy, scenarios, options)
         if was_running:
             cleanup.callback(run.delete_namespaces)

@@ -76,7 +76,7 @@ def bad_release(name: str, before: Api, after: Api) -> Scenario:
 SCENARIOS = (
     Scenario("many-deployments", None, NewDeployments(20), Expect.QUIET, limit_s=300),
     # Four times the load takes all the CPU that two pods may use, and half of what four pods may use.
-    Scenario("load-surge", Api(20, {"CPU_S": 0.007}, "75m"), Traffic(4), remedies=("scale",), requests_per_s=5),
+    Scenario("load-surge", Api(20, {"CPU_S": 0.007}, "70m"), Traffic(4), remedies=("scale",), requests_per_s=5),
     Scenario("memory-leak", Api(30), InProcess("/leak"), remedies=("rollout_restart", "set_memory_limit")),
     Scenario("stuck-process", Api(90), InProcess("/stick"), remedies=("rollout_restart",)),
     Scenario("oom-kills", Api(45), Traffic(query="data_mib=130"), remedies=("set_memory_limit",), is_timed=True),
