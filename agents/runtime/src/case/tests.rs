@@ -388,7 +388,8 @@ fn takes_three_steps_while_they_help() {
         matches!(case.next_step(&surge_diagnosis()), NextStep::Propose(_))
     };
     let mut case = sample_case();
-    let steps = ["a", "a", "b", "c"].map(|id| proposes_after(&mut case, id, HELPED_PARTLY));
+    let steps =
+        ["a", "a", "b", "c"].map(|id| proposes_after(&mut case, id, Outcome::HELPED_PARTLY));
     assert_eq!(steps, [true, true, true, false]);
     assert!(!proposes_after(&mut sample_case(), "a", "no improvement"));
 }
