@@ -239,12 +239,20 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return Ok(());
         };
         case.next_at = now.plus_ms(self.settings.again_ms);
+        let view = round.clusters.get(&case.incident.service.cluster);
         // Each new diagnosis may find another cause and therefore another remedy.
         let step = match denied.map_or_else(|| case.next_step(&diagnosis), NextStep::Abstain) {
             NextStep::Propose(action)
                 if case.has_taken(action.kind()) && !round.shows_fault_for(&action) =>
             {
                 NextStep::Abstain("the fault has not shown since the last action".to_owned())
+            }
+            NextStep::Propose(action)
+                if view.is_some_and(|view| {
+                    case.has_enough_replicas(&action, &view.measured(&action.service, now))
+                }) =>
+            {
+                NextStep::Abstain("each pod is back at its usual load".to_owned())
             }
             step => step,
         };

@@ -14,6 +14,7 @@ use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::outcome::Outcome;
+use picket_core::ports::Readings;
 use picket_core::proposal::Proposal;
 use picket_core::severity::{Severity, has_impact};
 use picket_core::time::Timestamp;
@@ -36,6 +37,8 @@ const IN_FLIGHT_CASE_RETENTION_MS: i64 = 60 * 60_000;
 
 /// The coordinator lets this many growing actions of one kind pass the cooldown, the first included.
 const STEPS_MAX: usize = 3;
+/// Up to this multiple of its usual request rate, a pod is not overloaded.
+const USUAL_POD_LOAD_FACTOR_MAX: f64 = 1.2;
 
 /// Why the agent expects to make progress without a person.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -97,6 +100,8 @@ pub struct IncidentCase {
     update: Option<String>,
     /// The actions that were carried out.
     taken: BTreeMap<EntryId, RemediationKind>,
+    /// The replicas before the first scale-up.
+    usual_replicas: Option<u32>,
     wait: Option<Wait>,
     /// The last time at which the agent waited for evidence.
     waited_at: Timestamp,
@@ -135,6 +140,7 @@ impl IncidentCase {
             found: None,
             update: None,
             taken: BTreeMap::new(),
+            usual_replicas: None,
             wait: None,
             waited_at: now,
             seen_before: None,
@@ -216,6 +222,20 @@ impl IncidentCase {
 
     pub(super) fn has_taken(&self, kind: RemediationKind) -> bool {
         self.taken.values().any(|taken| *taken == kind)
+    }
+
+    /// Returns true if earlier steps have brought the load of each pod back to its usual level.
+    /// More replicas then cannot help with what remains.
+    pub(super) fn has_enough_replicas(&self, action: &Action, readings: &Readings) -> bool {
+        let (Remediation::Scale { from, .. }, Some(usual @ 1..)) =
+            (&action.remediation, self.usual_replicas)
+        else {
+            return false;
+        };
+        let rates = readings.request_rate.zip(readings.request_rate_usual);
+        rates.is_some_and(|(now, then)| {
+            now / f64::from(*from) <= USUAL_POD_LOAD_FACTOR_MAX * then / f64::from(usual)
+        })
     }
 
     pub(super) fn queued_entry(&self) -> Option<&EntryId> {
@@ -452,6 +472,9 @@ impl IncidentCase {
     fn record_action(&mut self, entry: &LedgerEntry) {
         let action = entry.work.action();
         self.taken.insert(entry.id.clone(), action.kind());
+        if let Remediation::Scale { from, .. } = action.remediation {
+            self.usual_replicas.get_or_insert(from);
+        }
         if let Some(diagnosis) = &mut self.diagnosis
             && let Some((cause, action)) = diagnosis.verdict.remedy()
         {

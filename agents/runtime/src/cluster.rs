@@ -144,6 +144,11 @@ impl ClusterView {
         self.facts_cache.readings.get(service)
     }
 
+    /// Returns what telemetry shows of a service.
+    pub(super) fn measured(&self, service: &ServiceId, now: Timestamp) -> Readings {
+        self.detector.readings(service, now)
+    }
+
     /// Returns since when the service's requests have been slow or failing, if they still are.
     pub(super) fn degraded_since(&self, service: &ServiceId) -> Option<Timestamp> {
         self.degraded.get(service).copied()

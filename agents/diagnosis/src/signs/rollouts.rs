@@ -6,6 +6,7 @@ use picket_core::evidence::EvidenceSource;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind};
 use picket_core::ports::DiagnosisContext;
+use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 
 /// Timestamps of symptoms may be this much earlier than that of the change that caused them.
@@ -69,15 +70,13 @@ fn was_rolled_back(change: &ChangeEvent, first: Timestamp, context: &DiagnosisCo
 impl<'a> DiagnosticSignEvaluator<'a> {
     pub(super) fn observe_rollout_before_harm(&self, least_ms: i64) -> Observation {
         let name = &self.service.name;
-        let Some(change) = self.rollout_before_first_harm(least_ms) else {
+        let Some((change, first)) = self.rollout_before_first_harm(least_ms) else {
             let minutes = least_ms / 60_000;
             return self.absent_observation(format!(
                 "no rollout of {name} in the {minutes} minutes before the trouble"
             ));
         };
-        let before = self
-            .first_harmful_symptom_onset()
-            .map_or(0, |first| first.since_ms(change.at).max(0) / 1000);
+        let before = first.since_ms(change.at).max(0) / 1000;
         let describe =
             |what: &str| format!("{name} was changed {before} s before the trouble: {what}");
         let short: String = change.what.chars().take(SUMMARY_CHARS_MAX).collect();
@@ -92,13 +91,16 @@ impl<'a> DiagnosticSignEvaluator<'a> {
         }
     }
 
-    fn rollout_before_first_harm(&self, least_ms: i64) -> Option<&'a ChangeEvent> {
-        latest_change_before(
-            self.service,
-            ChangeKind::Deployment,
-            self.first_harmful_symptom_onset()?,
-            least_ms,
-            self.context,
-        )
+    /// Returns the rollout and the onset of the harm after it. A caller's earlier hiccup, which the
+    /// service did not show, does not clear a rollout that precedes all of the service's own harm.
+    fn rollout_before_first_harm(&self, least_ms: i64) -> Option<(&'a ChangeEvent, Timestamp)> {
+        let own = self.anomalies_of(self.service);
+        let own = own.filter(|a| has_impact(a.symptom)).map(|a| a.onset).min();
+        let mut onsets = self.first_harmful_symptom_onset().into_iter().chain(own);
+        onsets.find_map(|first| {
+            let kind = ChangeKind::Deployment;
+            let change = latest_change_before(self.service, kind, first, least_ms, self.context)?;
+            Some((change, first))
+        })
     }
 }

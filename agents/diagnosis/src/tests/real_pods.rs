@@ -122,6 +122,11 @@ fn release_with_severe_harm_needs_no_minutes() {
         remedy(&release(110)),
         Some((Cause::BadDeployment, rollback))
     );
+    let mut after_hiccup = release(110);
+    for of_caller in &mut after_hiccup.anomalies[1..] {
+        of_caller.onset = timestamp_at_second(-60);
+    }
+    assert_eq!(remedy(&after_hiccup).unwrap().0, Cause::BadDeployment);
     let mut mild = release(110);
     mild.anomalies[0].value = 1.6;
     assert!(is_waiting(&mild));

@@ -393,3 +393,22 @@ fn takes_three_steps_while_they_help() {
     assert_eq!(steps, [true, true, true, false]);
     assert!(!proposes_after(&mut sample_case(), "a", "no improvement"));
 }
+
+#[test]
+fn adds_no_replicas_once_each_pod_has_its_usual_load() {
+    let mut case = sample_case();
+    case.usual_replicas = Some(2);
+    let readings = Readings {
+        request_rate: Some(40.0),
+        request_rate_usual: Some(10.0),
+        ..Readings::default()
+    };
+    let has_enough = |from| {
+        let action = Action {
+            remediation: Remediation::Scale { replicas: 12, from },
+            ..proposal("i").action
+        };
+        case.has_enough_replicas(&action, &readings)
+    };
+    assert_eq!([4, 7].map(has_enough), [false, true]);
+}
