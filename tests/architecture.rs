@@ -208,6 +208,8 @@ const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "serde",
     "serde_json",
     "sha2",
+    // Gives Cedar a stack of a fixed size, so that a decision does not depend on the thread.
+    "stacker",
     "thiserror",
     "tracing",
 ];
