@@ -25,6 +25,9 @@ const RECOVERING_SHARE_OF_PEAK_IF_REPORTS_ARE_RARE: f64 = 0.75;
 const LONG_REPORTING_INTERVAL_MS: i64 = 10_000;
 /// Load counts as falling once it is below this share of the last minute's peak.
 const FALLING_LOAD_SHARE_OF_PEAK: f64 = 0.9;
+/// Replaces `FALLING_LOAD_SHARE_OF_PEAK` for a service with a long reporting interval. Its peak is
+/// the highest of several minutes, which a steady load misses by a tenth now and then.
+const FALLING_LOAD_SHARE_OF_PEAK_IF_REPORTS_ARE_RARE: f64 = 0.75;
 /// Time after a rollout in which a crash loop may still end by itself.
 const CRASH_LOOP_GRACE_AFTER_ROLLOUT_MS: i64 = 30_000;
 /// Picket waits for a service to recover by itself only while its rollout is younger than this, or
@@ -170,10 +173,15 @@ fn reason_to_wait_for_load_to_fall(
             "the load on {name} is back to {ratio:.1} times the usual"
         ));
     }
+    let falling_share = if reports_rarely(&loaded.service, context) {
+        FALLING_LOAD_SHARE_OF_PEAK_IF_REPORTS_ARE_RARE
+    } else {
+        FALLING_LOAD_SHARE_OF_PEAK
+    };
     if let Some(of_peak) = readings
         .receding
         .request_rate
-        .filter(|share| *share < FALLING_LOAD_SHARE_OF_PEAK)
+        .filter(|share| *share < falling_share)
     {
         return Some(format!(
             "the load on {name} is falling: it is at {:.0} % of its recent peak",

@@ -212,15 +212,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .get(&self.profile.kind)
             .map(|phase| phase.state.reliability.clone())
             .unwrap_or_default();
+        let incident = view.current(&case.incident);
         let context: DiagnosisContext = view.diagnosis_context(
-            &case.incident,
+            incident,
             &self.acts,
             reliability,
             self.experience.all(),
             now,
         );
         let started = (self.settings.stopwatch)();
-        let mut diagnosis = self.ports.engine.diagnose(&case.incident, &context).await?;
+        let mut diagnosis = self.ports.engine.diagnose(incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
         Ok(Some(diagnosis))

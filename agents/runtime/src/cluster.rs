@@ -144,6 +144,16 @@ impl ClusterView {
         self.facts_cache.readings.get(service)
     }
 
+    /// Returns an open incident as it is now. Its events report only changes at once, so the last
+    /// one may show a lasting symptom as many seconds old.
+    pub(super) fn current<'a>(&'a self, reported: &'a Incident) -> &'a Incident {
+        let correlators = self.correlators.iter();
+        correlators
+            .flat_map(|(_, correlator)| correlator.open_incidents())
+            .find(|open| open.id == reported.id)
+            .unwrap_or(reported)
+    }
+
     /// Returns what telemetry shows of a service.
     pub(super) fn measured(&self, service: &ServiceId, now: Timestamp) -> Readings {
         self.detector.readings(service, now)
