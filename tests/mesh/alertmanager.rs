@@ -154,15 +154,20 @@ async fn alert_incident_survives_restarts() {
         )
         .unwrap();
     }
-    // A new agent assigns new incident ids.
-    let again = async || {
-        cart_incident_ids(&run, "open")
-            .into_iter()
-            .find(|id| !first.contains(id))
+    let updated_at = || {
+        let mut records = run.incidents().into_iter();
+        let record = records.find(|found| found["incident"]["id"] == first[0])?;
+        record["incident"]["updated_at"].as_i64()
     };
-    let second = run
-        .wait_until("the new agent knows of the alert", WAIT_TIMEOUT, again)
+    let before = run
+        .wait_until("the incident is listed", WAIT_TIMEOUT, async || {
+            updated_at()
+        })
         .await;
+    let again = async || updated_at().filter(|at| *at > before);
+    run.wait_until("the new agent continues the incident", WAIT_TIMEOUT, again)
+        .await;
+    assert_eq!(cart_incident_ids(&run, "open"), first);
 
     alertmanager
         .send_alert(&starts, &timestamp_from_now("now"))
@@ -170,7 +175,7 @@ async fn alert_incident_survives_restarts() {
         .unwrap();
     let is_over = async || {
         cart_incident_ids(&run, "resolved")
-            .contains(&second)
+            .contains(&first[0])
             .then_some(())
     };
     run.wait_until(
@@ -179,12 +184,8 @@ async fn alert_incident_survives_restarts() {
         is_over,
     )
     .await;
-    assert_eq!(
-        cart_incident_ids(&run, "open")
-            .iter()
-            .filter(|id| !first.contains(id))
-            .count(),
-        0,
+    assert!(
+        cart_incident_ids(&run, "open").is_empty(),
         "the alert should not have opened another incident"
     );
 }

@@ -212,7 +212,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .get(&self.profile.kind)
             .map(|phase| phase.state.reliability.clone())
             .unwrap_or_default();
-        let incident = view.current(&case.incident);
+        let incident = &view.current(&case.incident);
         let context: DiagnosisContext = view.diagnosis_context(
             incident,
             &self.acts,

@@ -146,12 +146,16 @@ impl ClusterView {
 
     /// Returns an open incident as it is now. Its events report only changes at once, so the last
     /// one may show a lasting symptom as many seconds old.
-    pub(super) fn current<'a>(&'a self, reported: &'a Incident) -> &'a Incident {
+    pub(super) fn current(&self, reported: &Incident) -> Incident {
         let correlators = self.correlators.iter();
-        correlators
+        // After a restart, the correlator knows the incident by another id.
+        let open = correlators
             .flat_map(|(_, correlator)| correlator.open_incidents())
-            .find(|open| open.id == reported.id)
-            .unwrap_or(reported)
+            .find(|open| open.agent == reported.agent && open.fingerprint == reported.fingerprint);
+        Incident {
+            anomalies: open.unwrap_or(reported).anomalies.clone(),
+            ..reported.clone()
+        }
     }
 
     /// Returns what telemetry shows of a service.
