@@ -228,9 +228,9 @@ impl Correlator {
                     && (!blame.has_own_fault(root)
                         || self.outlasts_its_cause(anomaly, &roots, seen))
             });
-            if root
-                .is_some_and(|root| self.join_recovering_incident(anomaly, root, graph, seen, now))
-            {
+            if root.is_some_and(|root| {
+                self.join_recovering_incident(anomaly, root, &anomalies, graph, seen, now)
+            }) {
                 continue;
             }
             let place = match anomaly_role(anomaly) {
@@ -300,11 +300,12 @@ impl Correlator {
 
     /// Adds an anomaly to the incident of a cause that has just recovered, and returns true if it
     /// did. Callers recover later than the cause, so their anomalies may open a separate incident
-    /// only after the quiet period.
+    /// only after the quiet period, and once their calls to the cause are normal.
     fn join_recovering_incident(
         &mut self,
         anomaly: &Anomaly,
         root: &ServiceId,
+        current: &[Anomaly],
         graph: &ServiceGraph,
         seen: Timestamp,
         now: Timestamp,
@@ -323,7 +324,8 @@ impl Correlator {
                 // A recovering service can still affect only itself and its direct and indirect
                 // callers.
                 && (root == &o.incident.service || graph.dependants(&o.incident.service).contains_key(root))
-                && seen.since_ms(o.root_seen) < settings.quiet_ms
+                && (seen.since_ms(o.root_seen) < settings.quiet_ms
+                    || current.iter().any(|a| &a.service == root && a.peer.as_ref() == Some(&o.incident.service)))
                 && anomaly.onset <= o.root_seen.plus_ms(settings.settle_ms)
         });
         let Some(open) = cause else { return false };

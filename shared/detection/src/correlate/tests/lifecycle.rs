@@ -120,3 +120,22 @@ fn timeouts_adapt_to_reporting_interval() {
         "with a reporting interval of 5 s, the incident must already be resolved"
     );
 }
+
+#[test]
+fn caller_that_still_waits_for_the_cause_opens_no_second_incident() {
+    let mut bench = CorrelatorFixture::new();
+    let both = ["cart", "db"].map(service_id);
+    bench.correlator.set_monitored_services(both.into());
+    let all = [
+        anomaly("db", Symptom::LatencyHigh, 0),
+        anomaly("cart", Symptom::LatencyHigh, 0),
+        slow_calls_anomaly("cart", "db", 0),
+    ];
+    bench.ingest_as_seen_at(0, &all);
+    for second in (5..=120).step_by(5) {
+        bench.ingest_as_seen_at(second, &all[1..]);
+        let open = bench.open_incidents();
+        let services: Vec<_> = open.iter().map(|open| &open.service).collect();
+        assert_eq!(services, [&service_id("db")], "at {second} s");
+    }
+}
