@@ -300,7 +300,7 @@ impl Correlator {
 
     /// Adds an anomaly to the incident of a cause that has just recovered, and returns true if it
     /// did. Callers recover later than the cause, so their anomalies may open a separate incident
-    /// only after the quiet period, and once their calls to the cause are normal.
+    /// only after the quiet period, and not while they wait for a cause that still deviates.
     fn join_recovering_incident(
         &mut self,
         anomaly: &Anomaly,
@@ -318,14 +318,17 @@ impl Correlator {
             return false;
         }
         let settings = &self.settings;
+        let waits_for = |cause: &ServiceId| {
+            let is_call = |a: &Anomaly| &a.service == root && a.peer.as_ref() == Some(cause);
+            current.iter().any(is_call) && current.iter().any(|a| &a.service == cause)
+        };
         let cause = self.open.iter_mut().find(|o| {
             o.subject.is_none()
                 && o.incident.services.contains(root)
                 // A recovering service can still affect only itself and its direct and indirect
                 // callers.
                 && (root == &o.incident.service || graph.dependants(&o.incident.service).contains_key(root))
-                && (seen.since_ms(o.root_seen) < settings.quiet_ms
-                    || current.iter().any(|a| &a.service == root && a.peer.as_ref() == Some(&o.incident.service)))
+                && (seen.since_ms(o.root_seen) < settings.quiet_ms || waits_for(&o.incident.service))
                 && anomaly.onset <= o.root_seen.plus_ms(settings.settle_ms)
         });
         let Some(open) = cause else { return false };

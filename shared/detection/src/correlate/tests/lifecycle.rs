@@ -130,6 +130,7 @@ fn caller_that_still_waits_for_the_cause_opens_no_second_incident() {
         anomaly("db", Symptom::LatencyHigh, 0),
         anomaly("cart", Symptom::LatencyHigh, 0),
         slow_calls_anomaly("cart", "db", 0),
+        anomaly("db", Symptom::TrafficHigh, 0),
     ];
     bench.ingest_as_seen_at(0, &all);
     for second in (5..=120).step_by(5) {
