@@ -20,17 +20,28 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-diagnosis", &["picket-core", "picket-detection"]),
     (
         "picket-cluster-control",
-        &["picket-core", "picket-detection"],
+        &["picket-core", "picket-inventory", "picket-detection"],
     ),
-    ("picket-agent-runtime", &["picket-core", "picket-detection"]),
-    ("picket-agent-sre", &["picket-core", "picket-agent-runtime"]),
+    (
+        "picket-agent-runtime",
+        &["picket-core", "picket-inventory", "picket-detection"],
+    ),
+    (
+        "picket-agent-sre",
+        &["picket-core", "picket-inventory", "picket-agent-runtime"],
+    ),
     (
         "picket-agent-finops",
-        &["picket-core", "picket-detection", "picket-agent-runtime"],
+        &[
+            "picket-core",
+            "picket-inventory",
+            "picket-detection",
+            "picket-agent-runtime",
+        ],
     ),
     (
         "picket-agent-secops",
-        &["picket-core", "picket-agent-runtime"],
+        &["picket-core", "picket-inventory", "picket-agent-runtime"],
     ),
     // Used by every crate that reads a token, a certificate or another file that people write.
     ("picket-files", &[]),

@@ -5,6 +5,7 @@
 
 mod agent;
 mod case;
+mod check;
 mod cluster;
 mod crashes;
 mod denials;
@@ -18,6 +19,7 @@ mod rollouts;
 mod settings;
 
 pub use case::IncidentCase;
+pub use check::{Check, CheckInputs, Found};
 pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
 pub use settings::{AgentPorts, AgentProfile, AgentSettings, FindAnomalies};

@@ -1,5 +1,6 @@
 //! The profile, the settings and the ports of an agent.
 
+use crate::Check;
 use picket_core::action::Action;
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
@@ -12,6 +13,7 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct AgentProfile {
     pub kind: AgentKind,
+    pub checks: &'static [Check],
     pub findings: Option<FindAnomalies>,
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,

@@ -8,6 +8,7 @@ use picket_core::ids::AgentKind;
 pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::SecOps,
+        checks: &[],
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,

@@ -17,6 +17,7 @@ pub mod diagnosis;
 pub mod episodes;
 pub mod evidence;
 pub mod facts;
+pub mod finding;
 pub mod foreign;
 pub mod freeze;
 pub mod graph;

@@ -5,11 +5,12 @@
 //! read counts as unknown, never as absent.
 
 mod change;
-mod fields;
+pub mod fields;
 mod inventory;
 mod kind;
 mod listing;
 mod names;
+mod objects;
 mod problem;
 mod record;
 mod schedule;
@@ -24,6 +25,7 @@ mod tests;
 pub use inventory::{Inventory, NamespacedName, key_of};
 pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};
+pub use objects::{ClusterObjects, Object};
 pub use problem::{
     ContainerLog, Impact, Problem, ProblemReason, format_duration, sanitised_first_line,
 };

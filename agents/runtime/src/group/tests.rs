@@ -69,6 +69,7 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
     let members = AgentKind::ALL.map(|kind| {
         let profile = AgentProfile {
             kind,
+            checks: &[],
             findings: None,
             monthly_saving_usd: |_, _| None,
             patient: false,

@@ -1,0 +1,123 @@
+//! Checks: pure functions from what is known about a cluster to findings.
+
+use picket_core::finding::{Finding, FindingSeverity};
+use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::time::Timestamp;
+use picket_inventory::{ClusterObjects, Kind, ProblemSubject};
+
+/// One question that an agent asks about a cluster or about manifests.
+#[derive(Copy, Clone, Debug)]
+pub struct Check {
+    /// Lower-case words joined by hyphens. It is part of the ids of findings, so it never changes.
+    pub name: &'static str,
+    /// The controls of published standards that the check tests.
+    pub controls: &'static [&'static str],
+    /// The kinds that the check reads. If one cannot be read, the check's result is unknown.
+    pub kinds: &'static [Kind],
+    pub run: fn(&CheckInputs<'_>) -> Vec<Found>,
+}
+
+/// What a check may read.
+#[derive(Copy, Clone, Debug)]
+#[non_exhaustive]
+pub struct CheckInputs<'a> {
+    /// `None` in a scan.
+    pub cluster: Option<&'a ClusterName>,
+    pub objects: &'a ClusterObjects,
+    pub now: Timestamp,
+}
+
+impl<'a> CheckInputs<'a> {
+    #[must_use]
+    pub fn new(
+        cluster: Option<&'a ClusterName>,
+        objects: &'a ClusterObjects,
+        now: Timestamp,
+    ) -> Self {
+        Self {
+            cluster,
+            objects,
+            now,
+        }
+    }
+}
+
+/// What a check says about one object. [`Check::evaluate`] turns it into a finding.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Found {
+    pub subject: ProblemSubject,
+    pub container: Option<String>,
+    pub severity: FindingSeverity,
+    pub summary: String,
+    pub fix: Option<String>,
+    pub evidence: Vec<String>,
+    pub monthly_saving_usd: Option<f64>,
+}
+
+impl Found {
+    #[must_use]
+    pub fn new(subject: ProblemSubject, severity: FindingSeverity, summary: String) -> Self {
+        Self {
+            subject,
+            container: None,
+            severity,
+            summary,
+            fix: None,
+            evidence: Vec::new(),
+            monthly_saving_usd: None,
+        }
+    }
+
+    #[must_use]
+    pub fn in_container(mut self, name: &str) -> Self {
+        self.container = Some(name.to_owned());
+        self
+    }
+
+    #[must_use]
+    pub fn with_fix(mut self, fix: impl Into<String>) -> Self {
+        self.fix = Some(fix.into());
+        self
+    }
+}
+
+impl Check {
+    /// Runs the check.
+    ///
+    /// # Errors
+    /// Returns why the result is unknown, if a kind that the check needs was not read.
+    pub fn evaluate(
+        &self,
+        agent: AgentKind,
+        inputs: &CheckInputs<'_>,
+    ) -> Result<Vec<Finding>, String> {
+        let mut kinds = self.kinds.iter();
+        if let Some(why) = kinds.find_map(|kind| inputs.objects.why_unknown(*kind)) {
+            return Err(why);
+        }
+        let finding = |found: Found| {
+            let (subject, container) = (found.subject.to_string(), found.container);
+            Finding {
+                id: Finding::id_of(
+                    inputs.cluster,
+                    agent,
+                    self.name,
+                    &subject,
+                    container.as_deref(),
+                ),
+                agent,
+                check: self.name.to_owned(),
+                controls: self.controls.iter().map(ToString::to_string).collect(),
+                subject,
+                container,
+                severity: found.severity,
+                summary: found.summary,
+                fix: found.fix,
+                evidence: found.evidence,
+                monthly_saving_usd: found.monthly_saving_usd,
+            }
+        };
+        Ok((self.run)(inputs).into_iter().map(finding).collect())
+    }
+}

@@ -1,0 +1,84 @@
+//! The objects of a cluster as checks see them.
+
+use crate::{Kind, NamespacedName, ProblemSubject};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// An object with only the fields that checks may read, at their paths in the Kubernetes API.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Object {
+    pub kind: Kind,
+    /// Empty for cluster-scoped objects.
+    pub namespace: String,
+    pub name: String,
+    pub fields: Value,
+}
+
+impl Object {
+    #[must_use]
+    pub fn subject(&self) -> ProblemSubject {
+        ProblemSubject {
+            namespace: self.namespace.clone(),
+            kind: self.kind.as_str().to_owned(),
+            name: self.name.clone(),
+        }
+    }
+}
+
+/// The objects of one cluster or of a set of manifests. A kind is unknown until it is marked as
+/// read, which is different from having no objects.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClusterObjects {
+    objects: BTreeMap<Kind, BTreeMap<NamespacedName, Object>>,
+    /// Whether all objects of a kind are present, or the reason why not.
+    coverage: BTreeMap<Kind, Result<(), String>>,
+}
+
+impl ClusterObjects {
+    pub fn put(&mut self, object: Object) {
+        let key = (object.namespace.clone(), object.name.clone());
+        let of_kind = self.objects.entry(object.kind).or_default();
+        of_kind.insert(key, object);
+    }
+
+    pub fn remove(&mut self, kind: Kind, key: &NamespacedName) {
+        if let Some(of_kind) = self.objects.get_mut(&kind) {
+            of_kind.remove(key);
+        }
+    }
+
+    /// Records that all objects of a kind are present, or why they are not.
+    pub fn set_coverage(&mut self, kind: Kind, coverage: Result<(), String>) {
+        self.coverage.insert(kind, coverage);
+    }
+
+    /// Returns why objects of this kind may be missing; `None` if all are present.
+    #[must_use]
+    pub fn why_unknown(&self, kind: Kind) -> Option<String> {
+        match self.coverage.get(&kind) {
+            Some(coverage) => coverage.clone().err(),
+            None => Some(format!("{} have not been read", kind.plural())),
+        }
+    }
+
+    /// Returns the objects of a kind, ordered by namespace and name.
+    pub fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Object> {
+        self.objects
+            .get(&kind)
+            .into_iter()
+            .flat_map(BTreeMap::values)
+    }
+
+    /// Returns the objects of a kind in one namespace.
+    pub fn in_namespace<'a>(
+        &'a self,
+        kind: Kind,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = &'a Object> {
+        let of_kind = self.objects.get(&kind).into_iter();
+        of_kind
+            .flat_map(move |objects| objects.range((namespace.to_owned(), String::new())..))
+            .map(|(_, object)| object)
+            .take_while(move |object| object.namespace == namespace)
+    }
+}
