@@ -224,6 +224,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut diagnosis = self.ports.engine.diagnose(incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
+        view.add_api_evidence(&incident.service, &mut diagnosis);
         Ok(Some(diagnosis))
     }
 

@@ -43,6 +43,8 @@ pub(super) struct ClusterView {
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
+    /// When the cluster's API was last checked for crashes while there was no telemetry at all.
+    last_blind_look: Option<Timestamp>,
     /// How long the telemetry has been current since this process started, without outages.
     live_ms: i64,
     /// The time of the previous step, if the telemetry was current then.
@@ -88,6 +90,7 @@ impl ClusterView {
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
+            last_blind_look: None,
             live_ms: 0,
             last_live_step: None,
             took_over: false,
@@ -112,8 +115,12 @@ impl ClusterView {
         self.took_over = true;
     }
 
-    /// Returns whether the telemetry is current, allowing for the usual report interval.
+    /// Returns whether the telemetry is current, allowing for the usual report interval. In a
+    /// cluster without any, none is missing.
     pub(super) fn is_telemetry_current(&self, now: Timestamp) -> bool {
+        if self.last_blind_look.is_some() && self.intake.is_without_measurements() {
+            return true;
+        }
         self.intake.is_caught_up(
             now,
             LIVE_TELEMETRY_AGE_MAX_MS.max(
@@ -236,15 +243,15 @@ impl ClusterView {
             self.live_ms += now.since_ms(before);
         }
         self.last_live_step = live_step;
+        let Some(newest) = self.intake.newest_event_time() else {
+            return Ok(self.look_without_telemetry(settings, now));
+        };
         // The API shows the present, so it says nothing about old or recorded telemetry.
         if let (Some(facts), Some(_), false) = (&self.facts_cache.facts, live_step, settings.replay)
         {
             let readings = |service: &ServiceId| self.facts_cache.readings.get(service);
             self.detector.observe_workloads(facts, readings, now);
         }
-        let Some(newest) = self.intake.newest_event_time() else {
-            return Ok(Vec::new());
-        };
         // While the agent works through a backlog, use the telemetry's timestamps as the current
         // time.
         let data_now = if self.is_telemetry_current(now) {
@@ -269,22 +276,41 @@ impl ClusterView {
             at: data_now,
             newest,
         });
-        Ok(self.update_baselines_and_correlate(settings, data_now))
+        declare_limits(&mut self.detector, &self.facts_cache);
+        let deviations = self.detector.tick(data_now);
+        Ok(self.correlate(deviations, settings, data_now))
     }
 
-    fn update_baselines_and_correlate(
+    /// Finds incidents by the cluster's API alone. The detector's time stands still, because
+    /// telemetry about the past may yet arrive.
+    fn look_without_telemetry(
         &mut self,
         settings: &AgentSettings,
         now: Timestamp,
     ) -> Vec<IncidentEvent> {
-        declare_limits(&mut self.detector, &self.facts_cache);
-        let mut deviations = self.detector.tick(now);
+        let last = self.last_blind_look;
+        if settings.replay || last.is_some_and(|at| now.since_ms(at) < settings.tick_ms) {
+            return Vec::new();
+        }
+        self.last_blind_look = Some(now);
+        self.correlate(Vec::new(), settings, now)
+    }
+
+    fn correlate(
+        &mut self,
+        mut deviations: Vec<Anomaly>,
+        settings: &AgentSettings,
+        now: Timestamp,
+    ) -> Vec<IncidentEvent> {
         let seen = self.detector.metrics_complete_until(now);
         self.degraded = degraded_services(&deviations, seen);
         // Telemetry that shows the same symptom also names the pod and the container.
         let known = self.facts_cache.readings.iter();
         let mut crashes: Vec<_> = known
-            .flat_map(|(service, known)| crash_anomalies(service, known, now))
+            .flat_map(|(service, known)| {
+                let is_measured = || self.measured(service, now).is_measured();
+                crash_anomalies(service, known, is_measured, now)
+            })
             .collect();
         crashes.retain(|crash| {
             let is_same = |a: &Anomaly| a.symptom == crash.symptom && a.service == crash.service;
@@ -303,7 +329,7 @@ impl ClusterView {
         let mut events = Vec::new();
         for (profile, correlator) in &mut self.correlators {
             let mut anomalies = deviations.clone();
-            if let Some(findings) = profile.findings {
+            if let Some(findings) = profile.findings.filter(|_| self.last_tick.is_some()) {
                 let services: Vec<_> = self.detector.services().cloned().collect();
                 for service in services {
                     let readings = merge_telemetry_and_api_readings(

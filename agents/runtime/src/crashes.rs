@@ -11,6 +11,9 @@ use picket_core::time::Timestamp;
 const CRASH_HOLD_MS: i64 = 60_000;
 /// How long it counts while a pod is not ready: the kubelet's longest back-off, and a slow start.
 const BACK_OFF_HOLD_MS: i64 = 7 * 60_000;
+/// The longest time that a crash counts if no telemetry can show a recovery. A crash after more
+/// than half of this is a single event, whatever the count of restarts.
+const UNMEASURED_HOLD_MS_MAX: i64 = 2 * 60 * 60_000;
 /// The kubelet begins to delay restarts with this one.
 const CRASH_LOOP_RESTARTS_MIN: u32 = 2;
 /// The score of every anomaly that needs no statistics.
@@ -18,9 +21,12 @@ const DIRECT_SCORE: f64 = 10.0;
 
 /// Returns the crashes of a workload's current pods. Those of old pods would be blamed on the
 /// release that replaces them. Crashes from before Picket's first scan are left to the observer.
+/// So is the first crash of a workload without telemetry: only the second shows that crashes
+/// repeat, and how often.
 pub(crate) fn crash_anomalies(
     service: &ServiceId,
     known: &Readings,
+    is_measured: impl FnOnce() -> bool,
     now: Timestamp,
 ) -> Vec<Anomaly> {
     let Some(pods) = known.pods.filter(|_| !known.was_crashing_before) else {
@@ -28,12 +34,18 @@ pub(crate) fn crash_anomalies(
     };
     let pods = pods.current;
     let is_down = pods.ready < pods.total;
+    let is_looping = pods.restarts >= CRASH_LOOP_RESTARTS_MIN;
+    let is_blind = pods.crashed_at.is_some() && !is_measured();
+    let quiet_ms = pods.quiet_needed_ms().filter(|_| is_blind);
+    if is_blind && (!is_looping || quiet_ms > Some(UNMEASURED_HOLD_MS_MAX)) {
+        return Vec::new();
+    }
     let hold_ms = if is_down {
         BACK_OFF_HOLD_MS
     } else {
         CRASH_HOLD_MS
     };
-    let is_looping = pods.restarts >= CRASH_LOOP_RESTARTS_MIN;
+    let hold_ms = hold_ms.max(quiet_ms.unwrap_or(0));
     let anomaly = |(symptom, at): (Symptom, Option<Timestamp>)| {
         let at = at.filter(|at| now.since_ms(*at) <= hold_ms)?.min(now);
         Some(Anomaly {
@@ -47,7 +59,7 @@ pub(crate) fn crash_anomalies(
             value: f64::from(pods.restarts.max(1)),
             expected: 0.0,
             onset: at,
-            last_seen: if is_down { now } else { at },
+            last_seen: if is_down || is_blind { now } else { at },
             peer: None,
             object: None,
             alert: None,
@@ -77,8 +89,9 @@ mod tests {
             restarts,
             crashed_at: Some(Timestamp(0)),
             oom_killed_at: Some(Timestamp(0)),
+            ran_ms: Some(100_000),
         };
-        let symptoms = |current, was_crashing_before, now_s: i64| {
+        let found = |current, was_crashing_before, is_measured, now_s: i64| {
             let pods = WorkloadPods {
                 current,
                 old: killed(0, 9),
@@ -90,9 +103,18 @@ mod tests {
                 ..Readings::default()
             };
             let service = ServiceId::new("east", "shop", "cart");
-            let found = crash_anomalies(&service, &known, Timestamp(now_s * 1000));
+            let found = crash_anomalies(&service, &known, || is_measured, Timestamp(now_s * 1000));
             found.iter().map(|a| a.symptom).collect::<Vec<_>>()
         };
+        let blind = |current, now_s| found(current, false, false, now_s).len();
+        assert_eq!(blind(killed(2, 1), 5), 0);
+        assert_eq!((blind(killed(2, 2), 200), blind(killed(2, 2), 201)), (3, 0));
+        let rare = PodGroup {
+            ran_ms: Some(86_400_000),
+            ..killed(2, 2)
+        };
+        assert_eq!(blind(rare, 5), 0);
+        let symptoms = |current, was_crashing, now_s| found(current, was_crashing, true, now_s);
         assert_eq!(symptoms(killed(2, 1), false, 5), [OomKilled, Restarts]);
         assert_eq!(symptoms(killed(2, 1), false, 90), []);
         assert_eq!(

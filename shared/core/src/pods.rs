@@ -27,6 +27,8 @@ pub struct PodGroup {
     /// When a container last failed, including OOM kills.
     pub crashed_at: Option<Timestamp>,
     pub oom_killed_at: Option<Timestamp>,
+    /// How long the container that failed last had been running.
+    pub ran_ms: Option<i64>,
 }
 
 impl WorkloadPods {
@@ -44,6 +46,13 @@ impl WorkloadPods {
 }
 
 impl PodGroup {
+    /// Returns how long pods must run without a crash before they count as repaired, if no
+    /// telemetry shows it: twice as long as they ran before.
+    #[must_use]
+    pub fn quiet_needed_ms(&self) -> Option<i64> {
+        self.ran_ms.map(|ms| ms.saturating_mul(2))
+    }
+
     /// Returns the group of the pods of both groups.
     #[must_use]
     pub fn merge(self, other: Self) -> Self {
@@ -53,6 +62,9 @@ impl PodGroup {
             restarts: self.restarts.max(other.restarts),
             crashed_at: self.crashed_at.max(other.crashed_at),
             oom_killed_at: self.oom_killed_at.max(other.oom_killed_at),
+            ran_ms: (self.crashed_at, self.ran_ms)
+                .max((other.crashed_at, other.ran_ms))
+                .1,
         }
     }
 }

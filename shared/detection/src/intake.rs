@@ -156,9 +156,14 @@ impl TelemetryConsumer {
     /// cluster it is enough that the last pull returned nothing.
     #[must_use]
     pub fn is_caught_up(&self, now: Timestamp, lag_ms: i64) -> bool {
-        self.newest.is_some_and(|newest| {
-            now.since_ms(newest) <= lag_ms || (self.is_drained && !self.is_measured)
-        })
+        self.newest
+            .is_some_and(|newest| now.since_ms(newest) <= lag_ms || self.is_without_measurements())
+    }
+
+    /// Returns whether everything was read, and none of it was a metric, a span or a flow.
+    #[must_use]
+    pub const fn is_without_measurements(&self) -> bool {
+        self.is_drained && !self.is_measured
     }
 }
 

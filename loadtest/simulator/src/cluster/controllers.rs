@@ -142,6 +142,7 @@ impl SimCluster {
         pod.restarts += 1;
         pod.last_terminated = Some(reason);
         pod.ended_at = Some(now);
+        pod.ended_run_began_at = Some(pod.serving_since);
         pod.cpu_s = 0.0;
         pod.crashes += 1;
         // The first three OOM kills cause an immediate restart. All other crashes cause a back-off.
@@ -425,6 +426,7 @@ impl SimCluster {
             restarts: 0,
             last_terminated: None,
             ended_at: None,
+            ended_run_began_at: None,
             crashes: 0,
             memory_bytes: f64::from(spec.memory_limit_mib) * 1_048_576.0 * spec.memory_share * 0.98,
             cpu: 0.0,

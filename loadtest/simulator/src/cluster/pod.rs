@@ -78,6 +78,8 @@ pub struct Pod {
     pub last_terminated: Option<&'static str>,
     /// Time when the container last terminated.
     pub ended_at: Option<Timestamp>,
+    /// Time when that container had started.
+    pub ended_run_began_at: Option<Timestamp>,
     /// Number of consecutive crashes, which determines the back-off.
     pub crashes: u32,
     /// Working set, in bytes.
@@ -177,7 +179,8 @@ impl Pod {
         let last = match self.last_terminated {
             Some(reason) => {
                 let exit_code = if reason == "OOMKilled" { 137 } else { 1 };
-                json!({"terminated": {"reason": reason, "exitCode": exit_code, "finishedAt": self.ended_at.map(Timestamp::to_rfc3339)}})
+                json!({"terminated": {"reason": reason, "exitCode": exit_code,
+                    "startedAt": self.ended_run_began_at.map(Timestamp::to_rfc3339), "finishedAt": self.ended_at.map(Timestamp::to_rfc3339)}})
             }
             None => json!({}),
         };

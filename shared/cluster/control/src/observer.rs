@@ -110,6 +110,7 @@ pub struct Observer<B, C, R> {
     facts_at: Option<Timestamp>,
     graph_at: Option<Timestamp>,
     tick_at: Option<Timestamp>,
+    blind_sample_at: Option<Timestamp>,
     problems: ProblemIncidents,
     problems_at: Option<Timestamp>,
     names: PublishedNames,
@@ -157,6 +158,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             facts_at: None,
             graph_at: None,
             tick_at: None,
+            blind_sample_at: None,
             problems: ProblemIncidents::default(),
             problems_at: None,
             names: PublishedNames::default(),
@@ -306,6 +308,12 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .and_then(|backlog| backlog.last_tick())
             .or(self.tick_at);
         if taken == 0 {
+            // Without telemetry, nothing else would prompt the samples of an action's pods.
+            if self.intake.is_without_measurements()
+                && mark_if_due(&mut self.blind_sample_at, now, self.settings.tick_ms)
+            {
+                self.record_samples(now);
+            }
             return Ok(());
         }
         let data_now = self

@@ -93,7 +93,11 @@ fn crashes(pod: &Value) -> PodGroup {
         let at = end["finishedAt"].as_str().and_then(Timestamp::parse);
         // A server that ends with status 0 has failed too: the kubelet restarts it.
         let has_failed = state == "lastState" || end["exitCode"] != 0;
+        let started = end["startedAt"].as_str().and_then(Timestamp::parse);
+        // A container that could not start has the start time 0.
+        let run = at.zip(started.filter(|started| has_failed && started.0 > 0));
         PodGroup {
+            ran_ms: run.map(|(at, started)| at.since_ms(started)),
             restarts: count_at(container, "/restartCount").unwrap_or(0),
             crashed_at: at.filter(|_| has_failed),
             oom_killed_at: at.filter(|_| end["reason"] == "OOMKilled"),

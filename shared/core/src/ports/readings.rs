@@ -39,6 +39,9 @@ pub struct Readings {
     /// True while containers keep crashing that did so when the observer first saw the service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_crashing_before: bool,
+    /// What the cluster's API says is wrong with the workload: a summary, then details.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub api_evidence: Vec<String>,
     /// Since when its requests have been slow or failing without a break. `None` if they are not
     /// now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -88,6 +91,14 @@ pub struct Readings {
 }
 
 impl Readings {
+    /// Returns true if telemetry shows the service's requests or its memory.
+    #[must_use]
+    pub const fn is_measured(&self) -> bool {
+        self.request_rate.is_some()
+            || self.requests_reported.is_some()
+            || self.memory_working_set_max_bytes.is_some()
+    }
+
     /// Returns true if the service has no replicas, and Picket did not take them.
     #[must_use]
     pub fn is_stopped_by_others(&self) -> bool {

@@ -92,6 +92,9 @@ impl WatchedAction {
             Rollout::Complete { at, .. } if verdicts.len() < 2 * SAMPLES_MIN => at,
             _ => self.applied_at,
         };
+        if let Some(grade) = self.grade_by_pods_alone(rollout, now, window_ms) {
+            return grade;
+        }
         let bound = if self.is_cost_saving() {
             COST_SAVING_TEST_THRESHOLD
         } else if self.kind == RemediationKind::ExpandVolume {

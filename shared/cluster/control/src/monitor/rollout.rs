@@ -18,6 +18,9 @@ const CRASHES_MIN: u32 = 2;
 const STARTUP_FACTOR: i64 = 3;
 const PATIENCE_MS_MIN: i64 = 180_000;
 
+/// Pods must run at least this long to count as repaired without telemetry.
+const QUIET_MS_MIN: i64 = 60_000;
+
 /// How far the pods of an action have come.
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub(super) enum Rollout {
@@ -123,6 +126,43 @@ impl WatchedAction {
         } else {
             self.harmful(format!("{what}, which is new since the action"))
         })
+    }
+
+    /// Grades the repair of crashes if no telemetry shows the target. The outer option is `None` for
+    /// other actions, and the inner one while it is too early.
+    pub(super) fn grade_by_pods_alone(
+        &self,
+        rollout: Rollout,
+        now: Timestamp,
+        window_ms: i64,
+    ) -> Option<Option<Outcome>> {
+        let is_blind = self.after.last().unwrap_or(&self.before).is_blind;
+        let before = self.pods_before().filter(|_| is_blind && !self.undo)?;
+        let before = before.current.merge(before.old);
+        let (Rollout::Complete { at, .. }, Some(_), true) =
+            (rollout, before.crashed_at, self.were_pods_broken())
+        else {
+            return None;
+        };
+        let (read_at, pods) = self.pod_readings().next_back()?;
+        let is_broken = |(_, pods): &(Timestamp, WorkloadPods)| pods.lacking() > 0;
+        let broken_at = self.pod_readings().rfind(is_broken).map(|(at, _)| at);
+        let since = broken_at.max(pods.current.crashed_at).unwrap_or(at).max(at);
+        let quiet_s = read_at.since_ms(since).max(0) / 1000;
+        let needed_s = before
+            .quiet_needed_ms()
+            .map(|ms| ms.max(QUIET_MS_MIN) / 1000);
+        if needed_s.is_some_and(|needed_s| quiet_s >= needed_s) {
+            let why = format!("the pods are ready and have not restarted for {quiet_s} s");
+            return Some(Some(Outcome::Recovered { why }));
+        }
+        let needed = needed_s.map_or(String::new(), |s| format!(", but {s} s are needed"));
+        let why = format!(
+            "the pods have run for {quiet_s} s{needed}. Without telemetry, Picket cannot tell \
+             whether they will crash again; the change stays"
+        );
+        let is_over = now.since_ms(self.applied_at) >= window_ms;
+        Some(is_over.then_some(Outcome::Inconclusive { why }))
     }
 
     /// Returns the grade of a rollout that has made no progress for too long.

@@ -43,6 +43,8 @@ pub struct HealthSample {
     pub pods: Option<(Timestamp, WorkloadPods)>,
     /// The target's requests per second.
     pub request_rate: Option<f64>,
+    /// Whether no telemetry shows the target's requests or memory.
+    pub is_blind: bool,
 }
 
 /// Latency is normal up to this multiple of its baseline.

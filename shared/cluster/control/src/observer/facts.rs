@@ -59,7 +59,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let echo = echo.plus_ms(-self.reader.staleness_ms());
         let mut readings = BTreeMap::new();
         let mut services = BTreeMap::new();
-        for (id, mut facts, sizes) in read {
+        for (id, mut facts, mut sizes) in read {
+            sizes.api_evidence = self.problems.evidence_of(&id);
             if sizes.pods.is_some_and(is_rollout_complete) {
                 facts.rolled_out = rolling_out.get(&id).cloned();
             }

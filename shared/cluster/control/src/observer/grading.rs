@@ -82,12 +82,14 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .filter(|of| !acted_on.contains(*of))
                 .map(|of| (of.clone(), health(of)))
                 .collect();
+            let measured = self.detector.readings(service, at);
             watch.after.push(HealthSample {
                 target: health(service),
                 callers,
                 peers,
                 pods: self.pods_of(service),
-                request_rate: self.detector.readings(service, at).request_rate,
+                request_rate: measured.request_rate,
+                is_blind: !measured.is_measured(),
             });
         }
         self.watches = watches;
@@ -189,6 +191,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .values()
                 .map(|(service, _)| service.clone())
                 .collect();
+            let measured = self.detector.readings(service, at);
             let before = HealthSample {
                 target: health(service),
                 callers: watched_callers(&self.graph, service)
@@ -200,7 +203,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                     .map(|of| (of.clone(), health(&of)))
                     .collect(),
                 pods: self.pods_at_permit.remove(&entry.id),
-                request_rate: self.detector.readings(service, at).request_rate,
+                request_rate: measured.request_rate,
+                is_blind: !measured.is_measured(),
             };
             let watch = WatchedAction {
                 kind: entry.work.action().kind(),

@@ -8,7 +8,7 @@ use super::paging::OpenOnCallPages;
 use super::to_json_bytes;
 use agents::AgentIncidents;
 use picket_core::action::Digest;
-use picket_core::anomaly::{Anomaly, DetectorKind, Direction};
+use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -22,9 +22,9 @@ use picket_core::severity::assess_severity;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// If agents have telemetry, they get this much time to open the incident themselves.
+/// If agents can see a problem, they get this much time to open the incident themselves.
 const DIAGNOSIS_GRACE_MS: i64 = 60_000;
-/// If agents have telemetry, nobody is paged before this time, because an agent may still take over.
+/// If agents can see a problem, nobody is paged before this time, because an agent may still take over.
 const PAGE_GRACE_MS: i64 = 2 * 60_000;
 /// A person is paged for a problem that lasts this long in the hands of an agent, which may have
 /// stopped. A repair and its grading take less.
@@ -47,6 +47,8 @@ pub(super) struct ProblemIncidents {
     agents: AgentIncidents,
     /// When this observer first saw each current problem.
     seen_at: BTreeMap<ServiceId, Timestamp>,
+    /// The summary and details of each current problem, for the agents' incidents.
+    evidence: BTreeMap<ServiceId, Vec<String>>,
     /// The opening time of the oldest incident from the cluster's API on the bus.
     oldest: Option<Timestamp>,
     first_scan: FirstScan,
@@ -55,6 +57,10 @@ pub(super) struct ProblemIncidents {
 }
 
 impl ProblemIncidents {
+    pub fn evidence_of(&self, workload: &ServiceId) -> Vec<String> {
+        self.evidence.get(workload).cloned().unwrap_or_default()
+    }
+
     /// Opens, changes and resolves incidents to match `problems`, which are sorted by impact.
     pub async fn update<B: Bus>(
         &mut self,
@@ -66,6 +72,15 @@ impl ProblemIncidents {
         now: Timestamp,
     ) -> PortResult<()> {
         self.read_incidents(bus, cluster).await?;
+        let evidence_of = |problem: &ClusterProblem| {
+            let texts = std::iter::once(&problem.summary).chain(&problem.evidence);
+            (problem.workload.clone(), texts.cloned().collect())
+        };
+        // Only an incident needs it, and each change of it is a message on the bus.
+        let in_incidents = problems
+            .iter()
+            .filter(|problem| is_crash(problem) || self.agents.covering(problem).is_some());
+        self.evidence = in_incidents.take(INCIDENTS_MAX).map(evidence_of).collect();
         let broken: BTreeSet<&ServiceId> =
             problems.iter().map(|problem| &problem.workload).collect();
         self.agents
@@ -95,7 +110,9 @@ impl ProblemIncidents {
             let (known, covering) = (self.open.get(workload), self.agents.covering(problem));
             let was_there_before = self.first_scan.predates_first_scan(workload);
             let is_agents_turn = |grace_ms| {
-                is_seen_by_agents && !was_there_before && now.since_ms(problem.since) < grace_ms
+                (is_seen_by_agents || is_crash(problem))
+                    && !was_there_before
+                    && now.since_ms(problem.since) < grace_ms
             };
             let mut record =
                 incident_for_problem(problem, was_there_before, known, facts_of(workload), now);
@@ -120,6 +137,12 @@ impl ProblemIncidents {
             }
             if let Some(agents) = covering {
                 record.decision = Some(format!("Continued in incident {}", agents.incident.id));
+                // A person who was asked to help keeps the incident that they know.
+                if !has_asked && !was_there_before {
+                    record.incident.status = IncidentStatus::Resolved;
+                    record.incident.merged_into = Some(agents.incident.id.clone());
+                    record.needs_person_since = None;
+                }
             }
             record.needs_person_since.take_if(|_| !is_left_to_person);
             if has_incident && known != Some(&record) {
@@ -189,6 +212,14 @@ impl ProblemIncidents {
         }
         Ok(())
     }
+}
+
+/// Returns true for the problems that agents see without any telemetry.
+fn is_crash(problem: &ClusterProblem) -> bool {
+    matches!(
+        problem.symptom,
+        Some(Symptom::OomKilled | Symptom::CrashLoop)
+    )
 }
 
 /// Returns the on-call page for a problem, if its own incident or the agent's incident that covers

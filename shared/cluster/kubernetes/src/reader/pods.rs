@@ -51,7 +51,7 @@ mod tests {
         };
         let at = "2026-01-05T08:01:10Z";
         let ready = json!([{"type": "Ready", "status": "True", "lastTransitionTime": at}]);
-        let ended = |code: i32, reason: &str| json!({"terminated": {"exitCode": code, "reason": reason, "finishedAt": at}});
+        let ended = |code: i32, reason: &str| json!({"terminated": {"exitCode": code, "reason": reason, "startedAt": "2026-01-05T08:00:50Z", "finishedAt": at}});
         let pods = [
             pod(
                 "api-new",
@@ -73,6 +73,7 @@ mod tests {
             current: PodGroup { ready: 1, ..one },
             old: PodGroup {
                 restarts: 4,
+                ran_ms: Some(20_000),
                 crashed_at: Timestamp::parse(at),
                 oom_killed_at: Timestamp::parse(at),
                 ..one

@@ -195,3 +195,34 @@ fn scale_up_is_undone_only_if_the_load_does_not_explain_the_harm() {
         assert_eq!(grade.1, expected, "{rate} requests per second");
     }
 }
+
+#[test]
+fn without_telemetry_pods_must_outlast_twice_their_earlier_run() {
+    let grade = |ran_ms| {
+        timed(
+            RemediationKind::SetMemoryLimit,
+            Symptom::OomKilled,
+            |at_s| {
+                let mut pods = rolling(at_s, true);
+                if at_s == 0 {
+                    (pods.current.crashed_at, pods.current.ran_ms) = (Some(Timestamp(0)), ran_ms);
+                }
+                let at = Timestamp(at_s * 1000);
+                HealthSample {
+                    is_blind: true,
+                    ..sample(
+                        ServiceHealth {
+                            at,
+                            ..ServiceHealth::default()
+                        },
+                        pods,
+                    )
+                }
+            },
+        )
+    };
+    assert_eq!(grade(Some(2_000)), (240, "recovered"));
+    assert_eq!(grade(Some(100_000)), (380, "recovered"));
+    assert_eq!(grade(Some(1_300_000)), (600, "inconclusive"), "a slow leak");
+    assert_eq!(grade(None), (600, "inconclusive"));
+}

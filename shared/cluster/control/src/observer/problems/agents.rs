@@ -1,7 +1,6 @@
 //! What the agents' incidents mean for a problem in the cluster's API. One fault is one incident,
 //! and nobody is paged while an agent is dealing with it.
 
-use picket_core::anomaly::Symptom;
 use picket_core::cluster_problem::{ClusterProblem, Impact};
 use picket_core::ids::{IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
@@ -65,11 +64,7 @@ impl AgentIncidents {
     /// Returns true if a problem is what remains of an incident that an agent has resolved. The
     /// cluster's API shows an OOM kill or a crash for up to an hour after all pods are ready again.
     pub fn has_resolved(&self, problem: &ClusterProblem, now: Timestamp) -> bool {
-        let is_old_crash = problem.impact == Impact::AtRisk
-            && matches!(
-                problem.symptom,
-                Some(Symptom::OomKilled | Symptom::CrashLoop)
-            );
+        let is_old_crash = problem.impact == Impact::AtRisk && super::is_crash(problem);
         self.resolved_at.get(&problem.workload).is_some_and(|at| {
             problem.since <= *at && (is_old_crash || now.since_ms(*at) < AFTERMATH_MS)
         })
