@@ -110,13 +110,16 @@ impl<'a> ClusterReport<'a> {
                 Impact::Degraded => "DEGRADED",
                 Impact::AtRisk => "AT RISK ",
             };
-            writeln!(
-                text,
-                "\n{impact}  {}  {}  for {}",
-                problem.workload,
-                problem.reason,
-                format_duration(now.since_ms(problem.since))
-            )?;
+            write!(text, "\n{impact}  {}  {}", problem.workload, problem.reason)?;
+            // An object without any timestamp gives the time 0.
+            if problem.since != Timestamp::default() {
+                write!(
+                    text,
+                    "  for {}",
+                    format_duration(now.since_ms(problem.since))
+                )?;
+            }
+            writeln!(text)?;
             writeln!(text, "          {}", problem.summary)?;
             for evidence in &problem.evidence {
                 writeln!(text, "          {evidence}")?;
