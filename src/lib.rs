@@ -19,6 +19,7 @@ pub mod programs;
 pub mod prometheus;
 pub mod roles;
 pub mod sandbox;
+pub mod scan;
 pub mod side_files;
 pub mod startup;
 mod stop_report;

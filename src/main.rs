@@ -9,7 +9,7 @@ use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
 use picket::roles::gateway::GatewayOptions;
 use picket::startup::{self, GlobalOptions, LOG_LEVEL};
-use picket::{roles, up};
+use picket::{roles, scan, up};
 use picket_core::ids::AgentKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -85,6 +85,8 @@ enum Command {
     },
     /// Show the problems in your current kubectl cluster, in the terminal and on a dashboard.
     Up(up::UpOptions),
+    /// Check a cluster or manifests for waste, security risks and fragile workloads.
+    Scan(scan::ScanOptions),
     /// Validate a configuration file, or print its schema.
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -183,6 +185,7 @@ impl Command {
     const fn prints_and_exits(&self) -> bool {
         match self {
             Self::Config(_)
+            | Self::Scan(_)
             | Self::Doctor(_)
             | Self::Top(_)
             | Self::Savings { .. }
@@ -249,6 +252,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Dashboard { person } => roles::dashboard::run(&wiring()?, &person).await?,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,
         Command::Up(options) => up::run(&options).await?,
+        Command::Scan(options) => return scan::run(&options).await,
         Command::Config(command) => return config::run(&command),
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Top(options) => top::run(&wiring()?, &options).await?,

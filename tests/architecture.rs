@@ -77,6 +77,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "picket-kubernetes",
         &["picket-core", "picket-inventory", "picket-files"],
     ),
+    ("picket-manifests", &["picket-inventory", "picket-files"]),
     ("picket-embedding", &["picket-core"]),
     // The store uses the diagnosis crate's redaction to remove secrets from its records.
     ("picket-store", &["picket-core", "picket-diagnosis"]),

@@ -1,8 +1,10 @@
 //! Watches a cluster through its API.
 
+use crate::scan::{self, CheckResults};
 use anyhow::bail;
+use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;
-use picket_inventory::{Inventory, InventoryUpdate, Kind, LiveInventory, ProblemTracker};
+use picket_inventory::{Inventory, InventoryUpdate, Kind, LiveInventory, LiveObjects, ProblemTracker};
 use picket_kubernetes::{ApiObjects, ClusterWatcher, LastLogLines};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -23,7 +25,14 @@ pub struct WatchedCluster {
     pub view: LiveInventory,
     pub listing: ProblemTracker,
     pub last_lines: LastLogLines,
+    /// What the checks of the FinOps agent found at the last refresh.
+    pub savings: CheckResults,
+    /// What the checks of the other agents found.
+    pub risks: CheckResults,
+    checked: LiveObjects,
     objects: ApiObjects,
+    /// The kinds that problems and checks need.
+    kinds: Vec<Kind>,
     namespaces: usize,
     updates: mpsc::Receiver<InventoryUpdate>,
     _tasks: JoinSet<()>,
@@ -33,13 +42,19 @@ impl WatchedCluster {
     /// Starts watching `namespaces`, or all namespaces if the list is empty.
     pub fn start(objects: ApiObjects, namespaces: &[String]) -> Self {
         let (sender, updates) = mpsc::channel(QUEUED_UPDATES_MAX);
-        let tasks = ClusterWatcher::new(objects.clone(), namespaces.to_vec())
-            .start(&Inventory::KINDS, &sender);
+        let checked_kinds = scan::kinds_read_by(&scan::built_in_profiles());
+        let mut kinds = Inventory::KINDS.to_vec();
+        kinds.extend((checked_kinds.iter()).filter(|kind| !Inventory::KINDS.contains(kind)));
+        let tasks = ClusterWatcher::new(objects.clone(), namespaces.to_vec()).start(&kinds, &sender);
         Self {
             view: LiveInventory::default(),
             listing: ProblemTracker::default(),
             last_lines: LastLogLines::default(),
+            savings: CheckResults::default(),
+            risks: CheckResults::default(),
+            checked: LiveObjects::new(&checked_kinds, namespaces.len()),
             objects,
+            kinds,
             namespaces: namespaces.len(),
             updates,
             _tasks: tasks,
@@ -52,9 +67,9 @@ impl WatchedCluster {
     /// Returns an error if the server times out or the credentials cannot list pods.
     pub async fn wait_for_sync(&mut self) -> anyhow::Result<()> {
         let until = Instant::now() + SYNC_TIMEOUT;
-        while !self.view.is_complete(&Inventory::KINDS, self.namespaces) {
+        while !self.view.is_complete(&self.kinds, self.namespaces) {
             match tokio::time::timeout_at(until, self.updates.recv()).await {
-                Ok(Some(update)) => self.view.apply_update(update),
+                Ok(Some(update)) => self.apply_update(update).await,
                 Ok(None) => bail!("all watches have stopped"),
                 Err(_) if self.view.inventory.has_read(Kind::Pod) => break,
                 Err(_) => bail!(
@@ -84,15 +99,26 @@ impl WatchedCluster {
         let Ok(Some(first)) = tokio::time::timeout_at(until, self.updates.recv()).await else {
             return;
         };
-        self.view.apply_update(first);
+        self.apply_update(first).await;
         let until = Instant::now() + DEBOUNCE;
         while let Ok(Some(update)) = tokio::time::timeout_at(until, self.updates.recv()).await {
-            self.view.apply_update(update);
+            self.apply_update(update).await;
         }
     }
 
-    /// Updates the list of problems and their log lines.
+    async fn apply_update(&mut self, mut update: InventoryUpdate) {
+        scan::clarify_refusal(&self.objects, &mut update).await;
+        self.checked.apply_update(&update);
+        self.view.apply_update(update);
+    }
+
+    /// Updates the problems, their log lines and the findings.
     pub async fn refresh(&mut self, now: Timestamp) {
+        let (finops, others): (Vec<_>, Vec<_>) = scan::built_in_profiles()
+            .into_iter()
+            .partition(|agent| agent.kind == AgentKind::FinOps);
+        self.savings = CheckResults::new(&finops, &self.checked.objects, now);
+        self.risks = CheckResults::new(&others, &self.checked.objects, now);
         self.listing.update(self.view.inventory.problems(now), now);
         self.last_lines
             .update(&self.objects, &self.listing.current_problems())

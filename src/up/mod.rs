@@ -57,7 +57,7 @@ pub struct UpOptions {
 
 /// Timeout for one call, in real time. It allows for list pages of several megabytes from a distant
 /// cluster.
-const CALL_TIMEOUT_MS: u64 = 30_000;
+pub(crate) const CALL_TIMEOUT_MS: u64 = 30_000;
 
 /// Watches the cluster and shows its problems until shutdown.
 ///

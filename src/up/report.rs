@@ -1,6 +1,7 @@
 //! The report that `picket up` prints.
 
 use super::cluster::WatchedCluster;
+use crate::scan::{CheckResults, pluralise};
 use picket_core::time::Timestamp;
 use picket_inventory::{Impact, Kind, ListedProblem, SwitchedOff, Workload, format_duration};
 use serde::Serialize;
@@ -19,6 +20,8 @@ pub struct ClusterReport<'a> {
     ready: usize,
     problems: Vec<ReportedProblem<'a>>,
     switched_off: Vec<SwitchedOff>,
+    savings: FindingCount,
+    risks: FindingCount,
     /// Kinds of objects that the credentials cannot list.
     not_visible: Vec<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,6 +35,34 @@ struct ReportedProblem<'a> {
     /// The last log lines of the terminated container.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     last_lines: &'a [String],
+}
+
+/// How much `picket scan` would list.
+#[derive(Serialize)]
+struct FindingCount {
+    findings: usize,
+    /// The number of checks that could not read what they need.
+    unknown: usize,
+}
+
+impl FindingCount {
+    fn of(results: &CheckResults) -> Self {
+        Self {
+            findings: results.findings.len(),
+            unknown: results.unknown.len(),
+        }
+    }
+
+    fn describe(&self, command: &str) -> String {
+        let findings = pluralise(self.findings, "finding");
+        let unknown = format!("{} could not run", pluralise(self.unknown, "check"));
+        match (self.findings, self.unknown) {
+            (0, 0) => format!("no findings from `{command}`"),
+            (0, _) => format!("{unknown}; see `{command}`"),
+            (_, 0) => format!("{findings}; see `{command}`"),
+            _ => format!("{findings}, and {unknown}; see `{command}`"),
+        }
+    }
 }
 
 impl<'a> ClusterReport<'a> {
@@ -53,6 +84,8 @@ impl<'a> ClusterReport<'a> {
                 })
                 .collect(),
             switched_off: cluster.view.inventory.switched_off(),
+            savings: FindingCount::of(&cluster.savings),
+            risks: FindingCount::of(&cluster.risks),
             not_visible: cluster
                 .view
                 .forbidden_kinds()
@@ -127,6 +160,9 @@ impl<'a> ClusterReport<'a> {
             writeln!(text, "       -> {}", problem.next_step)?;
         }
         self.write_switched_off(text, now)?;
+        let savings = self.savings.describe("picket scan --agent finops");
+        writeln!(text, "\nSavings:  {savings}")?;
+        writeln!(text, "Risks:    {}", self.risks.describe("picket scan"))?;
         if !self.not_visible.is_empty() {
             writeln!(
                 text,

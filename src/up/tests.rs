@@ -99,6 +99,19 @@ async fn reports_problem_with_reason() {
 }
 
 #[tokio::test]
+async fn counts_savings_and_risks_after_the_problems() {
+    let cluster = watch_simulated_cluster(&["lab".to_owned()], "admin").await;
+    let text = ClusterReport::new("test", &cluster).to_text(NOW);
+    assert!(
+        text.ends_with(
+            "\nSavings:  2 findings; see `picket scan --agent finops`\n\
+             Risks:    no findings from `picket scan`\n"
+        ),
+        "{text}"
+    );
+}
+
+#[tokio::test]
 async fn reports_inaccessible_kinds() {
     let mut cluster = watch_simulated_cluster(&[], "reads").await;
     cluster.view.apply_update(InventoryUpdate::Access {

@@ -1,6 +1,7 @@
 //! The FinOps agent, which reduces waste. It looks at resource use over long periods, while the
 //! other agents look for deviations from a baseline.
 
+mod checks;
 mod price;
 mod waste;
 
@@ -11,7 +12,7 @@ use picket_core::ids::AgentKind;
 pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::FinOps,
-        checks: &[],
+        checks: checks::ALL,
         findings: Some(waste::find_waste),
         monthly_saving_usd: price::monthly_saving_usd,
         patient: true,

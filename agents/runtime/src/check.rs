@@ -4,6 +4,7 @@ use picket_core::finding::{Finding, FindingSeverity};
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::time::Timestamp;
 use picket_inventory::{ClusterObjects, Kind, ProblemSubject};
+use serde_json::Value;
 
 /// One question that an agent asks about a cluster or about manifests.
 #[derive(Copy, Clone, Debug)]
@@ -82,7 +83,47 @@ impl Found {
     }
 }
 
+/// Declares an agent's checks, with one line `mod NAME;` for each, and lists them as `ALL`. Each
+/// module has a constant `CHECK`.
+#[macro_export]
+macro_rules! checks {
+    ($(mod $name:ident;)*) => {
+        $(mod $name;)*
+        pub const ALL: &[$crate::Check] = &[$($name::CHECK),*];
+    };
+}
+
+/// Lists the kinds of a check that reads all workloads and these kinds.
+#[macro_export]
+macro_rules! workloads_and {
+    ($($kind:expr),+) => {
+        &$crate::with_workloads::<{ $crate::WORKLOAD_KIND_COUNT + [$($kind),+].len() }>(&[$($kind),+])
+    };
+}
+
+#[doc(hidden)]
+pub const WORKLOAD_KIND_COUNT: usize = Kind::WORKLOADS.len();
+
+#[doc(hidden)]
+#[must_use]
+pub const fn with_workloads<const N: usize>(others: &[Kind]) -> [Kind; N] {
+    let mut all = [Kind::Pod; N];
+    let (first, rest) = all.split_at_mut(WORKLOAD_KIND_COUNT);
+    first.copy_from_slice(&Kind::WORKLOADS);
+    rest.copy_from_slice(others);
+    all
+}
+
 impl Check {
+    /// Runs the check on manifests, as its tests do. The check sees only the kinds that it lists.
+    #[must_use]
+    pub fn run_on(&self, manifests: &[Value]) -> Vec<Found> {
+        let is_read = |value: &&Value| self.kinds.iter().any(|kind| value["kind"] == kind.as_str());
+        let manifests: Vec<_> = manifests.iter().filter(is_read).cloned().collect();
+        let objects = ClusterObjects::of_manifests(&manifests);
+        (self.run)(&CheckInputs::new(None, &objects, Timestamp::default()))
+    }
+
     /// Runs the check.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ mod rollouts;
 mod settings;
 
 pub use case::IncidentCase;
-pub use check::{Check, CheckInputs, Found};
+pub use check::{Check, CheckInputs, Found, WORKLOAD_KIND_COUNT, with_workloads};
 pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
 pub use settings::{AgentPorts, AgentProfile, AgentSettings, FindAnomalies};

@@ -1,6 +1,8 @@
 //! The SecOps agent, which handles security problems. It uses the security findings and certificate
 //! warnings of the common detection and adds none.
 
+mod checks;
+
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
 
@@ -8,7 +10,7 @@ use picket_core::ids::AgentKind;
 pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::SecOps,
-        checks: &[],
+        checks: checks::ALL,
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,

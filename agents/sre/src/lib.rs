@@ -1,6 +1,8 @@
 //! The SRE agent, which repairs broken services. It uses the findings of the common
 //! detection and adds none.
 
+mod checks;
+
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
 
@@ -8,7 +10,7 @@ use picket_core::ids::AgentKind;
 pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::Sre,
-        checks: &[],
+        checks: checks::ALL,
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,

@@ -9,8 +9,10 @@ pub mod fields;
 mod inventory;
 mod kind;
 mod listing;
+mod live_objects;
 mod names;
 mod objects;
+mod pod_spec;
 mod problem;
 mod record;
 mod schedule;
@@ -25,7 +27,9 @@ mod tests;
 pub use inventory::{Inventory, NamespacedName, key_of};
 pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};
+pub use live_objects::LiveObjects;
 pub use objects::{ClusterObjects, Object};
+pub use pod_spec::{ContainerRole, ContainerSpec};
 pub use problem::{
     ContainerLog, Impact, Problem, ProblemReason, format_duration, sanitised_first_line,
 };

@@ -1,0 +1,161 @@
+use super::*;
+use serde_json::json;
+use std::io::Read as _;
+
+const PLAIN: &str = "apiVersion: v1
+kind: Pod
+metadata: {name: a}
+spec:
+  containers:
+  - name: app
+    securityContext: {privileged: true, runAsUser: 0}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: b}
+spec:
+  containers:
+  - name: app
+    securityContext: {privileged: true, runAsUser: 0}
+";
+
+fn read(bytes: impl AsRef<[u8]>) -> Result<Manifests, ReadError> {
+    let mut manifests = Manifests::in_namespaces(&[]);
+    manifests.read_stream("in", &mut bytes.as_ref())?;
+    Ok(manifests)
+}
+
+fn pod(name: &str) -> Value {
+    let context = json!({"privileged": true, "runAsUser": 0});
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "annotations": {"a": "é"}},
+        "spec": {"containers": [{"name": "app", "securityContext": context}]}})
+}
+
+#[test]
+fn every_spelling_gives_the_same_objects() {
+    let expected = read(PLAIN).unwrap();
+    assert_eq!(expected.objects.workloads().count(), 2);
+    assert_eq!(expected.places["default/Pod/b"].line, Some(9));
+    let (a, b) = (pod("a"), pod("b"));
+    let bare = |pod: &Value| json!({"metadata": pod["metadata"], "spec": pod["spec"]});
+    let list = json!({"apiVersion": "v1", "items": [a, b], "kind": "List"});
+    let merged = "kind: List
+items:
+- &pod
+  apiVersion: v1
+  kind: Pod
+  metadata: {name: a}
+  spec:
+    containers:
+    - name: app
+      securityContext: {runAsUser: 0, <<: [{privileged: yes}, {privileged: no, runAsUser: 7}]}
+- <<: *pod
+  metadata: {name: x, name: b}
+";
+    let texts = [
+        format!("# Source: a\n---\n---\n# empty\n---\n{PLAIN}...\n---\n"),
+        format!("\u{feff}{}", PLAIN.replace('\n', " # note\r\n")),
+        PLAIN.replace("---\n", "\u{feff}---\n"),
+        PLAIN.replace("true", "!!bool 'On'").replace('0', "0.0"),
+        format!("{list:#}").replace("  ", "\t"),
+        list.to_string().replace('é', "\\ud83d\\ude00\\/"),
+        json!({"apiVersion": "v1", "kind": "List", "items": [list]}).to_string(),
+        json!({"apiVersion": "v1", "kind": "PodList", "items": [bare(&a), bare(&b)]}).to_string(),
+        json!([a, b]).to_string(),
+        format!("{a:#}\n{b}"),
+        format!("{a}\n---\n{b}"),
+        merged.to_owned(),
+    ];
+    let wide = format!("\u{feff}{PLAIN}");
+    let wide = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in texts.map(String::into_bytes).into_iter().chain([wide]) {
+        let (found, text) = (read(&bytes).unwrap(), String::from_utf8_lossy(&bytes));
+        assert_eq!(found.skipped, [], "{text}");
+        assert_eq!(found.objects, expected.objects, "{text}");
+    }
+}
+
+#[test]
+fn names_what_it_skips_and_reads_the_rest() {
+    let head = "apiVersion: apps/v1\nkind: Deployment\nmetadata";
+    let foreign = "{apiVersion: serving.knative.dev/v1, kind: Service, metadata: {name: s}, \
+                   spec: {template: {spec: {containers: [{name: app}]}}}}";
+    for (document, why) in [
+        ("replicaCount: 2".to_owned(), "not a Kubernetes manifest"),
+        ("[1, 2]".to_owned(), "not a Kubernetes manifest"),
+        ("a: b: c".to_owned(), "not valid YAML"),
+        ("a: [1".to_owned(), "not valid YAML"),
+        (format!("{head}:\n  name: {{{{ .Name }}}}"), "helm template"),
+        (format!("{head}: {{name: patch}}"), "has no containers"),
+        (foreign.to_owned(), "whose pods Picket cannot check"),
+        (
+            pod("a").to_string().replace("true", "false"),
+            "is replaced by its definition in in:3",
+        ),
+    ] {
+        let found = read(format!("{document}\n---\n{PLAIN}")).unwrap();
+        assert!(
+            matches!(&found.skipped[..], [one] if one.why.contains(why)),
+            "{document}: {:?}",
+            found.skipped
+        );
+        assert_eq!(found.objects, read(PLAIN).unwrap().objects, "{document}");
+    }
+    for bytes in [&b""[..], b"# nothing\n---\n", b"\x89PNG"] {
+        let found = read(bytes).unwrap();
+        assert_eq!((found.object_count, found.skipped.len()), (0, 1));
+    }
+}
+
+#[test]
+fn refuses_input_past_the_limits() {
+    let indented: String = (0..500).map(|n| format!("{}a:\n", " ".repeat(n))).collect();
+    let aliases = |first: &str, levels: usize, each: usize| {
+        let level = |n: usize| format!("a{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(each));
+        let levels: String = (1..=levels).map(level).collect();
+        format!("a0: &a0 {first}\n{levels}")
+    };
+    for (text, expected) in [
+        ("[".repeat(100_000), Limit::Depth),
+        ("{\"a\":".repeat(100_000), Limit::Depth),
+        (indented, Limit::Depth),
+        (aliases("1", 200, 1), Limit::Depth),
+        (aliases("1", 9, 9), Limit::Aliases),
+        (aliases(&"x".repeat(100_000), 1, 1000), Limit::Aliases),
+        ("a: &a [*a]".to_owned(), Limit::Aliases),
+        ("- 1\n".repeat(NODES_MAX), Limit::Nodes),
+    ] {
+        let found = read(&text).map(drop);
+        assert!(
+            matches!(found, Err(ReadError::Refused(_, limit)) if limit == expected),
+            "{found:?} instead of {expected:?}"
+        );
+    }
+    let mut endless = PLAIN.as_bytes().chain(std::io::repeat(b' '));
+    let error = Manifests::default().read_stream("in", &mut endless);
+    assert!(matches!(error, Err(ReadError::Refused(_, Limit::Size))));
+}
+
+#[test]
+fn reads_a_folder_once_and_only_the_wanted_namespaces() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    let mut other = pod("c");
+    other["metadata"]["namespace"] = json!("other");
+    for name in ["sub", ".git"] {
+        std::fs::create_dir(path(name)).unwrap();
+    }
+    std::os::unix::fs::symlink(folder.path(), path("sub/loop")).unwrap();
+    std::fs::write(path("sub/pods.YML"), PLAIN).unwrap();
+    std::fs::write(path("other.json"), other.to_string()).unwrap();
+    std::fs::write(path("README.md"), "# Shop").unwrap();
+    let mut found = Manifests::in_namespaces(&["shop".to_owned()]);
+    found.read_path(folder.path()).unwrap();
+    assert_eq!(
+        found.places.keys().collect::<Vec<_>>(),
+        ["shop/Pod/a", "shop/Pod/b"]
+    );
+    assert_eq!((found.skipped.len(), found.unopened.len()), (0, 2));
+    let missing = found.read_path(&path("missing.yaml")).unwrap_err();
+    assert!(missing.to_string().contains("missing.yaml: cannot be read"));
+}

@@ -1,0 +1,177 @@
+//! `picket scan`: runs the checks of all agents once, on a cluster or on manifests.
+
+mod cluster;
+mod report;
+mod sarif;
+
+pub(crate) use cluster::clarify_refusal;
+pub(crate) use report::{CheckResults, pluralise};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use picket_agent_runtime::AgentProfile;
+use picket_core::finding::FindingSeverity;
+use picket_inventory::Kind;
+use picket_kubernetes::{ApiObjects, Kubeconfig};
+use picket_manifests::Manifests;
+use report::{ScanReport, printable};
+use std::collections::BTreeSet;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+/// What messages call standard input.
+const STDIN_NAME: &str = "<stdin>";
+/// The terminal names at most this many skipped inputs of each sort. The JSON has all of them.
+const SKIPPED_SHOWN_MAX: usize = 50;
+
+/// Options of `picket scan`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ScanOptions {
+    /// Files or folders with manifests, or `-` for standard input. Without a path, Picket scans
+    /// the cluster.
+    #[arg(value_name = "PATH", conflicts_with_all = ["context", "kubeconfig"])]
+    paths: Vec<PathBuf>,
+    /// Name of the kubeconfig context to use. Defaults to the current context.
+    #[arg(long, value_name = "NAME")]
+    context: Option<String>,
+    /// Path to the kubeconfig file. Defaults to $KUBECONFIG or ~/.kube/config.
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+    /// Comma-separated namespaces to scan. Defaults to all. Manifests that name no namespace
+    /// belong to the first one.
+    #[arg(long, value_name = "NS", value_delimiter = ',', num_args = 1.., value_parser = parse_namespace)]
+    namespace: Vec<String>,
+    /// Run only the checks of this agent.
+    #[arg(long, value_name = "NAME", value_parser = agent_names(), ignore_case = true)]
+    agent: Option<String>,
+    /// Exit with status 1 if a finding has this severity or a higher one, or if the result of a
+    /// check is unknown.
+    #[arg(long, value_name = "SEVERITY", ignore_case = true,
+        value_parser = PossibleValuesParser::new(["low", "medium", "high", "critical"])
+            .try_map(|name| serde_json::from_value::<FindingSeverity>(name.to_lowercase().into())))]
+    fail_on: Option<FindingSeverity>,
+    /// Print SARIF 2.1.0, which code hosts show beside the manifests.
+    #[arg(long, conflicts_with = "json")]
+    sarif: bool,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+/// Returns the profiles of the agents that ship with Picket.
+#[must_use]
+pub fn built_in_profiles() -> Vec<AgentProfile> {
+    vec![
+        picket_agent_sre::profile(),
+        picket_agent_finops::profile(),
+        picket_agent_secops::profile(),
+    ]
+}
+
+/// Returns the kinds that the checks of these agents read.
+pub(crate) fn kinds_read_by(agents: &[AgentProfile]) -> Vec<Kind> {
+    let checks = agents.iter().flat_map(|agent| agent.checks);
+    let kinds: BTreeSet<Kind> = checks.flat_map(|check| check.kinds).copied().collect();
+    kinds.into_iter().collect()
+}
+
+fn agent_names() -> PossibleValuesParser {
+    let agents = built_in_profiles();
+    PossibleValuesParser::new(agents.iter().map(|agent| agent.kind.as_str()))
+}
+
+/// Refuses a path after `--namespace`, with which Picket would scan the cluster instead.
+fn parse_namespace(name: &str) -> Result<String, &'static str> {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if name.is_empty() || name.starts_with('-') || !name.chars().all(is_allowed) {
+        return Err("this is not the name of a namespace; write paths before --namespace");
+    }
+    Ok(name.to_owned())
+}
+
+/// Scans and prints the findings.
+///
+/// # Errors
+/// Returns an error if nothing could be read, an input exceeds a limit, or `--fail-on` is met.
+pub async fn run(options: &ScanOptions) -> anyhow::Result<ExitCode> {
+    // Errors quote file names, manifests and servers.
+    let scanned = scan(options).await;
+    scanned.map_err(|error| anyhow!(printable(&format!("{error:#}"))))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn scan(options: &ScanOptions) -> anyhow::Result<()> {
+    let mut agents = built_in_profiles();
+    if let Some(name) = &options.agent {
+        agents.retain(|agent| agent.kind.as_str().eq_ignore_ascii_case(name));
+    }
+    let now = picket_adapters::clock::wall_clock();
+    let report = if options.paths.is_empty() {
+        let access = Kubeconfig {
+            file: options.kubeconfig.clone(),
+            context: options.context.clone(),
+        };
+        let context = access
+            .context_name()
+            .context("without a PATH, Picket scans a cluster")?;
+        let server = ApiObjects::new(access.client().await?, crate::up::CALL_TIMEOUT_MS);
+        let objects = cluster::read(&server, &kinds_read_by(&agents), &options.namespace)
+            .await
+            .with_context(|| format!("the cluster of context {context}"))?;
+        ScanReport::new(&agents, &objects, now)
+    } else {
+        let manifests = read_manifests(options)?;
+        ScanReport::new(&agents, &manifests.objects, now).with_sources(manifests)
+    };
+    let text = if options.sarif {
+        format!("{:#}\n", sarif::to_sarif(&report, &agents))
+    } else if options.json {
+        serde_json::to_string_pretty(&report)? + "\n"
+    } else {
+        report.to_text()
+    };
+    std::io::stdout().write_all(text.as_bytes())?;
+    options
+        .fail_on
+        .map_or(Ok(()), |severity| ensure_below(&report.results, severity))
+}
+
+fn read_manifests(options: &ScanOptions) -> anyhow::Result<Manifests> {
+    let mut manifests = Manifests::in_namespaces(&options.namespace);
+    for path in &options.paths {
+        if path == Path::new("-") {
+            manifests.read_stream(STDIN_NAME, &mut std::io::stdin())?;
+        } else {
+            manifests.read_path(path)?;
+        }
+    }
+    for list in [&manifests.unopened, &manifests.skipped] {
+        for skipped in list.iter().take(SKIPPED_SHOWN_MAX) {
+            let line = format!("skipped {}: {}", skipped.place, skipped.why);
+            eprintln!("{}", printable(&line));
+        }
+        if let Some(more @ 1..) = list.len().checked_sub(SKIPPED_SHOWN_MAX) {
+            eprintln!("skipped {more} more, which --json lists");
+        }
+    }
+    match (manifests.object_count, options.namespace.join(" or ")) {
+        (1.., _) => Ok(manifests),
+        (0, names) if names.is_empty() => {
+            bail!("nothing was checked, because the input has no Kubernetes manifest")
+        }
+        (0, names) => bail!("nothing was checked, because no manifest is in namespace {names}"),
+    }
+}
+
+fn ensure_below(results: &CheckResults, severity: FindingSeverity) -> anyhow::Result<()> {
+    let findings = results.findings.iter();
+    let count = findings.filter(|f| f.finding.severity >= severity).count();
+    ensure!(count == 0, "--fail-on is met by {}", pluralise(count, "finding"));
+    ensure!(
+        results.unknown.is_empty(),
+        "--fail-on cannot pass, because the result of {} is unknown",
+        pluralise(results.unknown.len(), "check")
+    );
+    Ok(())
+}
