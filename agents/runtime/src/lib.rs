@@ -15,6 +15,7 @@ mod facts_cache;
 mod group;
 mod ledger_symptoms;
 mod left_open;
+mod objects_mirror;
 mod rollouts;
 mod settings;
 
@@ -22,4 +23,5 @@ pub use case::IncidentCase;
 pub use check::{Check, CheckInputs, Found};
 pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
+pub use objects_mirror::ObjectsMirror;
 pub use settings::{AgentPorts, AgentProfile, AgentSettings, FindAnomalies};

@@ -69,7 +69,21 @@ pub enum Kind {
     Issuer,
     /// `cert-manager.io/v1`. Read only.
     ClusterIssuer,
+    /// `networking.k8s.io/v1`. Read only.
+    Ingress,
+    /// `v1`. Read only.
+    ServiceAccount,
+    /// `rbac.authorization.k8s.io/v1`. Read only.
+    Role,
+    /// `rbac.authorization.k8s.io/v1`. Read only.
+    RoleBinding,
+    /// `rbac.authorization.k8s.io/v1`; cluster-scoped. Read only.
+    ClusterRole,
+    /// `rbac.authorization.k8s.io/v1`; cluster-scoped. Read only.
+    ClusterRoleBinding,
 }
+
+const RBAC: &str = "rbac.authorization.k8s.io";
 
 /// How the API server names a kind.
 struct ApiResourceName {
@@ -80,7 +94,7 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 38] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
@@ -113,6 +127,40 @@ impl Kind {
         Self::Challenge,
         Self::Issuer,
         Self::ClusterIssuer,
+        Self::Ingress,
+        Self::ServiceAccount,
+        Self::Role,
+        Self::RoleBinding,
+        Self::ClusterRole,
+        Self::ClusterRoleBinding,
+    ];
+
+    /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
+    pub const FOR_CHECKS: [Self; 24] = [
+        Self::Deployment,
+        Self::StatefulSet,
+        Self::DaemonSet,
+        Self::ReplicaSet,
+        Self::Rollout,
+        Self::Job,
+        Self::CronJob,
+        Self::Pod,
+        Self::Node,
+        Self::Namespace,
+        Self::Service,
+        Self::Ingress,
+        Self::PersistentVolumeClaim,
+        Self::HorizontalPodAutoscaler,
+        Self::VerticalPodAutoscaler,
+        Self::NetworkPolicy,
+        Self::PodDisruptionBudget,
+        Self::LimitRange,
+        Self::ResourceQuota,
+        Self::ServiceAccount,
+        Self::Role,
+        Self::RoleBinding,
+        Self::ClusterRole,
+        Self::ClusterRoleBinding,
     ];
 
     const fn resource(self) -> ApiResourceName {
@@ -186,6 +234,12 @@ impl Kind {
             Self::Challenge => ("Challenge", "challenges", "acme.cert-manager.io", "v1"),
             Self::Issuer => ("Issuer", "issuers", "cert-manager.io", "v1"),
             Self::ClusterIssuer => ("ClusterIssuer", "clusterissuers", "cert-manager.io", "v1"),
+            Self::Ingress => ("Ingress", "ingresses", "networking.k8s.io", "v1"),
+            Self::ServiceAccount => ("ServiceAccount", "serviceaccounts", "", "v1"),
+            Self::Role => ("Role", "roles", RBAC, "v1"),
+            Self::RoleBinding => ("RoleBinding", "rolebindings", RBAC, "v1"),
+            Self::ClusterRole => ("ClusterRole", "clusterroles", RBAC, "v1"),
+            Self::ClusterRoleBinding => ("ClusterRoleBinding", "clusterrolebindings", RBAC, "v1"),
         };
         ApiResourceName {
             kind,
@@ -230,6 +284,8 @@ impl Kind {
                 | Self::MutatingWebhookConfiguration
                 | Self::ApiService
                 | Self::ClusterIssuer
+                | Self::ClusterRole
+                | Self::ClusterRoleBinding
         )
     }
 

@@ -12,7 +12,9 @@ mod listing;
 mod names;
 mod objects;
 mod problem;
+pub mod published;
 mod record;
+mod reduce;
 mod schedule;
 mod subject;
 mod switched_off;
@@ -29,6 +31,7 @@ pub use objects::{ClusterObjects, Object};
 pub use problem::{
     ContainerLog, Impact, Problem, ProblemReason, format_duration, sanitised_first_line,
 };
+pub use reduce::reduce;
 pub use subject::ProblemSubject;
 pub use switched_off::SwitchedOff;
 pub use view::{InventoryUpdate, KindAccess, LiveInventory};

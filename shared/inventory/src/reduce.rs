@@ -1,0 +1,106 @@
+//! Reduces an object of the Kubernetes API to the fields that checks may read.
+
+mod allowed;
+#[cfg(test)]
+mod tests;
+
+use crate::fields::{array_at, bool_at, str_at};
+use crate::{Kind, Object, key_of};
+use allowed::Field;
+use serde_json::{Map, Value};
+
+/// Returns the fields of an object that checks may read; `None` if the object has no name or its
+/// kind is not in [`Kind::FOR_CHECKS`].
+#[must_use]
+pub fn reduce(kind: Kind, object: &Value) -> Option<Object> {
+    let allowed = allowed::fields_of(kind, is_created_from_template(kind, object))?;
+    let (namespace, name) = key_of(object)?;
+    Some(Object {
+        kind,
+        // The API server ignores a namespace in the manifest of a cluster-scoped object.
+        namespace: if kind.is_namespaced() {
+            namespace
+        } else {
+            String::new()
+        },
+        name,
+        fields: select(allowed, object)?,
+    })
+}
+
+impl Object {
+    /// Returns true for a pod, `ReplicaSet` or Job that a workload created from its template. Such
+    /// an object has few fields, so a check of pod specs must skip it and read the workload.
+    #[must_use]
+    pub fn is_created_from_template(&self) -> bool {
+        is_created_from_template(self.kind, &self.fields)
+    }
+}
+
+fn is_created_from_template(kind: Kind, object: &Value) -> bool {
+    let creators: &[Kind] = match kind {
+        Kind::Pod => &[
+            Kind::ReplicaSet,
+            Kind::StatefulSet,
+            Kind::DaemonSet,
+            Kind::Job,
+        ],
+        Kind::ReplicaSet => &[Kind::Deployment, Kind::Rollout],
+        Kind::Job => &[Kind::CronJob],
+        _ => return false,
+    };
+    let owners = array_at(object, "/metadata/ownerReferences").iter();
+    owners
+        .filter(|owner| bool_at(owner, "/controller"))
+        .any(|owner| {
+            // Add-ons have kinds of the same names, whose templates checks cannot see.
+            let group = str_at(owner, "/apiVersion").and_then(|version| version.split('/').next());
+            creators.iter().any(|creator| {
+                owner["kind"] == creator.as_str()
+                    && group.is_none_or(|group| group == creator.group())
+            })
+        })
+}
+
+/// Copies the allowed fields of an object, or of each object in a list. Any other value is dropped,
+/// because it could be anything.
+fn select(allowed: &[Field], value: &Value) -> Option<Value> {
+    match value {
+        Value::Object(fields) => {
+            let mut kept = Map::new();
+            copy_fields(allowed, fields, &mut kept);
+            Some(Value::Object(kept))
+        }
+        Value::Array(items) => Some(
+            items
+                .iter()
+                .filter(|item| item.is_object())
+                .filter_map(|item| select(allowed, item))
+                .collect(),
+        ),
+        _ => None,
+    }
+}
+
+fn copy_fields(allowed: &[Field], from: &Map<String, Value>, kept: &mut Map<String, Value>) {
+    for field in allowed {
+        match *field {
+            Field::Whole(name) => {
+                if let Some(value) = from.get(name).filter(|value| !value.is_null()) {
+                    kept.insert(name.to_owned(), value.clone());
+                }
+            }
+            Field::Part(name, inner) => {
+                if let Some(value) = from.get(name).and_then(|value| select(inner, value)) {
+                    kept.insert(name.to_owned(), value);
+                }
+            }
+            Field::AllOf(shared) => copy_fields(shared, from, kept),
+            Field::NamesOfOthers => {
+                for (name, _) in from.iter().filter(|(_, value)| value.is_object()) {
+                    kept.entry(name).or_insert_with(|| Map::new().into());
+                }
+            }
+        }
+    }
+}

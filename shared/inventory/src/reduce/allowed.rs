@@ -1,0 +1,229 @@
+//! The fields that checks may read. To give them another field, add a line.
+//!
+//! Never add a field that can hold a credential: literal environment values, commands, arguments,
+//! headers of probes, options of volume drivers, annotations. Do not add a field that changes on
+//! its own either, such as a version, a heartbeat or a measurement: a quiet cluster sends nothing.
+
+use crate::Kind;
+use Field::{AllOf, NamesOfOthers, Part, Whole};
+
+#[derive(Copy, Clone)]
+pub(super) enum Field {
+    /// A field with everything in it.
+    Whole(&'static str),
+    /// An object, or a list of objects, with only these fields. With none, only its presence shows.
+    Part(&'static str, Fields),
+    /// The fields of another list.
+    AllOf(Fields),
+    /// The presence of every other field that holds an object.
+    NamesOfOthers,
+}
+
+type Fields = &'static [Field];
+
+/// Returns `None` for a kind that checks may not ask for.
+pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Option<Fields> {
+    Some(match kind {
+        Kind::Pod if is_created_from_template => POD_OF_WORKLOAD,
+        Kind::ReplicaSet | Kind::Job if is_created_from_template => PART_OF_WORKLOAD,
+        Kind::Pod => POD,
+        Kind::Deployment
+        | Kind::StatefulSet
+        | Kind::DaemonSet
+        | Kind::ReplicaSet
+        | Kind::Rollout
+        | Kind::Job => WORKLOAD,
+        Kind::CronJob => CRON_JOB,
+        Kind::Node => NODE,
+        Kind::Namespace => &[METADATA],
+        Kind::Service => SERVICE,
+        Kind::PersistentVolumeClaim => CLAIM,
+        Kind::Ingress
+        | Kind::HorizontalPodAutoscaler
+        | Kind::VerticalPodAutoscaler
+        | Kind::NetworkPolicy
+        | Kind::PodDisruptionBudget
+        | Kind::LimitRange
+        | Kind::ResourceQuota => &[METADATA, Whole("spec")],
+        Kind::ServiceAccount => &[METADATA, Whole("automountServiceAccountToken")],
+        Kind::Role | Kind::ClusterRole => &[METADATA, Whole("rules"), Whole("aggregationRule")],
+        Kind::RoleBinding | Kind::ClusterRoleBinding => {
+            &[METADATA, Whole("roleRef"), Whole("subjects")]
+        }
+        _ => return None,
+    })
+}
+
+const METADATA: Field = Part(
+    "metadata",
+    &[
+        Whole("name"),
+        Whole("namespace"),
+        Whole("labels"),
+        Whole("creationTimestamp"),
+        Whole("deletionTimestamp"),
+        Part("ownerReferences", OWNER),
+    ],
+);
+
+const OWNER: Fields = &[
+    Whole("apiVersion"),
+    Whole("kind"),
+    Whole("name"),
+    Whole("controller"),
+];
+
+const WORKLOAD: Fields = &[
+    METADATA,
+    Part("spec", WORKLOAD_SPEC),
+    Part("status", &[Whole("desiredNumberScheduled")]),
+];
+
+const WORKLOAD_SPEC: Fields = &[
+    Whole("replicas"),
+    Whole("parallelism"),
+    Whole("paused"),
+    Whole("suspend"),
+    Whole("selector"),
+    Whole("workloadRef"),
+    Part("strategy", &[Whole("type"), Whole("rollingUpdate")]),
+    Whole("updateStrategy"),
+    Part("volumeClaimTemplates", CLAIM),
+    Part(
+        "template",
+        &[Part("metadata", &[Whole("labels")]), Part("spec", POD_SPEC)],
+    ),
+];
+
+const PART_OF_WORKLOAD: Fields = &[METADATA, Part("spec", &[Whole("replicas")])];
+
+const CRON_JOB: Fields = &[
+    METADATA,
+    Part(
+        "spec",
+        &[
+            Whole("schedule"),
+            Whole("timeZone"),
+            Whole("suspend"),
+            Part("jobTemplate", &[Part("spec", WORKLOAD_SPEC)]),
+        ],
+    ),
+];
+
+const POD: Fields = &[METADATA, Part("spec", POD_SPEC), PHASE];
+
+/// What the workload's template cannot tell: where the pod runs, its claims, and its size after a
+/// resize or the injection of a sidecar.
+const POD_OF_WORKLOAD: Fields = &[
+    METADATA,
+    Part(
+        "spec",
+        &[
+            Whole("nodeName"),
+            Whole("resources"),
+            Whole("overhead"),
+            Part("containers", CONTAINER_SIZE),
+            Part("initContainers", CONTAINER_SIZE),
+            Part("volumes", &[Whole("persistentVolumeClaim")]),
+        ],
+    ),
+    PHASE,
+];
+
+const PHASE: Field = Part("status", &[Whole("phase")]);
+
+const POD_SPEC: Fields = &[
+    Whole("nodeName"),
+    Whole("nodeSelector"),
+    Whole("affinity"),
+    Whole("tolerations"),
+    Whole("topologySpreadConstraints"),
+    Whole("priorityClassName"),
+    Whole("runtimeClassName"),
+    Whole("restartPolicy"),
+    Whole("os"),
+    Whole("resources"),
+    Whole("overhead"),
+    Whole("serviceAccountName"),
+    Whole("serviceAccount"),
+    Whole("automountServiceAccountToken"),
+    Whole("hostNetwork"),
+    Whole("hostPID"),
+    Whole("hostIPC"),
+    Whole("hostUsers"),
+    Whole("shareProcessNamespace"),
+    Whole("securityContext"),
+    Part("containers", CONTAINER),
+    Part("initContainers", CONTAINER),
+    Part("ephemeralContainers", CONTAINER),
+    Part("volumes", VOLUME),
+];
+
+const CONTAINER_SIZE: Fields = &[Whole("name"), Whole("resources"), Whole("restartPolicy")];
+
+const CONTAINER: Fields = &[
+    AllOf(CONTAINER_SIZE),
+    Whole("image"),
+    Whole("imagePullPolicy"),
+    Whole("ports"),
+    Whole("securityContext"),
+    Part("env", &[Whole("name"), Whole("valueFrom")]),
+    Whole("envFrom"),
+    Part(
+        "volumeMounts",
+        &[Whole("name"), Whole("mountPath"), Whole("readOnly")],
+    ),
+    Part("livenessProbe", &[]),
+    Part("readinessProbe", &[]),
+    Part("startupProbe", &[]),
+];
+
+const VOLUME: Fields = &[
+    Whole("name"),
+    Whole("hostPath"),
+    Whole("emptyDir"),
+    Whole("persistentVolumeClaim"),
+    Part("secret", &[Whole("secretName")]),
+    Part("configMap", &[Whole("name")]),
+    NamesOfOthers,
+];
+
+const NODE: Fields = &[
+    METADATA,
+    Part(
+        "spec",
+        &[Whole("providerID"), Whole("unschedulable"), Whole("taints")],
+    ),
+    Part("status", &[Whole("capacity"), Whole("allocatable")]),
+];
+
+const SERVICE: Fields = &[
+    METADATA,
+    Part(
+        "spec",
+        &[
+            Whole("type"),
+            Whole("selector"),
+            Whole("ports"),
+            Whole("clusterIP"),
+            Whole("externalName"),
+            Whole("externalIPs"),
+            Whole("loadBalancerClass"),
+            Whole("loadBalancerSourceRanges"),
+        ],
+    ),
+];
+
+const CLAIM: Fields = &[
+    METADATA,
+    Part(
+        "spec",
+        &[
+            Whole("accessModes"),
+            Whole("resources"),
+            Whole("storageClassName"),
+            Whole("volumeName"),
+        ],
+    ),
+    Part("status", &[Whole("phase"), Whole("capacity")]),
+];
