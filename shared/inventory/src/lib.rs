@@ -14,7 +14,9 @@ mod names;
 mod objects;
 mod pod_spec;
 mod problem;
+pub mod published;
 mod record;
+mod reduce;
 mod schedule;
 mod subject;
 mod switched_off;
@@ -33,6 +35,7 @@ pub use pod_spec::{ContainerRole, ContainerSpec};
 pub use problem::{
     ContainerLog, Impact, Problem, ProblemReason, format_duration, sanitised_first_line,
 };
+pub use reduce::reduce;
 pub use subject::ProblemSubject;
 pub use switched_off::SwitchedOff;
 pub use view::{InventoryUpdate, KindAccess, LiveInventory};
