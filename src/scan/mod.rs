@@ -11,6 +11,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use picket_agent_runtime::AgentProfile;
 use picket_core::finding::FindingSeverity;
+use picket_core::ids::AgentKind;
 use picket_inventory::Kind;
 use picket_kubernetes::{ApiObjects, Kubeconfig};
 use picket_manifests::Manifests;
@@ -42,9 +43,9 @@ pub struct ScanOptions {
     /// belong to the first one.
     #[arg(long, value_name = "NS", value_delimiter = ',', num_args = 1.., value_parser = parse_namespace)]
     namespace: Vec<String>,
-    /// Run only the checks of this agent.
-    #[arg(long, value_name = "NAME", value_parser = agent_names(), ignore_case = true)]
-    agent: Option<String>,
+    /// Run only the checks of this agent: sre, finops or secops.
+    #[arg(long, value_name = "NAME", value_parser = parse_agent)]
+    agent: Option<AgentKind>,
     /// Exit with status 1 if a finding has this severity or a higher one, or if the result of a
     /// check is unknown.
     #[arg(long, value_name = "SEVERITY", ignore_case = true,
@@ -76,9 +77,13 @@ pub(crate) fn kinds_read_by(agents: &[AgentProfile]) -> Vec<Kind> {
     kinds.into_iter().collect()
 }
 
-fn agent_names() -> PossibleValuesParser {
-    let agents = built_in_profiles();
-    PossibleValuesParser::new(agents.iter().map(|agent| agent.kind.as_str()))
+fn parse_agent(name: &str) -> Result<AgentKind, String> {
+    let kinds: Vec<_> = built_in_profiles().iter().map(|a| a.kind).collect();
+    let found = kinds.iter().find(|k| k.as_str().eq_ignore_ascii_case(name));
+    found.copied().ok_or_else(|| {
+        let names: Vec<_> = kinds.iter().map(ToString::to_string).collect();
+        format!("the agents are {}", names.join(", "))
+    })
 }
 
 /// Refuses a path after `--namespace`, with which Picket would scan the cluster instead.
@@ -103,9 +108,7 @@ pub async fn run(options: &ScanOptions) -> anyhow::Result<ExitCode> {
 
 async fn scan(options: &ScanOptions) -> anyhow::Result<()> {
     let mut agents = built_in_profiles();
-    if let Some(name) = &options.agent {
-        agents.retain(|agent| agent.kind.as_str().eq_ignore_ascii_case(name));
-    }
+    agents.retain(|agent| options.agent.is_none_or(|kind| kind == agent.kind));
     let now = picket_adapters::clock::wall_clock();
     let report = if options.paths.is_empty() {
         let access = Kubeconfig {
@@ -167,7 +170,11 @@ fn read_manifests(options: &ScanOptions) -> anyhow::Result<Manifests> {
 fn ensure_below(results: &CheckResults, severity: FindingSeverity) -> anyhow::Result<()> {
     let findings = results.findings.iter();
     let count = findings.filter(|f| f.finding.severity >= severity).count();
-    ensure!(count == 0, "--fail-on is met by {}", pluralise(count, "finding"));
+    ensure!(
+        count == 0,
+        "--fail-on is met by {}",
+        pluralise(count, "finding")
+    );
     ensure!(
         results.unknown.is_empty(),
         "--fail-on cannot pass, because the result of {} is unknown",

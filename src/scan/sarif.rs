@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 pub fn to_sarif(report: &ScanReport, agents: &[AgentProfile]) -> Value {
     let rules = agents.iter().flat_map(|agent| {
         agent.checks.iter().map(|check| {
-            let tags = [&[agent.kind.as_str()], check.controls].concat();
+            let tags = [&[agent.kind.as_str()][..], check.controls].concat();
             json!({"id": check.name, "properties": {"tags": tags}})
         })
     });

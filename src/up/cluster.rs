@@ -4,7 +4,9 @@ use crate::scan::{self, CheckResults};
 use anyhow::bail;
 use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;
-use picket_inventory::{Inventory, InventoryUpdate, Kind, LiveInventory, LiveObjects, ProblemTracker};
+use picket_inventory::{
+    Inventory, InventoryUpdate, Kind, LiveInventory, LiveObjects, ProblemTracker,
+};
 use picket_kubernetes::{ApiObjects, ClusterWatcher, LastLogLines};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -45,7 +47,8 @@ impl WatchedCluster {
         let checked_kinds = scan::kinds_read_by(&scan::built_in_profiles());
         let mut kinds = Inventory::KINDS.to_vec();
         kinds.extend((checked_kinds.iter()).filter(|kind| !Inventory::KINDS.contains(kind)));
-        let tasks = ClusterWatcher::new(objects.clone(), namespaces.to_vec()).start(&kinds, &sender);
+        let tasks =
+            ClusterWatcher::new(objects.clone(), namespaces.to_vec()).start(&kinds, &sender);
         Self {
             view: LiveInventory::default(),
             listing: ProblemTracker::default(),

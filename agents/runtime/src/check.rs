@@ -117,7 +117,7 @@ pub const fn with_workloads<const N: usize>(others: &[Kind]) -> [Kind; N] {
 impl Check {
     /// Runs the check on manifests, as its tests do. The check sees only the kinds that it lists.
     #[must_use]
-    pub fn run_on(&self, manifests: &[Value]) -> Vec<Found> {
+    pub fn find_in(&self, manifests: &[Value]) -> Vec<Found> {
         let is_read = |value: &&Value| self.kinds.iter().any(|kind| value["kind"] == kind.as_str());
         let manifests: Vec<_> = manifests.iter().filter(is_read).cloned().collect();
         let objects = ClusterObjects::of_manifests(&manifests);

@@ -61,6 +61,12 @@ impl ClusterObjects {
         }
     }
 
+    #[must_use]
+    pub fn get(&self, kind: Kind, namespace: &str, name: &str) -> Option<&Object> {
+        let key = (namespace.to_owned(), name.to_owned());
+        self.objects.get(&kind)?.get(&key)
+    }
+
     /// Returns the objects of a kind, ordered by namespace and name.
     pub fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Object> {
         self.objects

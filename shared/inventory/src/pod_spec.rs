@@ -17,6 +17,21 @@ impl Kind {
         Self::ReplicaSet,
         Self::Pod,
     ];
+
+    /// Returns the kinds of workloads that create objects of this kind from their template.
+    pub(crate) const fn creators(self) -> &'static [Self] {
+        match self {
+            Self::Pod => &[
+                Self::ReplicaSet,
+                Self::StatefulSet,
+                Self::DaemonSet,
+                Self::Job,
+            ],
+            Self::ReplicaSet => &[Self::Deployment, Self::Rollout],
+            Self::Job => &[Self::CronJob],
+            _ => &[],
+        }
+    }
 }
 
 /// When a container runs.
@@ -139,11 +154,8 @@ impl ClusterObjects {
         let owner = owners.iter().find(|owner| owner["controller"] == true);
         // Manifests that people write often leave out the mark.
         let owner = owner.or(owners.first())?;
-        // An owner comes earlier in the list, so owners cannot form a loop.
-        let kind = Kind::WORKLOADS
-            .into_iter()
-            .take_while(|kind| *kind != object.kind)
-            .find(|kind| owner["kind"] == kind.as_str())?;
-        self.get(kind, &object.namespace, str_at(owner, "/name")?)
+        let mut creators = object.kind.creators().iter();
+        let kind = creators.find(|kind| owner["kind"] == kind.as_str())?;
+        self.get(*kind, &object.namespace, str_at(owner, "/name")?)
     }
 }

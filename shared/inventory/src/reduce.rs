@@ -38,24 +38,13 @@ impl Object {
 }
 
 fn is_created_from_template(kind: Kind, object: &Value) -> bool {
-    let creators: &[Kind] = match kind {
-        Kind::Pod => &[
-            Kind::ReplicaSet,
-            Kind::StatefulSet,
-            Kind::DaemonSet,
-            Kind::Job,
-        ],
-        Kind::ReplicaSet => &[Kind::Deployment, Kind::Rollout],
-        Kind::Job => &[Kind::CronJob],
-        _ => return false,
-    };
     let owners = array_at(object, "/metadata/ownerReferences").iter();
     owners
         .filter(|owner| bool_at(owner, "/controller"))
         .any(|owner| {
             // Add-ons have kinds of the same names, whose templates checks cannot see.
             let group = str_at(owner, "/apiVersion").and_then(|version| version.split('/').next());
-            creators.iter().any(|creator| {
+            kind.creators().iter().any(|creator| {
                 owner["kind"] == creator.as_str()
                     && group.is_none_or(|group| group == creator.group())
             })

@@ -258,7 +258,8 @@ fn typed_scalar(text: &str) -> Option<Value> {
 
 fn number(text: &str) -> Option<Value> {
     let text = text.replace('_', "");
-    let in_radix = |prefix: &str, radix| i64::from_str_radix(text.strip_prefix(prefix)?, radix).ok();
+    let in_radix =
+        |prefix: &str, radix| i64::from_str_radix(text.strip_prefix(prefix)?, radix).ok();
     let whole = [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)]
         .into_iter()
         .find_map(|(prefix, radix)| in_radix(prefix, radix));

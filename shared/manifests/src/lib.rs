@@ -185,7 +185,9 @@ impl Manifests {
         }
         value["metadata"]["name"] = name.as_str().into();
         value["metadata"]["namespace"] = namespace.into();
-        let Some(object) = kind.and_then(|kind| reduce(kind, &value)) else {
+        // `reduce` leaves the pod's specification to the owner, which the input may not contain.
+        let owners = value["metadata"]["ownerReferences"].take();
+        let Some(mut object) = kind.and_then(|kind| reduce(kind, &value)) else {
             if !array_at(&value, "/spec/template/spec/containers").is_empty() {
                 return Err(format!(
                     "{name} is a {kind_name} of {version}, whose pods Picket cannot check"
@@ -194,6 +196,7 @@ impl Manifests {
             self.object_count += 1;
             return Ok(());
         };
+        object.fields["metadata"]["ownerReferences"] = owners;
         let subject = object.subject().to_string();
         if Kind::WORKLOADS.contains(&object.kind)
             && object.containers().next().is_none()

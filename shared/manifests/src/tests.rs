@@ -76,6 +76,16 @@ items:
 }
 
 #[test]
+fn a_pod_without_its_owner_keeps_its_specification() {
+    let mut owned = pod("a");
+    owned["metadata"]["ownerReferences"] =
+        json!([{"kind": "Job", "name": "j", "controller": true}]);
+    let found = read(owned.to_string()).unwrap();
+    let specs: Vec<_> = found.objects.workloads().map(|w| w.pod_spec()).collect();
+    assert_eq!(specs, [&owned["spec"]]);
+}
+
+#[test]
 fn names_what_it_skips_and_reads_the_rest() {
     let head = "apiVersion: apps/v1\nkind: Deployment\nmetadata";
     let foreign = "{apiVersion: serving.knative.dev/v1, kind: Service, metadata: {name: s}, \

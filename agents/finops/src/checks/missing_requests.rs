@@ -69,7 +69,13 @@ fn default_request<'a>(
         .flat_map(|range| array_at(&range.fields, "/spec/limits"))
         .filter(|limit| limit["type"] == "Container")
         // The API server fills in a missing `defaultRequest` in this order.
-        .find_map(|limit| first_set(limit, &["defaultRequest", "default", "max", "min"], resource))
+        .find_map(|limit| {
+            first_set(
+                limit,
+                &["defaultRequest", "default", "max", "min"],
+                resource,
+            )
+        })
 }
 
 fn first_set<'a>(section: &'a Value, keys: &[&str], resource: &str) -> Option<&'a Value> {
@@ -88,7 +94,7 @@ mod tests {
 
     /// Returns each finding's summary up to its comma.
     fn missing(pod: &Value, limit_range: (&str, Value)) -> Vec<String> {
-        let found = CHECK.run_on(&[
+        let found = CHECK.find_in(&[
             json!({"kind": "Deployment", "metadata": {"namespace": "shop", "name": "web"}, "spec": {"template": {"spec": pod}}}),
             json!({"kind": "LimitRange", "metadata": {"namespace": limit_range.0, "name": "all"}, "spec": {"limits": [limit_range.1]}}),
         ]);
@@ -99,24 +105,51 @@ mod tests {
     #[test]
     fn limits_and_defaults_count_as_requests() {
         let both = json!({"cpu": 1, "memory": "1Gi"});
-        let range = |namespace, kind: &str, key: &str| (namespace, json!({"type": kind, key: both}));
+        let range =
+            |namespace, kind: &str, key: &str| (namespace, json!({"type": kind, key: both}));
         let none = || ("shop", json!({}));
         let all = Some("Container app requests no CPU and no memory");
         let cpu = Some("Container app requests no CPU");
         for (own, of_pod, range, expected) in [
             (json!(null), json!(null), none(), all),
-            (json!({"requests": {"memory": "1Gi"}}), json!(null), none(), cpu),
+            (
+                json!({"requests": {"memory": "1Gi"}}),
+                json!(null),
+                none(),
+                cpu,
+            ),
             (json!({"requests": both}), json!(null), none(), None),
             (json!({"limits": both}), json!(null), none(), None),
-            (json!({"requests": {"cpu": "0m"}, "limits": both}), json!(null), none(), cpu),
+            (
+                json!({"requests": {"cpu": "0m"}, "limits": both}),
+                json!(null),
+                none(),
+                cpu,
+            ),
             (json!({}), json!({"requests": both}), none(), None),
             (json!({}), json!({"limits": {"memory": "1Gi"}}), none(), cpu),
-            (json!({}), json!(null), range("shop", "Container", "defaultRequest"), None),
-            (json!({}), json!(null), range("shop", "Container", "max"), None),
+            (
+                json!({}),
+                json!(null),
+                range("shop", "Container", "defaultRequest"),
+                None,
+            ),
+            (
+                json!({}),
+                json!(null),
+                range("shop", "Container", "max"),
+                None,
+            ),
             (json!({}), json!(null), range("shop", "Pod", "max"), all),
-            (json!({}), json!(null), range("other", "Container", "default"), all),
+            (
+                json!({}),
+                json!(null),
+                range("other", "Container", "default"),
+                all,
+            ),
         ] {
-            let pod = json!({"resources": of_pod, "containers": [{"name": "app", "resources": own}]});
+            let pod =
+                json!({"resources": of_pod, "containers": [{"name": "app", "resources": own}]});
             assert_eq!(missing(&pod, range), Vec::from_iter(expected), "{pod}");
         }
     }
@@ -125,7 +158,8 @@ mod tests {
     fn init_containers_matter_less_than_sidecars() {
         let spec = json!({"initContainers": [{"name": "setup"}, {"name": "proxy", "restartPolicy": "Always"}],
             "ephemeralContainers": [{"name": "debug"}]});
-        let found = CHECK.run_on(&[json!({"kind": "Pod", "metadata": {"name": "web"}, "spec": spec})]);
+        let found =
+            CHECK.find_in(&[json!({"kind": "Pod", "metadata": {"name": "web"}, "spec": spec})]);
         let severities: Vec<_> = found.iter().map(|found| found.severity).collect();
         assert_eq!(severities, [FindingSeverity::Low, FindingSeverity::Medium]);
     }

@@ -64,7 +64,8 @@ mod tests {
     }
 
     fn object(kind: &str, name: &str, owner: Option<(&str, &str)>, spec: &Value) -> Value {
-        let owners = owner.map(|(kind, name)| json!([{"kind": kind, "name": name, "controller": true}]));
+        let owners =
+            owner.map(|(kind, name)| json!([{"kind": kind, "name": name, "controller": true}]));
         json!({"kind": kind, "metadata": {"name": name, "ownerReferences": owners}, "spec": spec})
     }
 
@@ -76,18 +77,29 @@ mod tests {
         let template = json!({"template": {"spec": pod}});
         let mut finished = object("Pod", "finished", None, &pod);
         finished["status"] = json!({"phase": "Succeeded"});
-        let found = CHECK.run_on(&[
+        let found = CHECK.find_in(&[
             object("Deployment", "web", None, &template),
-            object("ReplicaSet", "web-1", Some(("Deployment", "web")), &template),
+            object(
+                "ReplicaSet",
+                "web-1",
+                Some(("Deployment", "web")),
+                &template,
+            ),
             object("Pod", "web-1-a", Some(("ReplicaSet", "web-1")), &debugged),
             object("Pod", "web-1-b", Some(("ReplicaSet", "web-1")), &debugged),
-            object("CronJob", "sync", None, &json!({"jobTemplate": {"spec": template}})),
+            object(
+                "CronJob",
+                "sync",
+                None,
+                &json!({"jobTemplate": {"spec": template}}),
+            ),
             object("Job", "sync-1", Some(("CronJob", "sync")), &template),
             object("Pod", "bare", None, &debugged),
             object("Pod", "kafka-0", Some(("StrimziPodSet", "kafka")), &pod),
             finished,
         ]);
-        let named = |found: &Found| format!("{} {}", found.subject, found.container.as_ref().unwrap());
+        let named =
+            |found: &Found| format!("{} {}", found.subject, found.container.as_ref().unwrap());
         assert_eq!(
             found.iter().map(named).collect::<Vec<_>>(),
             [

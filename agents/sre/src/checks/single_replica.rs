@@ -43,7 +43,11 @@ fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
         let selector = spec["selector"].as_object().into_iter().flatten();
         let sets: Vec<_> = selector
             .filter(|(key, _)| *key != ROLLOUT_LABEL && spec["type"] != "ExternalName")
-            .map(|label| by_label.get(&(&service.namespace, label)).unwrap_or(&nothing))
+            .map(|label| {
+                by_label
+                    .get(&(&service.namespace, label))
+                    .unwrap_or(&nothing)
+            })
             .collect();
         let smallest = sets.iter().min_by_key(|set| set.len());
         let mut selected = (smallest.into_iter().copied().flatten())
@@ -135,7 +139,11 @@ mod tests {
 
     fn workload(kind: &str, name: &str, replicas: Option<u32>) -> Value {
         let template = json!({"metadata": {"labels": {"app": "web", "track": name}}});
-        object(kind, name, &json!({"replicas": replicas, "template": template}))
+        object(
+            kind,
+            name,
+            &json!({"replicas": replicas, "template": template}),
+        )
     }
 
     fn service(selector: &Value) -> Value {
@@ -143,7 +151,7 @@ mod tests {
     }
 
     fn subjects(objects: &[Value]) -> Vec<String> {
-        let found = CHECK.run_on(objects).into_iter();
+        let found = CHECK.find_in(objects).into_iter();
         found.map(|found| found.subject.name).collect()
     }
 
@@ -164,8 +172,14 @@ mod tests {
             (vec![web(None), autoscaler("StatefulSet", Some(2))], true),
             (vec![web(Some(3)), autoscaler("Deployment", None)], true),
             (vec![web(Some(0)), autoscaler("Deployment", None)], false),
-            (vec![web(None), workload("Deployment", "canary", None)], false),
-            (vec![web(None), workload("Deployment", "old", Some(0))], true),
+            (
+                vec![web(None), workload("Deployment", "canary", None)],
+                false,
+            ),
+            (
+                vec![web(None), workload("Deployment", "old", Some(0))],
+                true,
+            ),
             (vec![web(None), workload("Job", "migrate", None)], true),
             (vec![web(Some(0)), object("Rollout", "web", &rollout)], true),
             (vec![workload("DaemonSet", "web", None)], false),

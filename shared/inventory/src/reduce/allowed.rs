@@ -113,7 +113,7 @@ const CRON_JOB: Fields = &[
 const POD: Fields = &[METADATA, Part("spec", POD_SPEC), PHASE];
 
 /// What the workload's template cannot tell: where the pod runs, its claims, and its size after a
-/// resize or the injection of a sidecar.
+/// resize or the injection of a sidecar, and whether a container that was added is privileged.
 const POD_OF_WORKLOAD: Fields = &[
     METADATA,
     Part(
@@ -122,8 +122,9 @@ const POD_OF_WORKLOAD: Fields = &[
             Whole("nodeName"),
             Whole("resources"),
             Whole("overhead"),
-            Part("containers", CONTAINER_SIZE),
-            Part("initContainers", CONTAINER_SIZE),
+            Part("containers", CONTAINER_OF_WORKLOAD),
+            Part("initContainers", CONTAINER_OF_WORKLOAD),
+            Part("ephemeralContainers", CONTAINER_OF_WORKLOAD),
             Part("volumes", &[Whole("persistentVolumeClaim")]),
         ],
     ),
@@ -160,6 +161,11 @@ const POD_SPEC: Fields = &[
 ];
 
 const CONTAINER_SIZE: Fields = &[Whole("name"), Whole("resources"), Whole("restartPolicy")];
+
+const CONTAINER_OF_WORKLOAD: Fields = &[
+    AllOf(CONTAINER_SIZE),
+    Part("securityContext", &[Whole("privileged")]),
+];
 
 const CONTAINER: Fields = &[
     AllOf(CONTAINER_SIZE),

@@ -60,7 +60,7 @@ fn pod_keeps_its_spec_unless_checks_can_read_its_template() {
     let resources = json!({"requests": {"cpu": "1"}});
     let small = json!({
         "nodeName": "n1",
-        "containers": [{"name": "app", "resources": resources}],
+        "containers": [{"name": "app", "resources": resources, "securityContext": {"privileged": true}}],
         "volumes": [{}],
     });
     assert_eq!(spec_under("apps/v1"), (true, small));

@@ -1,0 +1,174 @@
+//! Tests `picket scan` as a user types it.
+
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn};
+use axum::response::IntoResponse as _;
+use picket_core::time::Timestamp;
+use picket_loadtest::SimCluster;
+use picket_loadtest::kubernetes_api::{ApiTokens, router_with_admin};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::process::Command;
+use std::sync::{Arc, Mutex};
+
+fn manifests() -> [Value; 2] {
+    let (metadata, labels) = (
+        json!({"namespace": "lab", "name": "web"}),
+        json!({"app": "web"}),
+    );
+    let container =
+        json!({"name": "app", "image": "app:2", "securityContext": {"privileged": true}});
+    [
+        json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {"selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": {"containers": [container]}}}}),
+        json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"selector": labels}}),
+    ]
+}
+
+/// Returns a folder with `web app.yaml` and a file that is no manifest.
+fn folder() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let [deployment, service] = manifests();
+    let text = format!("# The shop\n{deployment}\n---\n{service}\n");
+    std::fs::write(folder.path().join("web app.yaml"), text).unwrap();
+    std::fs::write(folder.path().join("values.yaml"), "replicas: 2").unwrap();
+    folder
+}
+
+/// Returns the exit status, the output and the errors. Standard input is `web app.yaml`.
+fn scan(folder: &Path, arguments: &str) -> (i32, String, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_picket"))
+        .arg("scan")
+        .args(arguments.split(' '))
+        .current_dir(folder)
+        .env("KUBECONFIG", folder.join("kubeconfig"))
+        .stdin(std::fs::File::open(folder.join("web app.yaml")).unwrap())
+        .output()
+        .unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    let status = output.status.code().unwrap();
+    (status, text(output.stdout), text(output.stderr))
+}
+
+fn scan_json(folder: &Path, arguments: &str) -> Value {
+    let (status, output, errors) = scan(folder, arguments);
+    assert_eq!(status, 0, "{errors}");
+    serde_json::from_str(&output).unwrap()
+}
+
+fn checks(list: &Value) -> Vec<&str> {
+    let entries = list.as_array().unwrap().iter();
+    entries.map(|one| one["check"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn reports_manifests_worst_first() {
+    let folder = folder();
+    let report = scan_json(folder.path(), ". --json");
+    assert_eq!(
+        checks(&report["findings"]),
+        ["privileged-container", "single-replica", "missing-requests"]
+    );
+    let worst = &report["findings"][0];
+    assert_eq!(
+        ["agent", "subject", "container", "severity"].map(|key| &worst[key]),
+        ["secops", "lab/Deployment/web", "app", "high"]
+    );
+    assert_eq!(report["skipped"][0]["file"], "./values.yaml");
+    assert_eq!(
+        scan_json(folder.path(), "- --json")["findings"],
+        report["findings"]
+    );
+    let sarif = scan_json(folder.path(), ". --sarif");
+    assert_eq!(
+        sarif["runs"][0]["results"][0]["locations"][0]["physicalLocation"],
+        json!({"artifactLocation": {"uri": "web%20app.yaml"}, "region": {"startLine": 2}})
+    );
+}
+
+#[test]
+fn exit_status_tells_a_pass_from_a_failure() {
+    let folder = folder();
+    for (arguments, expected, message) in [
+        (". --fail-on critical", 0, "skipped ./values.yaml:1"),
+        (". --fail-on high", 1, "is met by 1 finding"),
+        (". --fail-on high --agent sre", 0, ""),
+        ("values.yaml", 1, "nothing was checked"),
+        ("- --namespace other", 1, "nothing was checked"),
+        ("missing.yaml", 1, "missing.yaml: cannot be read"),
+        ("--namespace lab values.yaml", 2, "write paths before"),
+        (". --agent nobody", 2, "sre, finops, secops"),
+    ] {
+        let (status, _, errors) = scan(folder.path(), arguments);
+        assert!(
+            status == expected && errors.contains(message),
+            "{arguments}: {status} {errors}"
+        );
+    }
+}
+
+#[test]
+fn manifests_cannot_control_the_terminal() {
+    let folder = folder();
+    let [mut deployment, _] = manifests();
+    deployment["metadata"]["name"] = json!("a\u{1b}[2J\nb\u{202e}");
+    std::fs::write(folder.path().join("a.json"), deployment.to_string()).unwrap();
+    std::fs::write(folder.path().join("\u{1b}[2J.json"), "1").unwrap();
+    let (_, output, errors) = scan(folder.path(), ".");
+    assert!(
+        output.contains(r"lab/Deployment/a\u{1b}[2J\nb\u{202e}"),
+        "{output}"
+    );
+    assert!(errors.contains(r"skipped ./\u{1b}[2J.json"), "{errors}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_permission_makes_a_check_unknown() {
+    let mut cluster = SimCluster::new("east", 1, Timestamp(0), Default::default());
+    for object in manifests() {
+        cluster.store.create(object).unwrap();
+    }
+    let tokens = ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    };
+    // Argo Rollouts is not installed, so the refusal of its kind does not matter.
+    let restrict = from_fn(async |request: Request, next: Next| {
+        match request.uri().path().rsplit('/').next() {
+            Some("limitranges" | "rollouts") => StatusCode::FORBIDDEN.into_response(),
+            Some("v1alpha1") => StatusCode::NOT_FOUND.into_response(),
+            _ => next.run(request).await,
+        }
+    });
+    let router = router_with_admin(Arc::new(Mutex::new(cluster)), tokens, "admin".into());
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let server = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move { axum::serve(listener, router.layer(restrict)).await });
+    let context = |user: &str| json!({"name": user, "context": {"cluster": "lab", "user": user}});
+    let user = |token: &str| json!({"name": token, "user": {"token": token}});
+    let kubeconfig = json!({
+        "apiVersion": "v1", "kind": "Config", "current-context": "admin",
+        "clusters": [{"name": "lab", "cluster": {"server": server}}],
+        "users": [user("admin"), user("expired")], "contexts": [context("admin"), context("expired")],
+    });
+    let folder = folder();
+    std::fs::write(folder.path().join("kubeconfig"), kubeconfig.to_string()).unwrap();
+    let report = scan_json(folder.path(), "--json --namespace lab");
+    assert_eq!(checks(&report["unknown"]), ["missing-requests"], "{report}");
+    let of_manifests = scan_json(folder.path(), "- --json");
+    assert_eq!(
+        report["findings"].as_array().unwrap()[..],
+        of_manifests["findings"].as_array().unwrap()[..2]
+    );
+    let (status, output, _) = scan(folder.path(), "--agent finops --fail-on high");
+    assert!(
+        status == 1 && output.contains("may not list limitranges"),
+        "{output}"
+    );
+    let (status, _, errors) = scan(folder.path(), "--context expired");
+    assert!(
+        status == 1 && errors.contains("refuses the token"),
+        "{errors}"
+    );
+}
