@@ -1,6 +1,7 @@
 //! Reads the data for a cluster's observer: from the cluster's API, and from cloud providers for
 //! services that run outside the cluster.
 
+use crate::built_in::problem_finders;
 use crate::side_files;
 use crate::wiring::{Wiring, build_cluster_reader};
 use picket_clouds::CloudReader;
@@ -58,7 +59,8 @@ impl ObserverReader {
         let cluster = if wiring.clock.speed() > 1.0 {
             ClusterApiReader::Listed(Box::new(lists))
         } else {
-            ClusterApiReader::Followed(Box::new(WatchingReader::new(lists)))
+            let reader = WatchingReader::new(lists).with_problem_finders(problem_finders());
+            ClusterApiReader::Followed(Box::new(reader))
         };
         Ok(Self {
             cluster,

@@ -5,14 +5,15 @@ mod report;
 mod sarif;
 
 pub(crate) use cluster::clarify_refusal;
-pub(crate) use report::{CheckResults, pluralise};
+pub(crate) use report::CheckResults;
 
+use crate::built_in::built_in_profiles;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use picket_agent_runtime::AgentProfile;
 use picket_core::finding::FindingSeverity;
 use picket_core::ids::AgentKind;
-use picket_inventory::Kind;
+use picket_inventory::{Kind, pluralise};
 use picket_kubernetes::{ApiObjects, Kubeconfig};
 use picket_manifests::Manifests;
 use report::{ScanReport, printable};
@@ -60,16 +61,6 @@ pub struct ScanOptions {
     json: bool,
 }
 
-/// Returns the profiles of the agents that ship with Picket.
-#[must_use]
-pub fn built_in_profiles() -> Vec<AgentProfile> {
-    vec![
-        picket_agent_sre::profile(),
-        picket_agent_finops::profile(),
-        picket_agent_secops::profile(),
-    ]
-}
-
 /// Returns the kinds that the checks of these agents read.
 pub(crate) fn kinds_read_by(agents: &[AgentProfile]) -> Vec<Kind> {
     let checks = agents.iter().flat_map(|agent| agent.checks);
@@ -107,7 +98,7 @@ pub async fn run(options: &ScanOptions) -> anyhow::Result<ExitCode> {
 }
 
 async fn scan(options: &ScanOptions) -> anyhow::Result<()> {
-    let mut agents = built_in_profiles();
+    let mut agents = Vec::from(built_in_profiles());
     agents.retain(|agent| options.agent.is_none_or(|kind| kind == agent.kind));
     let now = picket_adapters::clock::wall_clock();
     let report = if options.paths.is_empty() {

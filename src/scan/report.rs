@@ -3,7 +3,7 @@
 use picket_agent_runtime::{AgentProfile, CheckInputs};
 use picket_core::finding::{Finding, FindingSeverity};
 use picket_core::time::Timestamp;
-use picket_inventory::ClusterObjects;
+use picket_inventory::{ClusterObjects, pluralise};
 use picket_manifests::{Manifests, Place, Skipped};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -125,11 +125,6 @@ impl ScanReport {
         }
         parts.join(", ")
     }
-}
-
-/// Formats a number with its noun: `1 finding`, `3 findings`.
-pub fn pluralise(count: usize, one: &str) -> String {
-    format!("{count} {one}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Escapes the characters with which a manifest could control the terminal, forge a line or

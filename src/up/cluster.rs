@@ -1,5 +1,6 @@
 //! Watches a cluster through its API.
 
+use crate::built_in::{built_in_profiles, problem_finders};
 use crate::scan::{self, CheckResults};
 use anyhow::bail;
 use picket_core::ids::AgentKind;
@@ -44,7 +45,7 @@ impl WatchedCluster {
     /// Starts watching `namespaces`, or all namespaces if the list is empty.
     pub fn start(objects: ApiObjects, namespaces: &[String]) -> Self {
         let (sender, updates) = mpsc::channel(QUEUED_UPDATES_MAX);
-        let checked_kinds = scan::kinds_read_by(&scan::built_in_profiles());
+        let checked_kinds = scan::kinds_read_by(&built_in_profiles());
         let mut kinds = Inventory::KINDS.to_vec();
         kinds.extend((checked_kinds.iter()).filter(|kind| !Inventory::KINDS.contains(kind)));
         let tasks =
@@ -117,12 +118,13 @@ impl WatchedCluster {
 
     /// Updates the problems, their log lines and the findings.
     pub async fn refresh(&mut self, now: Timestamp) {
-        let (finops, others): (Vec<_>, Vec<_>) = scan::built_in_profiles()
+        let (finops, others): (Vec<_>, Vec<_>) = built_in_profiles()
             .into_iter()
             .partition(|agent| agent.kind == AgentKind::FinOps);
         self.savings = CheckResults::new(&finops, &self.checked.objects, now);
         self.risks = CheckResults::new(&others, &self.checked.objects, now);
-        self.listing.update(self.view.inventory.problems(now), now);
+        let problems = self.view.inventory.problems(&problem_finders(), now);
+        self.listing.update(problems, now);
         self.last_lines
             .update(&self.objects, &self.listing.current_problems())
             .await;

@@ -1,9 +1,11 @@
 //! The report that `picket up` prints.
 
 use super::cluster::WatchedCluster;
-use crate::scan::{CheckResults, pluralise};
+use crate::scan::CheckResults;
 use picket_core::time::Timestamp;
-use picket_inventory::{Impact, Kind, ListedProblem, SwitchedOff, Workload, format_duration};
+use picket_inventory::{
+    Impact, Kind, ListedProblem, SwitchedOff, Workload, format_duration, pluralise,
+};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

@@ -13,6 +13,7 @@ pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::FinOps,
         checks: checks::ALL,
+        problems: &[],
         findings: Some(waste::find_waste),
         monthly_saving_usd: price::monthly_saving_usd,
         patient: true,

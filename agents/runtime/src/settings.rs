@@ -7,6 +7,7 @@ use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::ports::Readings;
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings, Detector};
+use picket_inventory::FindProblems;
 use std::sync::Arc;
 
 /// The behaviour that distinguishes the SRE, FinOps and SecOps agents.
@@ -14,6 +15,9 @@ use std::sync::Arc;
 pub struct AgentProfile {
     pub kind: AgentKind,
     pub checks: &'static [Check],
+    /// Finds what the cluster's API shows to be broken now. The observer runs these functions, so
+    /// only those of built-in agents count.
+    pub problems: &'static [FindProblems],
     pub findings: Option<FindAnomalies>,
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,

@@ -1,6 +1,7 @@
 //! The SecOps agent, which handles security problems. It uses the security findings and certificate
 //! warnings of the common detection and adds none.
 
+mod certificate;
 mod checks;
 
 use picket_agent_runtime::AgentProfile;
@@ -11,6 +12,9 @@ pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::SecOps,
         checks: checks::ALL,
+        problems: &[|inventory, now| {
+            certificate::find_certificate_problems(inventory, now).collect()
+        }],
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,

@@ -2,6 +2,7 @@
 //! detection and adds none.
 
 mod checks;
+mod problem;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
@@ -11,6 +12,7 @@ pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::Sre,
         checks: checks::ALL,
+        problems: &[problem::find_all_problems],
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,

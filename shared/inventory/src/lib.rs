@@ -1,10 +1,9 @@
-//! Finds the workloads of a Kubernetes cluster and their problems, using only objects of the
-//! cluster's API.
+//! The workloads and other objects of a Kubernetes cluster, as its API shows them. Agents find
+//! problems and run checks on them.
 //!
 //! Architecture invariant: this crate is pure. Objects and the time are arguments. What was not
 //! read counts as unknown, never as absent.
 
-mod change;
 pub mod fields;
 mod inventory;
 mod kind;
@@ -15,7 +14,7 @@ mod objects;
 mod pod_spec;
 mod problem;
 pub mod published;
-mod record;
+pub mod record;
 mod reduce;
 mod schedule;
 mod subject;
@@ -23,30 +22,18 @@ mod switched_off;
 mod view;
 mod workload;
 
-#[cfg(test)]
-mod tests;
-
-pub use inventory::{Inventory, NamespacedName, key_of};
+pub use inventory::{Inventory, NamespacedName, Objects, key_of};
 pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};
 pub use live_objects::LiveObjects;
 pub use objects::{ClusterObjects, Object};
 pub use pod_spec::{ContainerRole, ContainerSpec};
 pub use problem::{
-    ContainerLog, Impact, Problem, ProblemReason, format_duration, sanitised_first_line,
+    ContainerLog, FindProblems, Impact, Problem, ProblemReason, format_duration, pluralise,
+    sanitised_first_line, with_reason,
 };
 pub use reduce::reduce;
 pub use subject::ProblemSubject;
 pub use switched_off::SwitchedOff;
 pub use view::{InventoryUpdate, KindAccess, LiveInventory};
-pub use workload::Workload;
-
-use picket_core::time::Timestamp;
-
-impl Inventory {
-    /// Returns all problems at this time, worst first.
-    #[must_use]
-    pub fn problems(&self, now: Timestamp) -> Vec<Problem> {
-        problem::find_all_problems(self, now)
-    }
-}
+pub use workload::{Workload, WorkloadObjects};

@@ -16,7 +16,7 @@ pub struct ProblemSubject {
 }
 
 impl ProblemSubject {
-    pub(crate) fn new(kind: &str, (namespace, name): &NamespacedName) -> Self {
+    pub fn new(kind: &str, (namespace, name): &NamespacedName) -> Self {
         Self {
             namespace: namespace.clone(),
             kind: kind.to_owned(),
@@ -24,12 +24,12 @@ impl ProblemSubject {
         }
     }
 
-    pub(crate) fn key(&self) -> NamespacedName {
+    pub fn key(&self) -> NamespacedName {
         (self.namespace.clone(), self.name.clone())
     }
 
     /// Returns the arguments for `kubectl`: `-n shop deployment/cart`.
-    pub(crate) fn kubectl_arguments(&self) -> String {
+    pub fn kubectl_arguments(&self) -> String {
         let named = format!("{}/{}", self.kind.to_lowercase(), self.name);
         if self.namespace.is_empty() {
             named

@@ -20,7 +20,7 @@ pub struct Workload {
 
 /// The objects that belong to a workload.
 #[derive(Default)]
-pub(crate) struct WorkloadObjects<'a> {
+pub struct WorkloadObjects<'a> {
     /// `None` for Jobs, for pods without a controller, and for controllers of an unknown kind.
     pub controller: Option<&'a Controller>,
     pub pods: Vec<&'a Pod>,
@@ -112,7 +112,7 @@ impl Inventory {
             .collect()
     }
 
-    pub(crate) fn controllers(&self) -> [(Kind, &Objects<Controller>); 4] {
+    pub fn controllers(&self) -> [(Kind, &Objects<Controller>); 4] {
         [
             (Kind::Deployment, &self.deployments),
             (Kind::StatefulSet, &self.stateful_sets),
@@ -121,7 +121,7 @@ impl Inventory {
         ]
     }
 
-    pub(crate) fn objects_by_workload(&self) -> BTreeMap<ProblemSubject, WorkloadObjects<'_>> {
+    pub fn objects_by_workload(&self) -> BTreeMap<ProblemSubject, WorkloadObjects<'_>> {
         let mut groups: BTreeMap<ProblemSubject, WorkloadObjects<'_>> = BTreeMap::new();
         for (kind, controllers) in self.controllers() {
             for (key, controller) in controllers {
@@ -158,7 +158,7 @@ impl Inventory {
 
     /// Returns the workload that a pod belongs to: the controller above its ReplicaSet or Job, else
     /// its own controller, else the pod itself.
-    pub(crate) fn workload_of(&self, namespace: &str, pod: &Pod) -> ProblemSubject {
+    pub fn workload_of(&self, namespace: &str, pod: &Pod) -> ProblemSubject {
         let named = |kind: &str, name: &str| ProblemSubject {
             namespace: namespace.to_owned(),
             kind: kind.to_owned(),
@@ -192,3 +192,6 @@ impl Inventory {
         named(&top.kind, &top.name)
     }
 }
+
+#[cfg(test)]
+mod tests;

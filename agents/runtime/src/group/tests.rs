@@ -70,6 +70,7 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
         let profile = AgentProfile {
             kind,
             checks: &[],
+            problems: &[],
             findings: None,
             monthly_saving_usd: |_, _| None,
             patient: false,

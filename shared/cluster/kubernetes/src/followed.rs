@@ -205,6 +205,13 @@ impl WatchingReader {
             .unwrap_or(SyncState::Syncing)
     }
 
+    /// Sets the functions that find the cluster's problems. Without any, the problems are unknown.
+    #[must_use]
+    pub fn with_problem_finders(self, finders: Vec<picket_inventory::FindProblems>) -> Self {
+        lock_mirror(&self.mirror).problem_finders = finders;
+        self
+    }
+
     fn to_cluster_problem(
         &self,
         listed: &ListedProblem,

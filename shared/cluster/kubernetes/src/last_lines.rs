@@ -55,3 +55,22 @@ impl LastLogLines {
         self.0.get(workload).map_or(&[], |(_, lines)| lines)
     }
 }
+
+/// Returns a problem that refers to the previous log of a pod in the namespace `shop`.
+#[cfg(test)]
+pub fn crash_of_pod(name: &str) -> picket_inventory::Problem {
+    use picket_inventory::{Impact, Problem, ProblemReason};
+    let pod = ProblemSubject::new("Pod", &("shop".into(), name.into()));
+    let (summary, next_step, since) = Default::default();
+    let (reason, impact) = (ProblemReason::CrashLoop, Impact::Down);
+    Problem {
+        log: Some(ContainerLog {
+            namespace: "shop".into(),
+            pod: name.into(),
+            container: "app".into(),
+            previous: true,
+            restarts: 7,
+        }),
+        ..Problem::new(pod, reason, impact, summary, next_step, since)
+    }
+}

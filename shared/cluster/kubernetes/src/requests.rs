@@ -206,7 +206,8 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     let reader = WatchingReader::new(KubernetesReader::new(
         "east".into(),
         cluster.objects("reads"),
-    ));
+    ))
+    .with_problem_finders(vec![|_, _| vec![super::last_lines::crash_of_pod("broken")]]);
     let target = ServiceId::new("east", "shop", "cart");
     reader
         .read(&BTreeMap::new(), &BTreeSet::from([target]))

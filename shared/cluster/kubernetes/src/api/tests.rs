@@ -78,14 +78,9 @@ async fn reads_the_current_log_if_the_previous_one_is_gone() {
         }
     });
     let objects = ApiObjects::new(super::super::client_from_router(router, "t"), 5000);
-    let mut inventory = picket_inventory::Inventory::default();
-    let status = json!({"name": "app", "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
-    let pod = json!({"metadata": {"namespace": "shop", "name": "cart"},
-        "status": {"phase": "Running", "containerStatuses": [status]}});
-    inventory.put(Kind::Pod, &pod);
     let now = picket_core::time::Timestamp(0);
     let mut tracker = picket_inventory::ProblemTracker::default();
-    tracker.update(inventory.problems(now), now);
+    tracker.update(vec![crate::last_lines::crash_of_pod("cart")], now);
     let (mut lines, listed) = (crate::LastLogLines::default(), tracker.current_problems());
     lines.update(&objects, &listed).await;
     assert_eq!(

@@ -11,7 +11,7 @@ use picket_core::ids::{ClusterName, EntryId};
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
 use picket_inventory::{
-    Inventory, InventoryUpdate, KindAccess, LiveInventory, NamespacedName, Problem,
+    FindProblems, Inventory, InventoryUpdate, KindAccess, LiveInventory, NamespacedName, Problem,
 };
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -46,6 +46,7 @@ pub(super) struct ClusterMirror {
     services: BTreeMap<String, Vec<ServiceState>>,
     /// The objects from which problems and names are derived.
     view: LiveInventory,
+    pub problem_finders: Vec<FindProblems>,
 }
 
 impl ClusterMirror {
@@ -215,14 +216,15 @@ impl ClusterMirror {
             .map_or(Duration::ZERO, Instant::elapsed)
     }
 
-    /// Returns the current problems. Returns `None` until the cluster was read completely, and
-    /// while it does not answer.
+    /// Returns the current problems. Returns `None` until the cluster was read completely, while
+    /// it does not answer, and without finders.
     pub fn problems(&self, now: Timestamp) -> Option<Vec<Problem>> {
         let is_known = self
             .view
             .is_complete(&Inventory::KINDS, self.namespace_count)
-            && self.view.connection_error().is_none();
-        is_known.then(|| self.view.inventory.problems(now))
+            && self.view.connection_error().is_none()
+            && !self.problem_finders.is_empty();
+        is_known.then(|| self.view.inventory.problems(&self.problem_finders, now))
     }
 
     /// Returns the names of the workloads, or `None` until the cluster was read completely.

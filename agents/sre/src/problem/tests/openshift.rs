@@ -1,7 +1,7 @@
 //! DeploymentConfigs, which are known only through their pods.
 
 use super::cluster::{ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, terminated_state};
-use crate::{Impact, Kind};
+use picket_inventory::{Impact, Kind};
 use serde_json::{Value, json};
 
 fn pod(controller: &str, config: &str, status: &Value) -> Value {

@@ -1,9 +1,9 @@
 //! Problems of nodes: not ready, or under resource pressure.
 
 use super::{Impact, Problem, ProblemReason, with_reason};
-use crate::inventory::Inventory;
-use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
+use picket_inventory::Inventory;
+use picket_inventory::{Kind, ProblemSubject};
 
 /// Returns the problem of each node that has one.
 pub fn find_node_problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = Problem> {

@@ -2,8 +2,8 @@
 
 use super::pod::{PodContext, PodProblem};
 use super::{ProblemReason, with_reason};
-use crate::Kind;
-use crate::record::{NODE_IS_COMING_REASONS, Pod};
+use picket_inventory::Kind;
+use picket_inventory::record::{NODE_IS_COMING_REASONS, Pod};
 
 /// Grace period for an unscheduled pod. It is short because the scheduler retries immediately.
 const SCHEDULING_GRACE_MS: i64 = 10_000;

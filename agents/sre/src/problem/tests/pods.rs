@@ -4,7 +4,7 @@ use super::cluster::{
     ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
     terminated_state,
 };
-use crate::{Impact, Kind};
+use picket_inventory::{Impact, Kind};
 use serde_json::{Value, json};
 
 fn waiting_state(reason: &str, message: &str) -> Value {
@@ -213,7 +213,7 @@ fn reports_evicted_pods_for_an_hour() {
         cluster
             .problems()
             .iter()
-            .all(|problem| problem.reason != crate::ProblemReason::Evicted)
+            .all(|problem| problem.reason != picket_inventory::ProblemReason::Evicted)
     );
 }
 

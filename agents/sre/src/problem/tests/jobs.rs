@@ -1,7 +1,7 @@
 //! Jobs that fail or never end, and CronJobs whose runs never succeed.
 
 use super::cluster::{TestCluster, seconds_ago_rfc3339 as ago, terminated_state};
-use crate::Kind;
+use picket_inventory::Kind;
 use serde_json::{Value, json};
 
 fn owned(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {

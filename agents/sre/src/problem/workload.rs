@@ -1,16 +1,16 @@
 //! Finds the problem of a workload, based on the problems of its pods.
 
+use super::change::rollout_before;
 use super::pod::{PodContext, PodProblem, find_pod_problem};
 use super::warnings::WarningEvents;
 use super::{Impact, Problem, ProblemReason, with_reason};
-use crate::change::rollout_before;
-use crate::fields::Condition;
-use crate::inventory::{Inventory, NamespacedName};
-use crate::record::Controller;
-use crate::workload::WorkloadObjects;
-use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
+use picket_inventory::WorkloadObjects;
+use picket_inventory::fields::Condition;
+use picket_inventory::record::Controller;
+use picket_inventory::{Inventory, NamespacedName};
+use picket_inventory::{Kind, ProblemSubject};
 
 /// Grace period before missing pods are reported. A controller normally creates them in seconds.
 const POD_CREATION_GRACE_MS: i64 = 60_000;

@@ -1,7 +1,7 @@
 //! A small cluster in which tests create problems.
 
-use crate::{Inventory, Kind, Problem, key_of};
 use picket_core::time::Timestamp;
+use picket_inventory::{Inventory, Kind, Problem, key_of};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -60,7 +60,7 @@ impl TestCluster {
     }
 
     pub fn problems(&self) -> Vec<Problem> {
-        self.0.problems(NOW)
+        self.0.problems(crate::profile().problems, NOW)
     }
 
     /// Returns the only problem as (workload, reason, summary).

@@ -1,10 +1,10 @@
 //! Problems of PersistentVolumeClaims. If a pod waits for a claim, the problem is reported for the
 //! pod's workload instead.
 
+use super::warnings::WarningEvents;
 use super::{Impact, Problem, ProblemReason, with_reason};
-use crate::inventory::Inventory;
-use crate::problem::warnings::WarningEvents;
-use crate::{Kind, ProblemSubject};
+use picket_inventory::Inventory;
+use picket_inventory::{Kind, ProblemSubject};
 
 /// Returns the problem of each claim that has one.
 pub fn find_volume_claim_problems<'a>(

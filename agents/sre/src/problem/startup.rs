@@ -2,9 +2,9 @@
 
 use super::pod::{PodContext, PodProblem};
 use super::{ProblemReason, pluralise, with_reason};
-use crate::inventory::Inventory;
-use crate::record::{Container, ContainerState, Pod};
 use picket_core::time::Timestamp;
+use picket_inventory::Inventory;
+use picket_inventory::record::{Container, ContainerState, Pod};
 use std::collections::HashMap;
 
 /// Time for one step of a start: the set-up of the pod, an init container, or the application.

@@ -5,9 +5,9 @@ use super::scheduling::scheduling_problem;
 use super::startup::{StartingPods, readiness_problem};
 use super::warnings::WarningEvents;
 use super::{ContainerLog, ProblemReason, with_reason};
-use crate::inventory::Inventory;
-use crate::record::{Container, ContainerState, Event, Pod};
 use picket_core::time::Timestamp;
+use picket_inventory::Inventory;
+use picket_inventory::record::{Container, ContainerState, Event, Pod};
 
 /// Pod failures older than this are not reported.
 pub const FAILURE_AGE_MAX_MS: i64 = 60 * 60_000;

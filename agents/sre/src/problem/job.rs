@@ -3,10 +3,10 @@
 use super::cron_job::{find_schedule_problem, last_success};
 use super::pod::{PodContext, PodProblem, find_pod_problem, finished_pod_problem};
 use super::{Impact, Problem, ProblemReason, pluralise, with_reason};
-use crate::record::{Container, Job, Pod, RestartPolicy};
-use crate::workload::WorkloadObjects;
-use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
+use picket_inventory::WorkloadObjects;
+use picket_inventory::record::{Container, Job, Pod, RestartPolicy};
+use picket_inventory::{Kind, ProblemSubject};
 use std::collections::BTreeMap;
 
 /// A Job that failed longer ago than this is no longer reported as a problem.

@@ -3,7 +3,7 @@
 use super::cluster::{
     ONE_HOUR_AGO, TestCluster, pod_status, seconds_ago_rfc3339, terminated_state,
 };
-use crate::Kind;
+use picket_inventory::Kind;
 use serde_json::{Value, json};
 
 /// Creates a cluster with a crashing Deployment `cart` whose template has this pod specification.

@@ -1,27 +1,27 @@
 //! The problems of a cluster, with evidence and a next step.
 
-mod certificate;
-mod container;
-mod cron_job;
-mod job;
-mod merge;
-mod node;
-mod pod;
-mod scheduling;
-mod service;
-mod startup;
-mod volume;
-mod warnings;
-mod workload;
-
-pub(crate) use merge::find_all_problems;
-
-use crate::ProblemSubject;
+use crate::{Inventory, ProblemSubject};
 use picket_core::anomaly::Symptom;
 pub use picket_core::cluster_problem::Impact;
 use picket_core::time::Timestamp;
 use serde::{Serialize, Serializer};
 use std::fmt;
+
+/// Returns the problems that one agent recognises. The observer calls it, so that problems open
+/// incidents even while no agent runs.
+pub type FindProblems = fn(&Inventory, Timestamp) -> Vec<Problem>;
+
+impl Inventory {
+    /// Returns all problems at this time, worst first.
+    #[must_use]
+    pub fn problems(&self, finders: &[FindProblems], now: Timestamp) -> Vec<Problem> {
+        let mut problems: Vec<_> = finders.iter().flat_map(|find| find(self, now)).collect();
+        problems.sort_by(|a, b| {
+            (a.impact, a.since, &a.workload).cmp(&(b.impact, b.since, &b.workload))
+        });
+        problems
+    }
+}
 
 /// A problem of a workload, or of an object that workloads depend on.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -44,11 +44,12 @@ pub struct Problem {
     pub log: Option<ContainerLog>,
     /// The node that causes the problem.
     #[serde(skip)]
-    node: Option<String>,
+    pub node: Option<String>,
 }
 
 impl Problem {
-    fn new(
+    #[must_use]
+    pub fn new(
         workload: ProblemSubject,
         reason: ProblemReason,
         impact: Impact,
@@ -253,7 +254,8 @@ pub fn format_duration(ms: i64) -> String {
 }
 
 /// Returns `what: why`, or only `what` if there is no reason.
-fn with_reason(what: String, why: &str) -> String {
+#[must_use]
+pub fn with_reason(what: String, why: &str) -> String {
     let why = sanitised_first_line(why);
     if why.is_empty() {
         what
@@ -263,7 +265,8 @@ fn with_reason(what: String, why: &str) -> String {
 }
 
 /// Formats a number with its noun: `1 restart`, `3 restarts`.
-fn pluralise(count: usize, one: &str) -> String {
+#[must_use]
+pub fn pluralise(count: usize, one: &str) -> String {
     if count == 1 {
         format!("1 {one}")
     } else {

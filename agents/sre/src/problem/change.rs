@@ -1,9 +1,9 @@
 //! Finds the changes that came before a problem.
 
-use crate::inventory::Inventory;
-use crate::record::{ConfigMap, ConfigSources, ReplicaSet};
-use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
+use picket_inventory::Inventory;
+use picket_inventory::record::{ConfigMap, ConfigSources, ReplicaSet};
+use picket_inventory::{Kind, ProblemSubject};
 
 /// A change more than this long before a problem is not reported as a possible cause.
 const CHANGE_LOOKBACK_MS: i64 = 30 * 60_000;

@@ -1,12 +1,12 @@
 //! Tests the recognition of Jobs that are release hooks or migrations.
 
-use super::cluster::{TestCluster, seconds_ago_rfc3339};
-use crate::Kind;
+use crate::{Inventory, Kind};
+use picket_core::time::Timestamp;
 use serde_json::json;
 
 #[test]
 fn finds_the_newest_hook_or_migration() {
-    let mut cluster = TestCluster::new();
+    let mut inventory = Inventory::default();
     let scheduled = json!([{"kind": "CronJob", "name": "migrate", "controller": true}]);
     let annotated = |key: &str, value: &str| json!({"annotations": { key: value }});
     for (age_s, name, mut metadata, expected) in [
@@ -29,9 +29,9 @@ fn finds_the_newest_hook_or_migration() {
     ] {
         metadata["namespace"] = json!("shop");
         metadata["name"] = json!(name);
-        metadata["creationTimestamp"] = json!(seconds_ago_rfc3339(age_s));
-        cluster.put(Kind::Job, &json!({ "metadata": metadata }));
-        let jobs = cluster.0.release_jobs();
+        metadata["creationTimestamp"] = json!(Timestamp((100 - age_s) * 1000).to_rfc3339());
+        inventory.put(Kind::Job, &json!({ "metadata": metadata }));
+        let jobs = inventory.release_jobs();
         assert_eq!(jobs.get("shop").map(|job| job.name.as_str()), expected);
     }
 }

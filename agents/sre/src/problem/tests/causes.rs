@@ -3,7 +3,7 @@
 use super::cluster::{
     NOW, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339 as ago,
 };
-use crate::{Impact, Kind, Problem};
+use picket_inventory::{Impact, Kind, Problem};
 use serde_json::{Value, json};
 
 fn running(seconds: i64) -> Value {
@@ -312,7 +312,10 @@ fn pods_that_start_together_get_more_time() {
     }
     assert_eq!(cluster.problems(), []);
     assert_eq!(
-        cluster.0.problems(NOW.plus_ms(60_000)).len(),
+        cluster
+            .0
+            .problems(crate::profile().problems, NOW.plus_ms(60_000))
+            .len(),
         1,
         "the last pod is stuck"
     );

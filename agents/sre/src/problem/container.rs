@@ -2,8 +2,8 @@
 
 use super::pod::{FAILURE_AGE_MAX_MS, PodContext, PodProblem};
 use super::{ProblemReason, pluralise, with_reason};
-use crate::record::{Container, ContainerState, Pod, RestartPolicy, Terminated};
 use picket_core::time::Timestamp;
+use picket_inventory::record::{Container, ContainerState, Pod, RestartPolicy, Terminated};
 
 /// The kubelet forgets a container's crashes once it has run this long.
 const STABLE_RUN_MS: i64 = 10 * 60_000;

@@ -1,5 +1,5 @@
 use super::cluster::{NOW, TestCluster, pod_status, running_pod_status, terminated_state};
-use crate::ProblemTracker;
+use picket_inventory::ProblemTracker;
 use serde_json::json;
 
 #[test]

@@ -4,8 +4,8 @@ use super::cluster::{
     ONE_HOUR_AGO, TestCluster, pod_status, running_pod_status, seconds_ago_rfc3339,
     terminated_state,
 };
-use crate::{Impact, Inventory, Kind};
 use picket_core::time::Timestamp;
+use picket_inventory::{Impact, Inventory, Kind};
 use serde_json::json;
 
 fn crash_loop_pod_status() -> serde_json::Value {
@@ -176,5 +176,8 @@ fn reports_no_problems_for_kinds_that_were_not_read() {
         Kind::Service,
         &json!({"metadata": {"namespace": "shop", "name": "cart", "creationTimestamp": ONE_HOUR_AGO}, "spec": {"selector": {"app": "x"}}}),
     );
-    assert_eq!(inventory.problems(Timestamp(1_767_603_600_000)), []);
+    assert_eq!(
+        inventory.problems(crate::profile().problems, Timestamp(1_767_603_600_000)),
+        []
+    );
 }

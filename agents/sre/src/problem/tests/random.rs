@@ -1,7 +1,7 @@
 //! Objects with random content must not cause a panic.
 
 use super::cluster::{NOW, TestCluster};
-use crate::{Inventory, Kind};
+use picket_inventory::{Inventory, Kind};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -63,7 +63,7 @@ proptest! {
         for kind in [Inventory::KINDS[kind], Kind::Pod] {
             cluster.put(kind, &json!({"metadata": {"namespace": "shop", "name": "any"}, "spec": spec, "status": status}));
         }
-        for problem in cluster.0.problems(NOW) {
+        for problem in cluster.0.problems(crate::profile().problems, NOW) {
             prop_assert!(!problem.summary.is_empty() && !problem.next_step.is_empty());
         }
     }

@@ -1,20 +1,20 @@
 //! Collects the problems of a cluster and reports each cause only once.
 
+use super::change::config_map_changes_before;
 use super::pod::PodContext;
 use super::service::{self, IndirectSymptom};
 use super::startup::StartingPods;
 use super::warnings::WarningEvents;
-use super::{Problem, ProblemReason, certificate, job, node, pluralise, volume, workload};
-use crate::change::config_map_changes_before;
-use crate::inventory::Inventory;
-use crate::{Kind, ProblemSubject};
+use super::{Problem, ProblemReason, job, node, pluralise, volume, workload};
 use picket_core::time::Timestamp;
+use picket_inventory::Inventory;
+use picket_inventory::{Kind, ProblemSubject};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of workloads that the problem of a node lists.
 const LISTED_WORKLOADS_MAX: usize = 5;
 
-/// Returns all problems, worst first.
+/// Returns the problems, in no particular order.
 pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
     let warnings = WarningEvents::from_inventory(inventory, now);
     let starting = StartingPods::from_inventory(inventory, now);
@@ -76,10 +76,7 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
         volume::find_volume_claim_problems(inventory, &warnings)
             .filter(|claim| !awaited_claims.contains(&claim.workload.key())),
     );
-    problems.extend(certificate::find_certificate_problems(inventory, now));
     problems.extend(of_workloads.into_values());
-    problems
-        .sort_by(|a, b| (a.impact, a.since, &a.workload).cmp(&(b.impact, b.since, &b.workload)));
     problems
 }
 

@@ -1,10 +1,10 @@
 //! Problems of certificates. cert-manager renews them automatically, so one that expires soon could
 //! not be renewed.
 
-use super::{Impact, Problem, ProblemReason, with_reason};
-use crate::inventory::{Inventory, NamespacedName};
-use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
+use picket_inventory::{Impact, Problem, ProblemReason, with_reason};
+use picket_inventory::{Inventory, NamespacedName};
+use picket_inventory::{Kind, ProblemSubject};
 
 /// Grace period for issuing the first certificate. An ACME challenge can take minutes.
 const FIRST_ISSUANCE_GRACE_MS: i64 = 10 * 60_000;
@@ -133,4 +133,77 @@ fn describe_secret_users(inventory: &Inventory, namespace: &str, secret: &str) -
         .map(|(key, _)| key.1.as_str())
         .collect();
     (!names.is_empty()).then(|| with_reason("Used by".to_owned(), &names.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    const NOW: Timestamp = Timestamp(1_767_603_600_000);
+
+    fn seconds_ago_rfc3339(seconds: i64) -> String {
+        NOW.plus_ms(-seconds * 1000).to_rfc3339()
+    }
+
+    fn owned_object(name: &str, (kind, owner): (&str, &str), age_s: i64, status: Value) -> Value {
+        json!({
+            "metadata": {
+                "namespace": "shop", "name": name, "creationTimestamp": seconds_ago_rfc3339(age_s),
+                "ownerReferences": [{"kind": kind, "name": owner, "controller": true}],
+            },
+            "status": status,
+        })
+    }
+
+    #[test]
+    fn follows_certificate_to_failing_challenge() {
+        let mut cluster = Inventory::default();
+        let certificate = json!({
+            "metadata": {"namespace": "shop", "name": "web"},
+            "spec": {"secretName": "tls"},
+            "status": {"notAfter": seconds_ago_rfc3339(-86_400), "renewalTime": seconds_ago_rfc3339(86_400)},
+        });
+        cluster.put(Kind::Certificate, &certificate);
+        let pods = json!({"volumes": [{"secret": {"secretName": "tls"}}]});
+        let user = json!({
+            "metadata": {"namespace": "shop", "name": "front"},
+            "spec": {"replicas": 0, "template": {"spec": pods}},
+        });
+        cluster.put(Kind::Deployment, &user);
+        for (name, age_s) in [("web-9", 9000), ("web-10", 600)] {
+            let ready = json!({"type": "Ready", "status": "False", "message": "Waiting"});
+            let status = json!({"conditions": [ready]});
+            cluster.put(
+                Kind::CertificateRequest,
+                &owned_object(name, ("Certificate", "web"), age_s, status),
+            );
+        }
+        let pending = json!({"state": "pending"});
+        cluster.put(
+            Kind::Order,
+            &owned_object("o", ("CertificateRequest", "web-10"), 600, pending),
+        );
+        for (name, status) in [
+            ("a", json!({"state": "pending", "reason": "status 404"})),
+            ("b", json!({"state": "valid"})),
+        ] {
+            cluster.put(
+                Kind::Challenge,
+                &owned_object(name, ("Order", "o"), 600, status),
+            );
+        }
+        assert_eq!(
+            find_certificate_problems(&cluster, NOW)
+                .next()
+                .unwrap()
+                .evidence,
+            [
+                "CertificateRequest web-10: Waiting",
+                "Order o: pending",
+                "Challenge a: status 404",
+                "Used by: front"
+            ]
+        );
+    }
 }

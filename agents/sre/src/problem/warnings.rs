@@ -1,8 +1,8 @@
 //! Warning events, grouped by the object that they are about.
 
-use crate::inventory::{Inventory, NamespacedName};
-use crate::record::Event;
 use picket_core::time::Timestamp;
+use picket_inventory::record::Event;
+use picket_inventory::{Inventory, NamespacedName};
 use std::collections::HashMap;
 
 /// Events older than this are ignored. The API server keeps events for the same time by default.

@@ -2,10 +2,10 @@
 
 use super::pod::PodContext;
 use super::{Impact, Problem, ProblemReason, format_duration, with_reason};
-use crate::record::CronJob;
-use crate::workload::WorkloadObjects;
-use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
+use picket_inventory::WorkloadObjects;
+use picket_inventory::record::CronJob;
+use picket_inventory::{Kind, ProblemSubject};
 
 /// A CronJob is reported once this many runs in a row were due without a success.
 const MISSED_RUNS_MIN: i64 = 2;

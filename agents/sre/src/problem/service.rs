@@ -2,11 +2,11 @@
 //! problem of the workload behind them.
 
 use super::{Impact, Problem, ProblemReason, with_reason};
-use crate::fields::Condition;
-use crate::inventory::{Inventory, NamespacedName};
-use crate::record::{Autoscaler, Service};
-use crate::{Kind, ProblemSubject};
 use picket_core::time::Timestamp;
+use picket_inventory::fields::Condition;
+use picket_inventory::record::{Autoscaler, Service};
+use picket_inventory::{Inventory, NamespacedName};
+use picket_inventory::{Kind, ProblemSubject};
 
 /// Time after which a Service without endpoints, or a failing autoscaler, counts as a problem.
 /// Endpoints follow their pods within seconds, but a new Service or autoscaler needs longer.

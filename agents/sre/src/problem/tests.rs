@@ -10,4 +10,3 @@ mod merged;
 mod openshift;
 mod pods;
 mod random;
-mod releases;
