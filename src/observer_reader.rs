@@ -13,8 +13,10 @@ use picket_core::ports::{ClusterReader, PortResult, Readings};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
+use picket_inventory::published::ObjectSource;
 use picket_kubernetes::{KubernetesReader, WatchingReader};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long the observer waits for a configured Prometheus at startup, in real time. Its history
@@ -65,6 +67,23 @@ impl ObserverReader {
             clouds,
             usage_from,
         })
+    }
+
+    /// See [`ClusterApiReader::object_source`].
+    #[must_use]
+    pub fn object_source(&self) -> Option<Arc<dyn ObjectSource>> {
+        self.cluster.object_source()
+    }
+}
+
+impl ClusterApiReader {
+    /// Returns the source of the objects that checks read; `None` without watches.
+    #[must_use]
+    pub fn object_source(&self) -> Option<Arc<dyn ObjectSource>> {
+        match self {
+            Self::Followed(reader) => Some(reader.object_source()),
+            Self::Listed(_) => None,
+        }
     }
 }
 

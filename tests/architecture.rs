@@ -207,6 +207,7 @@ const PURE_CRATES: &[&str] = &[
 const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "cedar-policy",
     "ed25519-dalek",
+    "flate2",
     "futures",
     "hex",
     // Formats times as text. The crate's own clippy.toml forbids jiff's clock.

@@ -71,6 +71,20 @@ rules:
   - apiGroups: [""]
     resources: ["configmaps"]
     verbs: ["list", "watch"]
+  # The inputs of the agents' checks. The observer reads a kind only if a check asks for it. Without a
+  # rule, the results of those checks are unknown.
+  - apiGroups: [""]
+    resources: ["namespaces", "limitranges", "serviceaccounts", "replicationcontrollers"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["networking.k8s.io"]
+    resources: ["ingresses", "networkpolicies"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["autoscaling.k8s.io"]
+    resources: ["verticalpodautoscalers"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["rbac.authorization.k8s.io"]
+    resources: ["roles", "rolebindings", "clusterroles", "clusterrolebindings"]
+    verbs: ["list", "watch"]
   # CPU and memory of containers, where a metrics server is installed.
   - apiGroups: ["metrics.k8s.io"]
     resources: ["pods"]

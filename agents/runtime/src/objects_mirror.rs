@@ -1,5 +1,8 @@
 //! Mirrors the objects that a cluster's observer publishes for checks.
 
+#[cfg(test)]
+mod tests;
+
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortResult};
@@ -9,7 +12,6 @@ use picket_inventory::published::{
     SHARDS_MAX,
 };
 use picket_inventory::{ClusterObjects, Kind, NamespacedName, Object, key_of};
-use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Shards differ from the index while the observer writes them. If they differ for this long, the
@@ -108,11 +110,7 @@ impl ObjectsMirror {
                 .requested_at
                 .is_none_or(|at| is_past(at, REQUEST_INTERVAL_MS));
             if is_damaged || is_due {
-                let request = KindRequest {
-                    kind: kind.as_str().to_owned(),
-                    is_damaged,
-                };
-                let request = serde_json::to_vec(&request).expect("serialization cannot fail");
+                let request = KindRequest::encode(*kind, is_damaged);
                 bus.put(&published::request_topic(&self.cluster, *kind), request)
                     .await?;
                 mirror.requested_at = Some(now);
@@ -194,10 +192,10 @@ impl KindMirror {
             return false;
         }
         let changed = self.shards.range(..count).filter_map(|(number, shard)| {
-            let list = serde_json::from_slice::<Vec<Value>>(shard.unconfirmed.as_ref()?);
+            let list = published::decode_shard(shard.unconfirmed.as_ref()?);
             Some(list.map(|list| (*number, list)))
         });
-        let Ok(changed) = changed.collect::<Result<BTreeMap<_, _>, _>>() else {
+        let Some(changed) = changed.collect::<Option<BTreeMap<_, _>>>() else {
             return false;
         };
         // Remove first, because objects move between shards when their number changes.

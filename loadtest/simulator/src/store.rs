@@ -390,7 +390,7 @@ fn metadata_of(object: &mut Value) -> Result<&mut serde_json::Map<String, Value>
 }
 
 /// Kinds that have no `metadata.generation`.
-const KINDS_WITHOUT_GENERATION: [&str; 12] = [
+const KINDS_WITHOUT_GENERATION: [&str; 17] = [
     "Namespace",
     "Node",
     "PersistentVolumeClaim",
@@ -403,6 +403,11 @@ const KINDS_WITHOUT_GENERATION: [&str; 12] = [
     "APIService",
     "LimitRange",
     "StorageClass",
+    "ServiceAccount",
+    "Role",
+    "RoleBinding",
+    "ClusterRole",
+    "ClusterRoleBinding",
 ];
 
 /// The generation increases when the spec changes, and for a Deployment also when its annotations

@@ -81,6 +81,8 @@ pub enum Kind {
     ClusterRole,
     /// `rbac.authorization.k8s.io/v1`; cluster-scoped. Read only.
     ClusterRoleBinding,
+    /// `v1`. Read only.
+    ReplicationController,
 }
 
 const RBAC: &str = "rbac.authorization.k8s.io";
@@ -94,7 +96,7 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 39] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
@@ -133,14 +135,16 @@ impl Kind {
         Self::RoleBinding,
         Self::ClusterRole,
         Self::ClusterRoleBinding,
+        Self::ReplicationController,
     ];
 
     /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
-    pub const FOR_CHECKS: [Self; 24] = [
+    pub const FOR_CHECKS: [Self; 25] = [
         Self::Deployment,
         Self::StatefulSet,
         Self::DaemonSet,
         Self::ReplicaSet,
+        Self::ReplicationController,
         Self::Rollout,
         Self::Job,
         Self::CronJob,
@@ -240,6 +244,9 @@ impl Kind {
             Self::RoleBinding => ("RoleBinding", "rolebindings", RBAC, "v1"),
             Self::ClusterRole => ("ClusterRole", "clusterroles", RBAC, "v1"),
             Self::ClusterRoleBinding => ("ClusterRoleBinding", "clusterrolebindings", RBAC, "v1"),
+            Self::ReplicationController => {
+                ("ReplicationController", "replicationcontrollers", "", "v1")
+            }
         };
         ApiResourceName {
             kind,

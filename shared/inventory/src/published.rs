@@ -1,18 +1,21 @@
 //! How reduced objects travel from a cluster's observer to the agents.
 //!
 //! Agents put a [`KindRequest`] for each kind that their checks read. The observer spreads the
-//! objects of such a kind over a bounded number of topics, the shards, each a JSON list of
+//! objects of such a kind over a bounded number of topics, the shards, each a gzipped JSON list of
 //! [`crate::Object::fields`]. It rewrites the shards that changed, and then the [`InventoryIndex`].
 //! A reader accepts shards only if they have the digest that a recent index states, so it never
 //! takes a half-written list or the remains of an earlier observer for the cluster's state.
 
 use crate::{Kind, NamespacedName};
+use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
 use picket_core::signal::sanitize_subject_token;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeMap;
+use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 
 /// The time after which the observer publishes an unchanged index again, to show that it runs.
@@ -25,9 +28,11 @@ pub const REQUEST_INTERVAL_MS: i64 = 600_000;
 pub const REQUEST_AGE_MS_MAX: i64 = 6 * REQUEST_INTERVAL_MS;
 /// The maximum number of shards of one kind. A reader needs a round trip for each.
 pub const SHARDS_MAX: usize = 512;
+/// The maximum size of a shard before compression. NATS accepts 1 MiB by default.
+pub const SHARD_BYTES_MAX: usize = 1_000_000;
 
-/// The objects of one kind, each as the JSON text of its reduced fields. Text takes a tenth of the
-/// memory of a parsed object.
+/// The objects of one kind, each as the JSON text of its reduced fields. Text takes far less memory
+/// than a parsed object.
 pub type ObjectTexts = BTreeMap<NamespacedName, Arc<str>>;
 
 /// Gives the observer the objects that it publishes.
@@ -51,6 +56,18 @@ pub struct KindRequest {
     pub is_damaged: bool,
 }
 
+impl KindRequest {
+    /// Returns the value of a request's topic.
+    ///
+    /// # Panics
+    /// Does not panic, because serialization cannot fail.
+    #[must_use]
+    pub fn encode(kind: Kind, is_damaged: bool) -> Vec<u8> {
+        let kind = kind.as_str().to_owned();
+        serde_json::to_vec(&Self { kind, is_damaged }).expect("serialization cannot fail")
+    }
+}
+
 /// What the observer has published. Its size does not depend on the number of objects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventoryIndex {
@@ -68,6 +85,28 @@ pub enum KindCoverage {
     Complete { shards: usize, digest: Digest },
     /// The kind is forbidden, not yet listed, or its watch is lost.
     Unknown { why: String },
+}
+
+/// Returns the value of a shard with these objects. It is compressed, because all clusters share the
+/// room for topics on the bus.
+///
+/// # Panics
+/// Does not panic, because writing to memory cannot fail.
+#[must_use]
+pub fn encode_shard(objects: &[Arc<str>]) -> Vec<u8> {
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+    gzip.write_all(format!("[{}]", objects.join(",")).as_bytes())
+        .and_then(|()| gzip.finish())
+        .expect("writing to memory cannot fail")
+}
+
+/// Returns the fields of the objects in a shard; `None` if the value is invalid or too large.
+#[must_use]
+pub fn decode_shard(value: &[u8]) -> Option<Vec<Value>> {
+    let mut json = Vec::new();
+    let mut gzip = GzDecoder::new(value).take(SHARD_BYTES_MAX as u64);
+    gzip.read_to_end(&mut json).ok()?;
+    serde_json::from_slice(&json).ok()
 }
 
 /// Combines the digests of the values of a kind's shards, in the order of their numbers.

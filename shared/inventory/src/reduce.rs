@@ -41,6 +41,7 @@ fn is_created_from_template(kind: Kind, object: &Value) -> bool {
     let creators: &[Kind] = match kind {
         Kind::Pod => &[
             Kind::ReplicaSet,
+            Kind::ReplicationController,
             Kind::StatefulSet,
             Kind::DaemonSet,
             Kind::Job,
@@ -54,7 +55,8 @@ fn is_created_from_template(kind: Kind, object: &Value) -> bool {
         .filter(|owner| bool_at(owner, "/controller"))
         .any(|owner| {
             // Add-ons have kinds of the same names, whose templates checks cannot see.
-            let group = str_at(owner, "/apiVersion").and_then(|version| version.split('/').next());
+            let group = str_at(owner, "/apiVersion")
+                .map(|version| version.split_once('/').map_or("", |(group, _)| group));
             creators.iter().any(|creator| {
                 owner["kind"] == creator.as_str()
                     && group.is_none_or(|group| group == creator.group())

@@ -248,7 +248,8 @@ impl SimulatedWorld {
             } else {
                 ClusterApiReader::Listed(Box::new(lists))
             };
-            observers.push(Observer::new(
+            let objects = reader.object_source();
+            let observer = Observer::new(
                 ObserverSettings {
                     cluster: name.clone(),
                     name: "observer".into(),
@@ -261,7 +262,8 @@ impl SimulatedWorld {
                 bus.clone(),
                 coordinator.handle_for(Principal::Observer(name.clone())),
                 reader,
-            ));
+            );
+            observers.push(observer.with_objects(objects));
             let settings = ActuatorSettings {
                 cluster: name.clone(),
                 key: key.verifying_key(),

@@ -13,8 +13,10 @@ pub(super) struct Resource {
     pub has_status: bool,
 }
 
+const RBAC: &str = "rbac.authorization.k8s.io";
+
 /// Every resource that is served.
-pub(super) const RESOURCES: [Resource; 34] = [
+pub(super) const RESOURCES: [Resource; 41] = [
     Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
     Resource::cluster_scoped("", "v1", "nodes", "Node"),
     Resource::namespaced("", "v1", "pods", "Pod"),
@@ -96,6 +98,14 @@ pub(super) const RESOURCES: [Resource; 34] = [
         "verticalpodautoscalers",
         "VerticalPodAutoscaler",
     ),
+    Resource::namespaced("", "v1", "replicationcontrollers", "ReplicationController"),
+    Resource::namespaced("networking.k8s.io", "v1", "ingresses", "Ingress"),
+    Resource::namespaced("", "v1", "serviceaccounts", "ServiceAccount").without_status(),
+    Resource::namespaced(RBAC, "v1", "roles", "Role").without_status(),
+    Resource::namespaced(RBAC, "v1", "rolebindings", "RoleBinding").without_status(),
+    Resource::cluster_scoped(RBAC, "v1", "clusterroles", "ClusterRole").without_status(),
+    Resource::cluster_scoped(RBAC, "v1", "clusterrolebindings", "ClusterRoleBinding")
+        .without_status(),
 ];
 
 impl Resource {

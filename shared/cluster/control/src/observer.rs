@@ -6,10 +6,13 @@ mod first_scan;
 mod foreign_changes;
 mod grading;
 mod names;
+mod objects;
 mod paging;
 mod problems;
 mod published;
 mod revision_health;
+
+pub use objects::ObjectPublisher;
 
 use crate::monitor::WatchedAction;
 use foreign_changes::ExternalChangeTracker;
@@ -29,10 +32,12 @@ use picket_core::time::Timestamp;
 use picket_detection::edges::CallEdgeFinder;
 use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
 use picket_detection::{Acceptance, DetectionSettings, Detector};
+use picket_inventory::published::ObjectSource;
 use problems::ProblemIncidents;
 use published::ServicePublisher;
 use revision_health::RevisionHealthTracker;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The settings of an observer.
 #[derive(Clone, Debug)]
@@ -103,6 +108,7 @@ pub struct Observer<B, C, R> {
     /// The last report of the cluster's state that the coordinator accepted.
     posted: Option<ClusterFacts>,
     published: ServicePublisher,
+    objects: Option<ObjectPublisher>,
     revision_health: RevisionHealthTracker,
     /// The target services of open and recent actions, each with the last time at which it had an
     /// open action.
@@ -152,6 +158,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             foreign_changes: ExternalChangeTracker::default(),
             posted: None,
             published: ServicePublisher::default(),
+            objects: None,
             revision_health: RevisionHealthTracker::default(),
             targets: BTreeMap::new(),
             facts_at: None,
@@ -165,6 +172,15 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             accepted_revision: 0,
             others_at: (None, None),
         }
+    }
+
+    /// Also publishes the objects that the agents' checks ask for. Without a source, the results of
+    /// those checks are unknown.
+    #[must_use]
+    pub fn with_objects(mut self, source: Option<Arc<dyn ObjectSource>>) -> Self {
+        self.objects =
+            source.map(|source| ObjectPublisher::new(self.settings.cluster.clone(), source));
+        self
     }
 
     /// Runs one round: ingests telemetry, updates the service graph, reports the cluster's state
@@ -205,7 +221,12 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         self.publish_cluster_state(now).await?;
         self.follow_ledger(now).await?;
-        self.send_grades(epoch).await
+        self.send_grades(epoch).await?;
+        // This comes last, because no action may wait for it.
+        match &mut self.objects {
+            Some(objects) => objects.step(&self.bus, now).await,
+            None => Ok(()),
+        }
     }
 
     /// Publishes the incidents, names and metrics that come from the cluster's API.
@@ -262,6 +283,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         {
             Answer::Epoch { epoch } => {
                 (self.epoch, self.is_standby) = (Some(epoch), false);
+                if let Some(objects) = &mut self.objects {
+                    objects.forget_published();
+                }
                 Ok(epoch)
             }
             other => Err(PortError::refused("register", format!("{other:?}"))),

@@ -4,6 +4,7 @@
 use super::ApiObjects;
 use super::error::CallKind;
 use picket_core::ports::{PortError, PortResult};
+use picket_inventory::Kind;
 use serde_json::{Value, json};
 
 const RBAC_MANIFEST: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
@@ -49,9 +50,15 @@ impl ObserverAccount {
         let mut rules = rules.map(|role| role["rules"].clone()).unwrap_or_default();
         // A `Role` cannot grant permissions on cluster-scoped resources.
         if let Some(rules) = rules.as_array_mut() {
-            rules.retain(|rule| {
-                rule["apiGroups"] != json!(["admissionregistration.k8s.io"])
-                    && rule["apiGroups"] != json!(["apiregistration.k8s.io"])
+            let is_cluster_scoped = |resource: &Value| {
+                let mut kinds = Kind::ALL.into_iter();
+                kinds.any(|kind| !kind.is_namespaced() && resource == kind.plural())
+            };
+            rules.retain_mut(|rule| {
+                rule["resources"].as_array_mut().is_some_and(|resources| {
+                    resources.retain(|resource| !is_cluster_scoped(resource));
+                    !resources.is_empty()
+                })
             });
         }
         let mut objects = vec![
@@ -175,6 +182,11 @@ mod tests {
                 .concat()
         );
         let rules = ObserverAccount::for_namespaces(&["shop".into()]).objects[1]["rules"].clone();
+        let text = rules.to_string();
+        assert!(
+            text.contains("\"roles\"") && !text.contains("clusterroles"),
+            "{text}"
+        );
         let verbs: Vec<&str> = rules
             .as_array()
             .unwrap()

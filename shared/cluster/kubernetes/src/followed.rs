@@ -2,6 +2,7 @@
 //! on the size of the cluster.
 
 mod mirror;
+mod reduced;
 
 use super::guard;
 use super::last_lines::LastLogLines;
@@ -17,7 +18,9 @@ use picket_core::ports::{ClusterReader, PortError, PortResult};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
+use picket_inventory::published::ObjectSource;
 use picket_inventory::{Inventory, InventoryUpdate, ListedProblem, ProblemTracker};
+use reduced::{ReducedObjects, WatchedObjects};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -45,6 +48,11 @@ fn kinds_needed_for_service_facts() -> impl Iterator<Item = Kind> {
         .chain(guard::DEPENDENCY_KINDS)
 }
 
+/// Returns true if the observer watches this kind whether or not a check asks for it.
+fn is_always_watched(kind: Kind) -> bool {
+    Inventory::KINDS.contains(&kind) || kinds_needed_for_service_facts().any(|own| own == kind)
+}
+
 impl KubernetesReader {
     /// Returns the missing permissions for watches. Without them, the observer must list the whole
     /// cluster each time it reads it.
@@ -68,6 +76,7 @@ impl KubernetesReader {
 pub struct WatchingReader {
     lists: KubernetesReader,
     mirror: Arc<Mutex<ClusterMirror>>,
+    objects: Arc<WatchedObjects>,
     changed: watch::Receiver<()>,
     /// The age in ms of the oldest watch data that the last `read` call used.
     unseen_ms: AtomicI64,
@@ -76,11 +85,12 @@ pub struct WatchingReader {
 }
 
 /// Passes changes to a [`WatchingReader`] that opens no watches.
-pub struct ChangeSink(Arc<Mutex<ClusterMirror>>);
+pub struct ChangeSink(Arc<Mutex<ClusterMirror>>, Arc<ReducedObjects>);
 
 impl ChangeSink {
     /// Processes a change. Call this in the order in which the API server made the changes.
     pub fn apply_update(&self, update: InventoryUpdate) {
+        self.1.apply_update(&update);
         lock_mirror(&self.0).apply_update(update);
     }
 }
@@ -144,10 +154,11 @@ impl WatchingReader {
         drop(sender);
         // The other watches end with this task, and therefore with the reader.
         tasks.spawn(async move { while others.join_next().await.is_some() {} });
-        let of_task = mirror.clone();
+        let reduced = Arc::new(ReducedObjects::new(lists.allowed_namespaces()));
+        let changes = ChangeSink(mirror.clone(), reduced.clone());
         tasks.spawn(async move {
             while let Some(update) = updates.recv().await {
-                lock_mirror(&of_task).apply_update(update);
+                changes.apply_update(update);
                 // Sending fails if no reader is waiting, which is no problem.
                 _ = notify.send(());
             }
@@ -155,6 +166,7 @@ impl WatchingReader {
         Self {
             lists,
             mirror,
+            objects: Arc::new(WatchedObjects::new(reduced, Some(follower))),
             changed,
             unseen_ms: AtomicI64::new(0),
             problem_state: tokio::sync::Mutex::default(),
@@ -171,12 +183,14 @@ impl WatchingReader {
             lists.allowed_namespaces().len(),
         )));
         let (_, changed) = watch::channel(());
-        let changes = ChangeSink(mirror.clone());
+        let reduced = Arc::new(ReducedObjects::new(lists.allowed_namespaces()));
+        let changes = ChangeSink(mirror.clone(), reduced.clone());
         let problem_state = tokio::sync::Mutex::default();
         (
             Self {
                 lists,
                 mirror,
+                objects: Arc::new(WatchedObjects::new(reduced, None)),
                 changed,
                 unseen_ms: AtomicI64::new(0),
                 problem_state,
@@ -184,6 +198,12 @@ impl WatchingReader {
             },
             changes,
         )
+    }
+
+    /// Returns the source of the objects that checks read.
+    #[must_use]
+    pub fn object_source(&self) -> Arc<dyn ObjectSource> {
+        self.objects.clone()
     }
 
     /// Waits until every kind that `ServiceFacts` need was listed once or is known to be

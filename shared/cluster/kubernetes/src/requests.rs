@@ -10,6 +10,7 @@ use axum::middleware::{Next, from_fn};
 use picket_core::ids::ServiceId;
 use picket_core::ports::ClusterReader as _;
 use picket_core::time::Timestamp;
+use picket_inventory::Kind;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -216,6 +217,9 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
         reader.usage().await.is_empty(),
         "the simulated cluster has no metrics server"
     );
+    for kind in Kind::FOR_CHECKS {
+        _ = reader.object_source().objects(kind);
+    }
     let watches = || {
         seen.lock()
             .unwrap()
@@ -230,7 +234,7 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
                 .iter()
                 .any(|asked| asked.path.ends_with("/log"))
         };
-        while watches() < 25 || reader.problems(Timestamp(0)).await.is_none() || !has_read_log() {
+        while watches() < 36 || reader.problems(Timestamp(0)).await.is_none() || !has_read_log() {
             tokio::task::yield_now().await;
         }
     };

@@ -31,6 +31,7 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         | Kind::StatefulSet
         | Kind::DaemonSet
         | Kind::ReplicaSet
+        | Kind::ReplicationController
         | Kind::Rollout
         | Kind::Job => WORKLOAD,
         Kind::CronJob => CRON_JOB,
@@ -112,8 +113,8 @@ const CRON_JOB: Fields = &[
 
 const POD: Fields = &[METADATA, Part("spec", POD_SPEC), PHASE];
 
-/// What the workload's template cannot tell: where the pod runs, its claims, and its size after a
-/// resize or the injection of a sidecar.
+/// What the workload's template cannot tell: where the pod runs, its claims, its debugging
+/// containers, and its size after a resize or the injection of a sidecar.
 const POD_OF_WORKLOAD: Fields = &[
     METADATA,
     Part(
@@ -124,6 +125,7 @@ const POD_OF_WORKLOAD: Fields = &[
             Whole("overhead"),
             Part("containers", CONTAINER_SIZE),
             Part("initContainers", CONTAINER_SIZE),
+            Part("ephemeralContainers", CONTAINER),
             Part("volumes", &[Whole("persistentVolumeClaim")]),
         ],
     ),

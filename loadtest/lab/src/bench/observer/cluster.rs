@@ -1,6 +1,7 @@
 //! A large cluster on the simulated API server. It has Deployments with their ReplicaSets and pods,
-//! and some of the pods keep changing.
+//! and the objects around them. Some of the pods keep changing.
 
+use super::surroundings;
 use anyhow::Context as _;
 use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 pub const TOKEN: &str = "reads";
 /// Number of Deployments in a namespace.
-const DEPLOYMENTS_PER_NAMESPACE: usize = 50;
+pub const DEPLOYMENTS_PER_NAMESPACE: usize = 50;
 
 /// Serves the cluster's API until the process is stopped. Prints a line when it is ready.
 pub async fn serve(
@@ -31,6 +32,9 @@ pub async fn serve(
     );
     for workload in 0..workloads {
         create_workload(&mut cluster, workload, pods)?;
+        for object in surroundings::objects_around(workload, &namespace(workload)) {
+            cluster.store.create(object)?;
+        }
     }
     let cluster = Arc::new(Mutex::new(cluster));
     let api = router(
@@ -68,6 +72,8 @@ pub async fn serve(
                 .update(&key, |pod| {
                     let ready = &mut pod["status"]["conditions"][0]["status"];
                     *ready = json!(if *ready == "True" { "False" } else { "True" });
+                    // Checks do not see readiness, so a label stands for a change that they see.
+                    pod["metadata"]["labels"]["round"] = json!(number.to_string());
                 });
         }
     };

@@ -2,11 +2,13 @@
 
 use picket_core::action::Digest;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};
-use picket_core::ids::RequestId;
+use picket_core::ids::{ClusterName, RequestId};
 use picket_core::ports::{Bus, Coordinator, Delivery, PortResult, Subscription, TopicValue};
 use picket_core::signal::SignalBatch;
+use picket_inventory::Kind;
+use picket_inventory::published::{self, InventoryIndex, KindCoverage, KindRequest};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 #[derive(Clone)]
 pub struct MeteredPort<P> {
@@ -86,9 +88,30 @@ impl<B: Bus> Bus for MeteredPort<B> {
     }
 }
 
-/// Discards all messages, so that the bus does not add to the observer's measured memory.
+/// Discards all messages, so that the bus does not add to the observer's measured memory. It asks
+/// for every kind that checks may read.
 #[derive(Clone)]
-pub struct NullBus;
+pub struct NullBus {
+    cluster: ClusterName,
+    has_all_kinds: Arc<AtomicBool>,
+    shard_bytes: Arc<AtomicU64>,
+}
+
+impl NullBus {
+    pub fn new(cluster: ClusterName) -> Self {
+        Self {
+            cluster,
+            has_all_kinds: Arc::default(),
+            shard_bytes: Arc::default(),
+        }
+    }
+
+    /// Returns the bytes of objects published so far, if the last index had all kinds complete.
+    pub fn inventory_bytes(&self) -> Option<u64> {
+        let has_all_kinds = self.has_all_kinds.load(Ordering::Relaxed);
+        has_all_kinds.then(|| self.shard_bytes.load(Ordering::Relaxed))
+    }
+}
 
 impl Bus for NullBus {
     async fn publish(&self, _: &SignalBatch, _: &Digest) -> PortResult<()> {
@@ -103,11 +126,29 @@ impl Bus for NullBus {
         Ok(())
     }
 
-    async fn put(&self, _: &str, _: Vec<u8>) -> PortResult<()> {
+    async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
+        if topic == published::index_topic(&self.cluster) {
+            let is_complete = |kind: &&KindCoverage| matches!(kind, KindCoverage::Complete { .. });
+            let complete = serde_json::from_slice::<InventoryIndex>(&value)
+                .map_or(0, |index| index.kinds.values().filter(is_complete).count());
+            self.has_all_kinds
+                .store(complete == Kind::FOR_CHECKS.len(), Ordering::Relaxed);
+        } else if topic.starts_with("inventory.") {
+            self.shard_bytes
+                .fetch_add(value.len() as u64, Ordering::Relaxed);
+        }
         Ok(())
     }
 
-    async fn latest(&self, _: &str, _: u64) -> PortResult<Vec<TopicValue>> {
-        Ok(Vec::new())
+    async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
+        if since > 0 || prefix != published::request_topic_prefix(&self.cluster) {
+            return Ok(Vec::new());
+        }
+        let request = |kind: Kind| TopicValue {
+            topic: published::request_topic(&self.cluster, kind),
+            value: KindRequest::encode(kind, false),
+            revision: 1,
+        };
+        Ok(Kind::FOR_CHECKS.map(request).into())
     }
 }

@@ -3,6 +3,7 @@
 
 mod cluster;
 mod metered;
+mod surroundings;
 
 use anyhow::{Context as _, ensure};
 use ed25519_dalek::SigningKey;
@@ -28,7 +29,7 @@ use tokio::process::{Child, Command};
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout for one call to the API server.
 const CALL_TIMEOUT_MS: u64 = 10_000;
-const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(120);
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(240);
 const CLUSTER: &str = "bench";
 
 /// Options of the observer benchmark.
@@ -43,7 +44,7 @@ pub struct ObserverOptions {
     /// Percentage of pods that change each minute.
     #[arg(long, default_value_t = 1.0)]
     changing: f64,
-    /// Duration of the measurement, which starts after the observer has first read the cluster.
+    /// Duration of the measurement, which starts after the observer has published the cluster.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
     /// Print the results as JSON.
@@ -66,9 +67,13 @@ pub struct ObserverReport {
     pub pods: usize,
     /// Time from the start until the coordinator has the first facts.
     pub first_reading_s: f64,
+    /// Time from the start until the objects of all kinds that checks may read are on the bus.
+    pub inventory_s: f64,
+    /// The size of those objects on the bus.
+    pub inventory_mb: f64,
     /// Resident memory at the end. Includes the in-memory bus and coordinator of the measurement.
     pub memory_mb: f64,
-    /// CPU usage after the observer has first read the cluster, in percent of one core.
+    /// CPU usage after the observer has published the cluster, in percent of one core.
     pub cpu_percent: f64,
     /// Data published on the bus.
     pub bus_kb_per_minute: f64,
@@ -122,15 +127,17 @@ pub async fn run(options: &ObserverOptions) -> anyhow::Result<()> {
         return picket::commands::print_json(&reports);
     }
     println!(
-        "| workloads | pods | first reading, s | memory, MB | CPU, % of a core | bus, kB/min | \
-         log, kB/min |\n|---|---|---|---|---|---|---|"
+        "| workloads | pods | first reading, s | inventory, s | inventory, MB | memory, MB | \
+         CPU, % of a core | bus, kB/min | log, kB/min |\n|---|---|---|---|---|---|---|---|---|"
     );
     for r in &reports {
         println!(
-            "| {} | {} | {:.1} | {:.0} | {:.1} | {:.0} | {:.0} |",
+            "| {} | {} | {:.1} | {:.1} | {:.1} | {:.0} | {:.1} | {:.0} | {:.0} |",
             r.workloads,
             r.pods,
             r.first_reading_s,
+            r.inventory_s,
+            r.inventory_mb,
             r.memory_mb,
             r.cpu_percent,
             r.bus_kb_per_minute,
@@ -200,7 +207,8 @@ async fn measure_observer(
         Arc::new(move || clock.now()),
     );
     let coordinator = MeteredPort::new(coordinator.handle_for(Principal::Observer(CLUSTER.into())));
-    let bus = MeteredPort::new(NullBus);
+    let agents = NullBus::new(CLUSTER.into());
+    let bus = MeteredPort::new(agents.clone());
     let access = ClusterAccess {
         url: format!("http://{address}"),
         token: cluster::TOKEN.into(),
@@ -211,16 +219,14 @@ async fn measure_observer(
         CLUSTER.into(),
         ApiObjects::new(build_client(&access)?, CALL_TIMEOUT_MS),
     );
-    let mut observer = Observer::new(
-        settings,
-        bus.clone(),
-        coordinator.clone(),
-        WatchingReader::new(lists),
-    );
+    let reader = WatchingReader::new(lists);
+    let objects = Some(reader.object_source());
+    let mut observer =
+        Observer::new(settings, bus.clone(), coordinator.clone(), reader).with_objects(objects);
     let mut ticker = tokio::time::interval(STEP_INTERVAL);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    // The first message registers the observer, the second one posts all facts.
-    while coordinator.message_count() < 2 {
+    let mut first_reading_s = None;
+    let (first_reading_s, inventory_bytes) = loop {
         ensure!(
             begun.elapsed() < FIRST_READ_TIMEOUT,
             "the cluster was not read within {} s",
@@ -228,8 +234,15 @@ async fn measure_observer(
         );
         ticker.tick().await;
         observer.step(clock.now()).await?;
-    }
-    let first_reading_s = begun.elapsed().as_secs_f64();
+        // The first message registers the observer, the second one posts all facts.
+        if coordinator.message_count() >= 2 {
+            first_reading_s.get_or_insert(begun.elapsed().as_secs_f64());
+        }
+        if let Some(both) = first_reading_s.zip(agents.inventory_bytes()) {
+            break both;
+        }
+    };
+    let inventory_s = begun.elapsed().as_secs_f64();
     let (from, cpu, on_bus, in_log) = (
         Instant::now(),
         process_cpu_seconds()?,
@@ -246,6 +259,8 @@ async fn measure_observer(
         workloads: options.workloads[0],
         pods: options.workloads[0] * options.pods,
         first_reading_s,
+        inventory_s,
+        inventory_mb: inventory_bytes as f64 / 1e6,
         memory_mb: memory_mb()?,
         cpu_percent: 100.0 * (process_cpu_seconds()? - cpu) / length_s,
         bus_kb_per_minute: per_minute(bus.byte_count() - on_bus),
