@@ -4,7 +4,7 @@ use super::cluster::WatchedCluster;
 use crate::scan::CheckResults;
 use picket_core::time::Timestamp;
 use picket_inventory::{
-    Impact, Kind, ListedProblem, SwitchedOff, Workload, format_duration, pluralise,
+    Impact, Inventory, Kind, ListedProblem, SwitchedOff, Workload, format_duration, pluralise,
 };
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -92,6 +92,7 @@ impl<'a> ClusterReport<'a> {
                 .view
                 .forbidden_kinds()
                 .into_iter()
+                .filter(|kind| Inventory::KINDS.contains(kind))
                 .map(Kind::plural)
                 .collect(),
             out_of_date_because: cluster.view.connection_error(),

@@ -76,7 +76,8 @@ impl LiveObjects {
         let mut answers = self.access.get(&kind).into_iter().flatten();
         answers.try_for_each(|(namespace, access)| match access {
             KindAccess::Watched | KindAccess::Listed => Ok(()),
-            KindAccess::NotServed if kind.is_optional() => Ok(()),
+            // A server without pods is no cluster, so it must not look like an empty one.
+            KindAccess::NotServed if kind != Kind::Pod => Ok(()),
             KindAccess::NotServed => Err(format!("the API server does not serve {kinds}")),
             KindAccess::Refused => Err(match namespace {
                 Some(name) => format!("these credentials may not list {kinds} in {name}"),

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 impl Kind {
     /// The kinds that [`ClusterObjects::workloads`] reads.
-    pub const WORKLOADS: [Self; 8] = [
+    pub const WORKLOADS: [Self; 9] = [
         Self::Deployment,
         Self::StatefulSet,
         Self::DaemonSet,
@@ -15,6 +15,7 @@ impl Kind {
         Self::CronJob,
         Self::Job,
         Self::ReplicaSet,
+        Self::ReplicationController,
         Self::Pod,
     ];
 
@@ -23,6 +24,7 @@ impl Kind {
         match self {
             Self::Pod => &[
                 Self::ReplicaSet,
+                Self::ReplicationController,
                 Self::StatefulSet,
                 Self::DaemonSet,
                 Self::Job,

@@ -31,6 +31,7 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         | Kind::StatefulSet
         | Kind::DaemonSet
         | Kind::ReplicaSet
+        | Kind::ReplicationController
         | Kind::Rollout
         | Kind::Job => WORKLOAD,
         Kind::CronJob => CRON_JOB,
@@ -112,8 +113,8 @@ const CRON_JOB: Fields = &[
 
 const POD: Fields = &[METADATA, Part("spec", POD_SPEC), PHASE];
 
-/// What the workload's template cannot tell: where the pod runs, its claims, and its size after a
-/// resize or the injection of a sidecar, and whether a container that was added is privileged.
+/// What the workload's template cannot tell: where the pod runs, its claims, its debugging
+/// containers, its size after a resize, and the size and privilege of an injected sidecar.
 const POD_OF_WORKLOAD: Fields = &[
     METADATA,
     Part(
@@ -124,7 +125,7 @@ const POD_OF_WORKLOAD: Fields = &[
             Whole("overhead"),
             Part("containers", CONTAINER_OF_WORKLOAD),
             Part("initContainers", CONTAINER_OF_WORKLOAD),
-            Part("ephemeralContainers", CONTAINER_OF_WORKLOAD),
+            Part("ephemeralContainers", CONTAINER),
             Part("volumes", &[Whole("persistentVolumeClaim")]),
         ],
     ),
