@@ -1,6 +1,7 @@
 //! The modules of the `picket` binary. They connect the other crates, with one module for each role
 //! and each command.
 
+pub mod built_in;
 pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;
@@ -19,6 +20,7 @@ pub mod programs;
 pub mod prometheus;
 pub mod roles;
 pub mod sandbox;
+pub mod scan;
 pub mod side_files;
 pub mod startup;
 mod stop_report;

@@ -77,6 +77,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "picket-kubernetes",
         &["picket-core", "picket-inventory", "picket-files"],
     ),
+    ("picket-manifests", &["picket-inventory", "picket-files"]),
     ("picket-embedding", &["picket-core"]),
     // The store uses the diagnosis crate's redaction to remove secrets from its records.
     ("picket-store", &["picket-core", "picket-diagnosis"]),
@@ -207,6 +208,7 @@ const PURE_CRATES: &[&str] = &[
 const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "cedar-policy",
     "ed25519-dalek",
+    "flate2",
     "futures",
     "hex",
     // Formats times as text. The crate's own clippy.toml forbids jiff's clock.

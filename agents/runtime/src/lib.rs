@@ -15,11 +15,13 @@ mod facts_cache;
 mod group;
 mod ledger_symptoms;
 mod left_open;
+mod objects_mirror;
 mod rollouts;
 mod settings;
 
 pub use case::IncidentCase;
-pub use check::{Check, CheckInputs, Found};
+pub use check::{Check, CheckInputs, Found, WORKLOAD_KIND_COUNT, with_workloads};
 pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
+pub use objects_mirror::ObjectsMirror;
 pub use settings::{AgentPorts, AgentProfile, AgentSettings, FindAnomalies};

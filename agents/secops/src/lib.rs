@@ -1,6 +1,9 @@
 //! The SecOps agent, which handles security problems. It uses the security findings and certificate
 //! warnings of the common detection and adds none.
 
+mod certificate;
+mod checks;
+
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
 
@@ -8,7 +11,10 @@ use picket_core::ids::AgentKind;
 pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::SecOps,
-        checks: &[],
+        checks: checks::ALL,
+        problems: &[|inventory, now| {
+            certificate::find_certificate_problems(inventory, now).collect()
+        }],
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,

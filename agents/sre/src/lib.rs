@@ -1,6 +1,9 @@
 //! The SRE agent, which repairs broken services. It uses the findings of the common
 //! detection and adds none.
 
+mod checks;
+mod problem;
+
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
 
@@ -8,7 +11,8 @@ use picket_core::ids::AgentKind;
 pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::Sre,
-        checks: &[],
+        checks: checks::ALL,
+        problems: &[problem::find_all_problems],
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,

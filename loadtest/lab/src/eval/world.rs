@@ -243,12 +243,14 @@ impl SimulatedWorld {
             let lists = KubernetesReader::new(name.clone(), api("read"));
             let reader = if emitter.is_some() {
                 let (reader, changes) = WatchingReader::without_watches(lists);
+                let reader = reader.with_problem_finders(picket::built_in::problem_finders());
                 change_feeds.insert(name.clone(), ChangeFeed::new(changes));
                 ClusterApiReader::Followed(Box::new(reader))
             } else {
                 ClusterApiReader::Listed(Box::new(lists))
             };
-            observers.push(Observer::new(
+            let objects = reader.object_source();
+            let observer = Observer::new(
                 ObserverSettings {
                     cluster: name.clone(),
                     name: "observer".into(),
@@ -261,7 +263,8 @@ impl SimulatedWorld {
                 bus.clone(),
                 coordinator.handle_for(Principal::Observer(name.clone())),
                 reader,
-            ));
+            );
+            observers.push(observer.with_objects(objects));
             let settings = ActuatorSettings {
                 cluster: name.clone(),
                 key: key.verifying_key(),

@@ -85,14 +85,17 @@ impl TestMesh {
         let cluster = Arc::new(Mutex::new(cluster));
         let lists = KubernetesReader::new(CLUSTER.into(), api_client(&cluster, "read"));
         let (reader, changes) = WatchingReader::without_watches(lists);
+        let reader = reader.with_problem_finders(picket::built_in::problem_finders());
         let (bus, pager) = (InMemoryBus::default(), RecordingPager::default());
         let journal = tempfile::tempdir().unwrap();
         let observer = coordinator.handle_for(Principal::Observer(CLUSTER.into()));
+        let objects = Some(reader.object_source());
         let mesh = Self {
             step_s: 5,
             agents: Some(build_agents(&config, &coordinator, &bus, &pager)),
             actuator: Some(build_actuator(&config, &coordinator, &cluster, &journal)),
-            observer: Observer::new(observer_settings(&config), bus.clone(), observer, reader),
+            observer: Observer::new(observer_settings(&config), bus.clone(), observer, reader)
+                .with_objects(objects),
             coordinator,
             changes: ChangeFeed::new(changes),
             cluster,

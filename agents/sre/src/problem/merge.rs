@@ -1,0 +1,136 @@
+//! Collects the problems of a cluster and reports each cause only once.
+
+use super::change::config_map_changes_before;
+use super::pod::PodContext;
+use super::service::{self, IndirectSymptom};
+use super::startup::StartingPods;
+use super::warnings::WarningEvents;
+use super::{Problem, ProblemReason, job, node, pluralise, volume, workload};
+use picket_core::time::Timestamp;
+use picket_inventory::Inventory;
+use picket_inventory::{Kind, ProblemSubject};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of workloads that the problem of a node lists.
+const LISTED_WORKLOADS_MAX: usize = 5;
+
+/// Returns the problems, in no particular order.
+pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> {
+    let warnings = WarningEvents::from_inventory(inventory, now);
+    let starting = StartingPods::from_inventory(inventory, now);
+    let (mut without_ready_pod, mut awaited_claims) = (BTreeSet::new(), BTreeSet::new());
+    let mut of_workloads: BTreeMap<ProblemSubject, Problem> = BTreeMap::new();
+    for (subject, group) in inventory.objects_by_workload() {
+        let runs_to_its_end = [Kind::Job, Kind::CronJob]
+            .iter()
+            .any(|kind| kind.as_str() == subject.kind);
+        let problem = if runs_to_its_end {
+            job::find_job_problem
+        } else {
+            workload::find_workload_problem
+        };
+        let context = PodContext {
+            inventory,
+            warnings: &warnings,
+            starting: &starting,
+            namespace: &subject.namespace,
+            has_enough_pods: group
+                .controller
+                .is_some_and(|controller| controller.available.holds == Some(true)),
+            now,
+        };
+        if group.live_pods().next().is_some() && group.ready_pod_count() == 0 {
+            without_ready_pod.insert(subject.clone());
+        }
+        if let Some(mut found) = problem(&subject, &group, &context) {
+            if found.reason == ProblemReason::UnboundVolume {
+                let claims = group.pods.iter().flat_map(|pod| &pod.claims);
+                awaited_claims.extend(claims.map(|name| (subject.namespace.clone(), name.clone())));
+            }
+            let changes = group.config_sources().map(|config| {
+                config_map_changes_before(inventory, &subject.namespace, config, found.since)
+            });
+            found.evidence.extend(
+                changes
+                    .into_iter()
+                    .flatten()
+                    .map(|change| workload::capitalise_first_letter(&change)),
+            );
+            of_workloads.insert(subject, found);
+        }
+    }
+    // An autoscaler has no metrics until a pod is ready.
+    let autoscalers = service::find_autoscaler_symptoms(inventory, now)
+        .into_iter()
+        .filter(|symptom| !symptom.of.iter().any(|of| without_ready_pod.contains(of)));
+    for symptom in service::find_services_without_endpoints(inventory, now)
+        .into_iter()
+        .chain(autoscalers)
+    {
+        attach_symptom(symptom, &mut of_workloads);
+    }
+    let mut problems: Vec<Problem> = node::find_node_problems(inventory, now)
+        .map(|node| merge_affected_workloads(node, &mut of_workloads))
+        .collect();
+    problems.extend(
+        volume::find_volume_claim_problems(inventory, &warnings)
+            .filter(|claim| !awaited_claims.contains(&claim.workload.key())),
+    );
+    problems.extend(of_workloads.into_values());
+    problems
+}
+
+/// Adds a symptom as evidence to the problem that explains it. If there is none, the symptom
+/// becomes a problem itself.
+fn attach_symptom(symptom: IndirectSymptom, problems: &mut BTreeMap<ProblemSubject, Problem>) {
+    let mut is_explained = false;
+    for workload in &symptom.of {
+        if let Some(problem) = problems.get_mut(workload) {
+            problem.evidence.push(symptom.evidence.clone());
+            is_explained = true;
+        }
+    }
+    if let Some(alone) = symptom.alone.filter(|_| !is_explained) {
+        problems.insert(alone.workload.clone(), alone);
+    }
+}
+
+/// Merges the workloads that only fail because of a node into the problem of that node.
+fn merge_affected_workloads(
+    mut node: Problem,
+    problems: &mut BTreeMap<ProblemSubject, Problem>,
+) -> Problem {
+    if node.reason != ProblemReason::NodeNotReady {
+        return node;
+    }
+    let comes_from_it = |problem: &Problem| problem.node.as_ref() == Some(&node.workload.name);
+    let affected: Vec<Problem> = problems
+        .extract_if(.., |_, problem| comes_from_it(problem))
+        .map(|(_, problem)| problem)
+        .collect();
+    node.impact = affected
+        .iter()
+        .map(|problem| problem.impact)
+        .chain([node.impact])
+        .min()
+        .unwrap_or(node.impact);
+    let named: Vec<_> = affected
+        .iter()
+        .take(LISTED_WORKLOADS_MAX)
+        .map(|problem| problem.workload.to_string())
+        .collect();
+    if !named.is_empty() {
+        let more = affected.len() - named.len();
+        let more = if more > 0 {
+            format!(" and {more} more")
+        } else {
+            String::new()
+        };
+        node.evidence.push(format!(
+            "This affects {}: {}{more}",
+            pluralise(affected.len(), "workload"),
+            named.join(", ")
+        ));
+    }
+    node
+}

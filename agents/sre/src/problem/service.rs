@@ -1,0 +1,207 @@
+//! Services without ready pods, and autoscalers at their limits. Both are often symptoms of a
+//! problem of the workload behind them.
+
+use super::{Impact, Problem, ProblemReason, with_reason};
+use picket_core::time::Timestamp;
+use picket_inventory::fields::Condition;
+use picket_inventory::record::{Autoscaler, Service};
+use picket_inventory::{Inventory, NamespacedName};
+use picket_inventory::{Kind, ProblemSubject};
+
+/// Time after which a Service without endpoints, or a failing autoscaler, counts as a problem.
+/// Endpoints follow their pods within seconds, but a new Service or autoscaler needs longer.
+const NEW_OBJECT_GRACE_MS: i64 = 2 * 60_000;
+
+/// A finding on a Service or an autoscaler. If a workload behind it has a problem, the finding
+/// becomes evidence for that problem.
+pub struct IndirectSymptom {
+    pub of: Vec<ProblemSubject>,
+    /// The text to add as evidence to the problem of a workload.
+    pub evidence: String,
+    /// The problem to report if no workload explains the symptom. `None` if the symptom is harmless
+    /// by itself.
+    pub alone: Option<Problem>,
+}
+
+/// Returns the Services without a ready pod.
+pub fn find_services_without_endpoints(
+    inventory: &Inventory,
+    now: Timestamp,
+) -> Vec<IndirectSymptom> {
+    if !inventory.has_read(Kind::EndpointSlice) || !inventory.has_read(Kind::Pod) {
+        return Vec::new();
+    }
+    let mut slices: std::collections::HashMap<(&str, &str), (u32, Vec<&str>)> =
+        std::collections::HashMap::new();
+    for ((namespace, _), slice) in &inventory.slices {
+        let entry = slices.entry((namespace, &slice.service)).or_default();
+        entry.0 += slice.ready;
+        entry.1.extend(slice.pods.iter().map(String::as_str));
+    }
+    let empty = inventory
+        .services
+        .iter()
+        .filter(|(_, service)| !service.selector.is_empty())
+        .filter_map(|(key, service)| {
+            let (ready, pods) = slices
+                .get(&(key.0.as_str(), key.1.as_str()))
+                .cloned()
+                .unwrap_or_default();
+            (ready == 0).then_some((key, service, pods))
+        });
+    empty
+        .map(|(key, service, pods)| no_endpoints_symptom(inventory, key, service, &pods, now))
+        .collect()
+}
+
+fn no_endpoints_symptom(
+    inventory: &Inventory,
+    key: &NamespacedName,
+    service: &Service,
+    pods: &[&str],
+    now: Timestamp,
+) -> IndirectSymptom {
+    let behind = pods
+        .iter()
+        .filter_map(|pod| inventory.pods.get(&(key.0.clone(), (*pod).to_owned())));
+    let mut of: Vec<ProblemSubject> = behind
+        .map(|pod| inventory.workload_of(&key.0, pod))
+        .collect();
+    for (kind, controllers) in inventory.controllers() {
+        let selected = controllers
+            .range((key.0.clone(), String::new())..)
+            .take_while(|(at, _)| at.0 == key.0)
+            .filter(|(_, controller)| {
+                service
+                    .selector
+                    .iter()
+                    .all(|(name, value)| controller.template_labels.get(name) == Some(value))
+            });
+        of.extend(selected.map(|(at, _)| ProblemSubject::new(kind.as_str(), at)));
+    }
+    of.sort();
+    of.dedup();
+    let named = ProblemSubject::new(Kind::Service.as_str(), key);
+    let selector: Vec<_> = service
+        .selector
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
+    let alone = (of.is_empty() && now.since_ms(service.created) > NEW_OBJECT_GRACE_MS).then(|| {
+        let what = format!(
+            "No pod has the labels that the Service selects ({})",
+            selector.join(", ")
+        );
+        let next_step = format!(
+            "Correct the selector, or delete the Service if nothing needs it: kubectl get {} -o \
+             yaml",
+            named.kubectl_arguments()
+        );
+        Problem::new(
+            named,
+            ProblemReason::NoEndpoints,
+            Impact::AtRisk,
+            what,
+            next_step,
+            service.created,
+        )
+    });
+    IndirectSymptom {
+        of,
+        evidence: format!("Service {} has no ready pod", key.1),
+        alone,
+    }
+}
+
+/// Returns the autoscalers that need more pods than their maximum, or that do not work.
+pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<IndirectSymptom> {
+    let found = inventory
+        .autoscalers
+        .iter()
+        .filter_map(|(key, autoscaler)| {
+            let workload = ProblemSubject {
+                namespace: key.0.clone(),
+                kind: autoscaler.target_kind.clone(),
+                name: autoscaler.target.clone(),
+            };
+            let (reason, what, next, condition) = diagnose_autoscaler(autoscaler)?;
+            let what = format!("HorizontalPodAutoscaler {} {what}", key.1);
+            let since = condition
+                .since
+                .filter(|since| now.since_ms(*since) > NEW_OBJECT_GRACE_MS)?;
+            let next_step = format!("{next}: kubectl -n {} describe hpa {}", key.0, key.1);
+            let alone = Problem::new(
+                workload.clone(),
+                reason,
+                Impact::AtRisk,
+                what.clone(),
+                next_step,
+                since,
+            );
+            Some(IndirectSymptom {
+                of: vec![workload],
+                evidence: what,
+                alone: Some(alone),
+            })
+        });
+    found.collect()
+}
+
+/// Returns the reason, a description, the advice and the condition that shows the problem.
+fn diagnose_autoscaler(
+    autoscaler: &Autoscaler,
+) -> Option<(ProblemReason, String, &'static str, &Condition)> {
+    let Autoscaler {
+        able,
+        active,
+        limited,
+        ..
+    } = autoscaler;
+    let (blind, stuck) = (
+        ProblemReason::AutoscalerBlind,
+        ProblemReason::AutoscalerCannotScale,
+    );
+    // The other reasons of `AbleToScale` only delay the next change.
+    if able.holds == Some(false) && able.reason.starts_with("Failed") {
+        let what = with_reason("cannot scale its target".into(), &able.message);
+        return Some((stuck, what, "Check its scaleTargetRef", able));
+    }
+    if active.holds == Some(false) {
+        let (reason, what, advice) = match active.reason.as_str() {
+            "ScalingDisabled" => return None,
+            "InvalidSelector" | "AmbiguousSelector" => (
+                stuck,
+                "cannot tell which pods are its own",
+                "Give the workload one autoscaler, and a selector that matches only its own pods",
+            ),
+            _ if active.message.contains("missing request for") => (
+                blind,
+                "cannot compute the utilisation",
+                "Give every container a request for that resource",
+            ),
+            _ => (
+                blind,
+                "cannot read its metrics",
+                "Check metrics-server or the metrics adapter",
+            ),
+        };
+        return Some((
+            reason,
+            with_reason(what.into(), &active.message),
+            advice,
+            active,
+        ));
+    }
+    // The condition also holds at the minimum, and while a policy limits the rate of change.
+    let is_at_maximum = limited.holds == Some(true)
+        && limited.reason == "TooManyReplicas"
+        && autoscaler.current >= autoscaler.max;
+    is_at_maximum.then(|| {
+        let what = format!(
+            "has reached its maximum of {} pods and needs more",
+            autoscaler.max
+        );
+        let advice = "Raise maxReplicas, or look for what causes the load";
+        (ProblemReason::AutoscalerAtMaximum, what, advice, limited)
+    })
+}

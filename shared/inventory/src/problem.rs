@@ -1,0 +1,275 @@
+//! The problems of a cluster, with evidence and a next step.
+
+use crate::{Inventory, ProblemSubject};
+use picket_core::anomaly::Symptom;
+pub use picket_core::cluster_problem::Impact;
+use picket_core::time::Timestamp;
+use serde::{Serialize, Serializer};
+use std::fmt;
+
+/// Returns the problems that one agent recognises. The observer calls it, so that problems open
+/// incidents even while no agent runs.
+pub type FindProblems = fn(&Inventory, Timestamp) -> Vec<Problem>;
+
+impl Inventory {
+    /// Returns all problems at this time, worst first.
+    #[must_use]
+    pub fn problems(&self, finders: &[FindProblems], now: Timestamp) -> Vec<Problem> {
+        let mut problems: Vec<_> = finders.iter().flat_map(|find| find(self, now)).collect();
+        problems.sort_by(|a, b| {
+            (a.impact, a.since, &a.workload).cmp(&(b.impact, b.since, &b.workload))
+        });
+        problems
+    }
+}
+
+/// A problem of a workload, or of an object that workloads depend on.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Problem {
+    pub workload: ProblemSubject,
+    /// The kind of problem, with the name that Kubernetes uses if it has one.
+    pub reason: ProblemReason,
+    pub impact: Impact,
+    /// A description in one sentence.
+    pub summary: String,
+    /// Supporting facts: earlier changes, and symptoms elsewhere that this problem causes.
+    pub evidence: Vec<String>,
+    /// What the user should do next.
+    pub next_step: String,
+    /// When the problem started, according to the cluster's objects.
+    #[serde(rename = "since_ms")]
+    pub since: Timestamp,
+    /// The container whose log may explain the problem.
+    #[serde(skip)]
+    pub log: Option<ContainerLog>,
+    /// The node that causes the problem.
+    #[serde(skip)]
+    pub node: Option<String>,
+}
+
+impl Problem {
+    #[must_use]
+    pub fn new(
+        workload: ProblemSubject,
+        reason: ProblemReason,
+        impact: Impact,
+        summary: String,
+        next_step: String,
+        since: Timestamp,
+    ) -> Self {
+        Self {
+            workload,
+            reason,
+            impact,
+            summary,
+            evidence: Vec::new(),
+            next_step,
+            since,
+            log: None,
+            node: None,
+        }
+    }
+}
+
+/// Identifies the log of one run of a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ContainerLog {
+    pub namespace: String,
+    pub pod: String,
+    pub container: String,
+    /// Whether it is the log of the run before the current one.
+    pub previous: bool,
+    /// The number of restarts so far. Each one brings a new log.
+    pub restarts: u32,
+}
+
+/// Kinds of problems. If a workload has several, the first one in this order is reported, because
+/// it explains the others.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ProblemReason {
+    /// A node is not ready or has stopped reporting its status.
+    NodeNotReady,
+    /// A ResourceQuota prevents the creation of pods.
+    QuotaExceeded,
+    /// Pods cannot be created.
+    FailedCreate,
+    /// A PersistentVolumeClaim is not bound to a volume.
+    UnboundVolume,
+    /// A scheduling gate keeps a pod from the scheduler.
+    SchedulingGated,
+    /// A pod cannot be scheduled on any node.
+    FailedScheduling,
+    /// An image cannot be pulled.
+    ImagePull,
+    /// A container cannot be created.
+    CannotStart,
+    /// A volume of a pod cannot be mounted.
+    FailedMount,
+    /// The sandbox or the network of a pod cannot be set up.
+    FailedSetup,
+    /// A container exceeded its memory limit.
+    OutOfMemory,
+    /// A container exits repeatedly.
+    CrashLoop,
+    /// A Job failed.
+    JobFailed,
+    /// A Job does not end, or the runs of a CronJob do not succeed.
+    JobNotFinishing,
+    /// A pod was evicted.
+    Evicted,
+    /// An init container does not finish.
+    Initializing,
+    /// Containers run, but are not ready.
+    Unhealthy,
+    /// A deleted pod does not terminate.
+    Terminating,
+    /// A rollout makes no progress.
+    RolloutStuck,
+    /// The workload has fewer pods than it should have.
+    MissingPods,
+    /// A node is under resource pressure, such as `DiskPressure`.
+    NodePressure,
+    /// A Service has no ready pod.
+    NoEndpoints,
+    /// An autoscaler cannot read its metrics.
+    AutoscalerBlind,
+    /// An autoscaler cannot find its pods or change their number.
+    AutoscalerCannotScale,
+    /// An autoscaler has reached its maximum and needs more pods.
+    AutoscalerAtMaximum,
+    /// A certificate expires soon or was not issued.
+    Certificate,
+}
+
+impl ProblemReason {
+    /// Returns the name that `kubectl` shows, if it shows this kind of problem.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::NodeNotReady => "NodeNotReady",
+            Self::QuotaExceeded => "QuotaExceeded",
+            Self::FailedCreate => "FailedCreate",
+            Self::UnboundVolume => "UnboundPersistentVolumeClaim",
+            Self::FailedScheduling => "FailedScheduling",
+            Self::ImagePull => "ImagePullBackOff",
+            Self::CannotStart => "CreateContainerError",
+            Self::FailedSetup => "FailedCreatePodSandBox",
+            Self::OutOfMemory => "OOMKilled",
+            Self::CrashLoop => "CrashLoopBackOff",
+            Self::JobFailed => "JobFailed",
+            Self::JobNotFinishing => "JobNotFinishing",
+            Self::SchedulingGated => "SchedulingGated",
+            Self::FailedMount => "FailedMount",
+            Self::Initializing => "PodInitializing",
+            Self::AutoscalerCannotScale => "AutoscalerCannotScale",
+            Self::Evicted => "Evicted",
+            Self::Unhealthy => "Unhealthy",
+            Self::Terminating => "StuckTerminating",
+            Self::RolloutStuck => "ProgressDeadlineExceeded",
+            Self::MissingPods => "MissingPods",
+            Self::NodePressure => "NodePressure",
+            Self::NoEndpoints => "NoEndpoints",
+            Self::AutoscalerBlind => "FailedGetMetrics",
+            Self::AutoscalerAtMaximum => "AutoscalerAtMaximum",
+            Self::Certificate => "CertificateNotReady",
+        }
+    }
+}
+
+impl ProblemReason {
+    /// Returns the matching symptom in the agents' catalogue.
+    #[must_use]
+    pub const fn symptom(self) -> Option<Symptom> {
+        match self {
+            Self::OutOfMemory => Some(Symptom::OomKilled),
+            Self::CrashLoop => Some(Symptom::CrashLoop),
+            Self::FailedScheduling => Some(Symptom::FailedScheduling),
+            Self::Certificate => Some(Symptom::CertificateExpiring),
+            Self::ImagePull
+            | Self::CannotStart
+            | Self::FailedSetup
+            | Self::FailedMount
+            | Self::Initializing
+            | Self::SchedulingGated
+            | Self::Evicted
+            | Self::Unhealthy
+            | Self::RolloutStuck
+            | Self::MissingPods
+            | Self::QuotaExceeded
+            | Self::FailedCreate => Some(Symptom::ReplicasUnavailable),
+            Self::NodeNotReady
+            | Self::UnboundVolume
+            | Self::JobFailed
+            | Self::JobNotFinishing
+            | Self::AutoscalerCannotScale
+            | Self::Terminating
+            | Self::NodePressure
+            | Self::NoEndpoints
+            | Self::AutoscalerBlind
+            | Self::AutoscalerAtMaximum => None,
+        }
+    }
+}
+
+impl fmt::Display for ProblemReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl Serialize for ProblemReason {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
+    }
+}
+
+/// Returns the first line of an external text, without control characters and short enough for a
+/// table.
+#[must_use]
+pub fn sanitised_first_line(message: &str) -> String {
+    const CHARACTERS_MAX: usize = 240;
+    let line = message
+        .lines()
+        .map(str::trim)
+        .find(|line| !line.is_empty())
+        .unwrap_or_default();
+    let clean = line.chars().map(|c| if c.is_control() { ' ' } else { c });
+    let mut cut: String = clean.take(CHARACTERS_MAX + 1).collect();
+    if cut.chars().count() > CHARACTERS_MAX {
+        cut.pop();
+        cut.push('…');
+    }
+    cut
+}
+
+/// Formats a duration in the largest suitable unit.
+#[must_use]
+pub fn format_duration(ms: i64) -> String {
+    match ms.max(0) / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds @ ..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
+/// Returns `what: why`, or only `what` if there is no reason.
+#[must_use]
+pub fn with_reason(what: String, why: &str) -> String {
+    let why = sanitised_first_line(why);
+    if why.is_empty() {
+        what
+    } else {
+        format!("{what}: {why}")
+    }
+}
+
+/// Formats a number with its noun: `1 restart`, `3 restarts`.
+#[must_use]
+pub fn pluralise(count: usize, one: &str) -> String {
+    if count == 1 {
+        format!("1 {one}")
+    } else {
+        format!("{count} {one}s")
+    }
+}
