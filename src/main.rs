@@ -2,8 +2,8 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model, openapi,
-    phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
+    act, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease, member, model,
+    openapi, phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
@@ -115,6 +115,9 @@ enum Command {
     /// List, inspect, silence and adjudicate incidents.
     #[command(subcommand)]
     Incident(incident::IncidentCommand),
+    /// List, inspect and accept findings: states that last and page nobody, such as waste.
+    #[command(subcommand)]
+    Finding(finding::FindingCommand),
     #[command(flatten)]
     Act(act::ActCommand),
     /// Create certificates and keys.
@@ -194,6 +197,7 @@ impl Command {
             | Self::Completion { .. }
             | Self::Reference
             | Self::Incident(_)
+            | Self::Finding(_)
             | Self::Act(_)
             | Self::Pki(_)
             | Self::Policy(_)
@@ -258,6 +262,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Lease(command) => lease::run(&wiring()?, &command).await?,
         Command::Openapi { .. } => openapi::run()?,
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,
+        Command::Finding(command) => finding::run(&wiring()?, &command).await?,
         Command::Act(command) => act::run(&wiring()?, &command).await?,
         Command::Pki(command) => pki::run(&command)?,
         Command::Policy(command) => policy::run(wiring, &command).await?,

@@ -123,10 +123,11 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
                 return super::print_json(&pruned);
             }
             println!(
-                "removed {} decisions, {} incidents, {} grades, {} audit records, {} metric \
-                 summaries and the baselines of {} workloads",
+                "removed {} decisions, {} incidents, {} findings, {} grades, {} audit records, {} \
+                 metric summaries and the baselines of {} workloads",
                 pruned.decisions,
                 pruned.incidents,
+                pruned.findings,
                 pruned.grades,
                 pruned.audit,
                 pruned.measures,
@@ -272,6 +273,7 @@ fn print_table_stats(status: &StoreServiceStatus, store: &StoreStatus) {
             &store.incidents,
             span(status.keep_incidents_ms),
         ),
+        ("findings", &store.findings, span(status.keep_incidents_ms)),
         ("runbooks", &store.documents, "until removed".to_owned()),
         ("grades", &store.grades, span(status.keep_decisions_ms)),
         ("audit", &store.audit, span(status.keep_audit_ms)),

@@ -10,7 +10,7 @@ use picket_core::config::Span;
 use picket_core::coordination::Command;
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::IncidentId;
-use picket_core::incident::IncidentStatus;
+use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::{Bus as _, Coordinator as _};
@@ -22,13 +22,13 @@ use std::time::Duration;
 /// Maximum length of the reason for accepting an incident.
 const REASON_CHARS_MAX: usize = 500;
 /// How often, and at what interval, `accept` checks whether the agent has ended the incident.
-const ACCEPT_CHECKS_MAX: u32 = 30;
-const ACCEPT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const ACCEPT_CHECKS_MAX: u32 = 30;
+pub(super) const ACCEPT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Inspect incidents.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum IncidentCommand {
-    /// List incidents, newest first.
+    /// List incidents, newest first. The JSON also has the episodes of findings.
     Ls {
         /// List stored incidents from this period, such as `30d`. By default, lists those on the
         /// bus, which keeps them for a week.
@@ -101,7 +101,7 @@ fn parse_cause(text: &str) -> Result<Cause, String> {
         .ok_or_else(|| format!("unknown cause `{text}`; expected one of: {}", known()))
 }
 
-fn parse_reason(text: &str) -> Result<String, String> {
+pub(super) fn parse_reason(text: &str) -> Result<String, String> {
     let text = text.trim();
     let is_valid =
         (1..=REASON_CHARS_MAX).contains(&text.chars().count()) && !text.contains(char::is_control);
@@ -212,6 +212,11 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             if *json {
                 return super::print_json(&records);
             }
+            let is_open = |r: &IncidentRecord| r.incident.status == IncidentStatus::Open;
+            let has_episodes = records
+                .iter()
+                .any(|r| r.incident.is_episode() && is_open(r));
+            records.retain(|record| !record.incident.is_episode());
             let row = |r: &IncidentRecord| {
                 let state = state_label(r);
                 [
@@ -235,6 +240,9 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                     "no incident so far"
                 },
             );
+            if has_episodes {
+                println!("\n`picket finding ls` lists waste and other findings");
+            }
             Ok(())
         }
         IncidentCommand::Show { id, json: true } => {
@@ -307,6 +315,11 @@ async fn accept(wiring: &Wiring, id: &str, why: &str) -> anyhow::Result<Incident
     anyhow::ensure!(
         !record.is_from_api(),
         "{id} has no level to accept: it ends when the cluster's API no longer shows the problem"
+    );
+    anyhow::ensure!(
+        !id.starts_with(Incident::EPISODE_ID_PREFIX),
+        "{id} is the episode of a finding: run `picket finding accept {}`",
+        incident.fingerprint
     );
     let acceptance = Acceptance::new(incident, super::current_user().to_string(), why.to_owned());
     let prefix = Acceptance::topic_prefix(&incident.service.cluster);

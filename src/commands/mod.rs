@@ -7,6 +7,7 @@ pub mod cluster;
 pub mod config;
 pub mod db;
 pub mod doctor;
+pub mod finding;
 pub mod incident;
 pub mod kb;
 pub mod lease;

@@ -15,6 +15,8 @@ pub struct MeshOverview {
     pub policy: Policy,
     /// The open incidents, the most severe first.
     pub incidents: Vec<IncidentRecord>,
+    /// The open episodes of findings.
+    pub episodes: Vec<IncidentRecord>,
     pub actions: Vec<LedgerEntry>,
 }
 
@@ -33,16 +35,20 @@ impl OverviewReader {
 
     /// Reads the current state, with all open actions and the newest `ended_max` finished ones.
     pub async fn read(&self, ended_max: usize) -> anyhow::Result<MeshOverview> {
+        let status = self.coordinator.status().await?;
+        let open = fetch_open_incidents(&self.bus).await?.into_iter();
+        let (episodes, incidents) = open.partition(|record| record.incident.is_episode());
         Ok(MeshOverview {
-            status: self.coordinator.status().await?,
+            status,
             policy: self.coordinator.policy().await?,
-            incidents: fetch_open_incidents(&self.bus).await?,
+            incidents,
+            episodes,
             actions: self.coordinator.entries(ended_max).await?,
         })
     }
 }
 
-/// Returns the open incidents, the most severe first.
+/// Returns the open incidents and episodes, the most severe first.
 pub async fn fetch_open_incidents(bus: &JetStreamBus) -> anyhow::Result<Vec<IncidentRecord>> {
     let values = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
     let mut records: Vec<_> = values

@@ -46,11 +46,11 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
             finding.decision.unwrap_or_default(),
         ]
     });
-    let header = ["INCIDENT", "SERVICE", "USD/MONTH", "ACTION", "DECISION"];
+    let header = ["EPISODE", "SERVICE", "USD/MONTH", "ACTION", "DECISION"];
     table::print(
         header,
         &Vec::from_iter(rows),
-        "the FinOps agent has no open findings",
+        "the FinOps agent measures no waste; `picket finding ls` lists all findings",
     );
     if let Some(total) = total {
         println!("\nthe known estimates add up to {total:.2} USD a month");
@@ -59,7 +59,7 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
 }
 
 fn collect_waste_findings(overview: &MeshOverview) -> Vec<WasteFinding> {
-    let records = overview.incidents.iter();
+    let records = overview.episodes.iter().chain(&overview.incidents);
     records
         .filter(|record| record.incident.agent == AgentKind::FinOps)
         .map(|record| {

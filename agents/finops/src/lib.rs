@@ -1,8 +1,8 @@
 //! The FinOps agent, which reduces waste. It looks at resource use over long periods, while the
 //! other agents look for deviations from a baseline.
 
+mod checks;
 mod price;
-mod waste;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
@@ -12,7 +12,7 @@ pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::FinOps,
         checks: &[],
-        findings: Some(waste::find_waste),
+        usage_checks: checks::usage::ALL,
         monthly_saving_usd: price::monthly_saving_usd,
         patient: true,
     }

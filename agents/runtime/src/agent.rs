@@ -7,6 +7,7 @@ use crate::case::NextStep;
 use crate::cluster::ClusterView;
 use crate::denials::DenialHistory;
 use crate::experience::PostMortemStore;
+use crate::findings::is_episode_of_check;
 use crate::ledger_symptoms::retain_symptoms_known_to_old_nodes;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::{Action, RemediationKind};
@@ -63,11 +64,26 @@ impl StepInputs<'_> {
         })
     }
 
+    /// Returns true if the check of an episode sees its symptom now.
+    fn confirms(self, episode: &IncidentCase) -> bool {
+        let view = self.clusters.get(&episode.incident.service.cluster);
+        view.is_some_and(|view| view.findings.confirms(&episode.incident, self.now))
+    }
+
     /// Returns the evidence time for refreshing an approved proposal. It advances only while
     /// telemetry is current, because an incident also stays open when no telemetry arrives.
-    fn refreshed_evidence_time(self, proposal: &Proposal) -> Timestamp {
+    fn refreshed_evidence_time(
+        self,
+        proposal: &Proposal,
+        case: Option<&IncidentCase>,
+    ) -> Timestamp {
         let view = self.clusters.get(&proposal.action.service.cluster);
-        if view.is_some_and(|view| view.is_telemetry_current(self.now)) {
+        let is_current = if is_episode_of_check(&proposal.incident) {
+            case.is_some_and(|case| self.confirms(case))
+        } else {
+            view.is_some_and(|view| view.is_telemetry_current(self.now))
+        };
+        if is_current {
             self.evidence_time(&proposal.action)
         } else {
             proposal.evidence_echo
@@ -282,13 +298,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         denied.then(|| format!("an operator denied this remedy: {}", action.sentence()))
     }
 
-    /// Returns why an agent with non-urgent findings (`AgentProfile::patient`) must not act now.
+    /// Returns why an episode, or an agent with non-urgent findings (`AgentProfile::patient`), must
+    /// not act now.
     fn reason_to_wait(
         &self,
         id: &IncidentId,
         action: &Action,
         round: StepInputs<'_>,
     ) -> Option<String> {
+        if is_episode_of_check(id) && !self.cases.get(id).is_some_and(|case| round.confirms(case)) {
+            return Some("waiting until the result of the check is known again".to_owned());
+        }
         if !self.profile.patient {
             return None;
         }
@@ -375,6 +395,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             Answer::Decided { entry, decision } => {
                 case.proposals += 1;
                 case.is_offer = is_offer;
+                case.monthly_saving_usd = saving;
                 // A denied proposal does not count as an attempt.
                 case.attempts += u32::from(!matches!(decision, Decision::Denied { .. }));
                 case.entry = Some(entry);

@@ -92,6 +92,8 @@ pub struct IncidentCase {
     pub(super) is_posted: bool,
     /// Whether the latest proposal is one that the agent leaves to a person in every phase.
     pub(super) is_offer: bool,
+    /// The saving that the latest proposal states.
+    pub(super) monthly_saving_usd: Option<f64>,
     /// The state of `entry` when it last changed.
     entry_state: Option<EntryState>,
     /// The last diagnosis with a cause and its decision, while an abstention is shown instead.
@@ -136,6 +138,7 @@ impl IncidentCase {
             paged: false,
             is_posted: false,
             is_offer: false,
+            monthly_saving_usd: None,
             entry_state: None,
             found: None,
             update: None,

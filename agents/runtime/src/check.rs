@@ -1,5 +1,6 @@
 //! Checks: pure functions from what is known about a cluster to findings.
 
+use crate::FoundSymptom;
 use picket_core::finding::{Finding, FindingSeverity};
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::time::Timestamp;
@@ -53,6 +54,8 @@ pub struct Found {
     pub fix: Option<String>,
     pub evidence: Vec<String>,
     pub monthly_saving_usd: Option<f64>,
+    /// See [`Found::with_symptom`].
+    pub symptom: Option<(ProblemSubject, FoundSymptom)>,
 }
 
 impl Found {
@@ -66,6 +69,7 @@ impl Found {
             fix: None,
             evidence: Vec::new(),
             monthly_saving_usd: None,
+            symptom: None,
         }
     }
 
@@ -92,32 +96,42 @@ impl Check {
         agent: AgentKind,
         inputs: &CheckInputs<'_>,
     ) -> Result<Vec<Finding>, String> {
+        let found = self.run_on(inputs)?.into_iter();
+        Ok(found
+            .map(|found| found.into_finding(inputs.cluster, agent, self.name, self.controls))
+            .collect())
+    }
+
+    pub(crate) fn run_on(&self, inputs: &CheckInputs<'_>) -> Result<Vec<Found>, String> {
         let mut kinds = self.kinds.iter();
-        if let Some(why) = kinds.find_map(|kind| inputs.objects.why_unknown(*kind)) {
-            return Err(why);
+        match kinds.find_map(|kind| inputs.objects.why_unknown(*kind)) {
+            Some(why) => Err(why),
+            None => Ok((self.run)(inputs)),
         }
-        let finding = |found: Found| {
-            let (subject, container) = (found.subject.to_string(), found.container);
-            Finding {
-                id: Finding::id_of(
-                    inputs.cluster,
-                    agent,
-                    self.name,
-                    &subject,
-                    container.as_deref(),
-                ),
-                agent,
-                check: self.name.to_owned(),
-                controls: self.controls.iter().map(ToString::to_string).collect(),
-                subject,
-                container,
-                severity: found.severity,
-                summary: found.summary,
-                fix: found.fix,
-                evidence: found.evidence,
-                monthly_saving_usd: found.monthly_saving_usd,
-            }
-        };
-        Ok((self.run)(inputs).into_iter().map(finding).collect())
+    }
+}
+
+impl Found {
+    pub(crate) fn into_finding(
+        self,
+        cluster: Option<&ClusterName>,
+        agent: AgentKind,
+        check: &str,
+        controls: &[&str],
+    ) -> Finding {
+        let (subject, container) = (self.subject.to_string(), self.container);
+        Finding {
+            id: Finding::id_of(cluster, agent, check, &subject, container.as_deref()),
+            agent,
+            check: check.to_owned(),
+            controls: controls.iter().map(ToString::to_string).collect(),
+            subject,
+            container,
+            severity: self.severity,
+            summary: self.summary,
+            fix: self.fix,
+            evidence: self.evidence,
+            monthly_saving_usd: self.monthly_saving_usd,
+        }
     }
 }

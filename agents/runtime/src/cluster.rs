@@ -4,14 +4,15 @@ mod context;
 
 use super::crashes::crash_anomalies;
 use super::facts_cache::ClusterStateCache;
+use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
-use super::{AgentProfile, AgentSettings};
-use context::merge_telemetry_and_api_readings;
+use super::{AgentProfile, AgentSettings, WorkloadUsage};
+use context::readings_of_all_services;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::{GraphSnapshot, ServiceGraph};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
-use picket_core::incident::Incident;
+use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ports::{Bus, PortResult, Readings};
 use picket_core::severity::has_impact;
 use picket_core::signal::Signal;
@@ -34,6 +35,7 @@ pub(super) struct ClusterView {
     cluster: ClusterName,
     intake: TelemetryConsumer,
     pub detector: Detector,
+    pub findings: ClusterFindings,
     /// One correlator per agent, so that hundreds of FinOps findings cannot crowd out the incidents
     /// of the other agents.
     correlators: Vec<(AgentProfile, Correlator)>,
@@ -81,6 +83,7 @@ impl ClusterView {
             cluster: cluster.clone(),
             intake: TelemetryConsumer::new(&name, cluster, settings.replay),
             detector: Detector::new(settings.detection.clone()),
+            findings: ClusterFindings::new(cluster, profiles),
             correlators: correlators.collect(),
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
@@ -152,8 +155,12 @@ impl ClusterView {
         let open = correlators
             .flat_map(|(_, correlator)| correlator.open_incidents())
             .find(|open| open.agent == reported.agent && open.fingerprint == reported.fingerprint);
+        let mut anomalies = open.unwrap_or(reported).anomalies.clone();
+        if let (Some(seen), [anomaly]) = (self.findings.anomaly_of(reported), &mut anomalies[..]) {
+            anomaly.last_seen = seen.last_seen;
+        }
         Incident {
-            anomalies: open.unwrap_or(reported).anomalies.clone(),
+            anomalies,
             ..reported.clone()
         }
     }
@@ -195,8 +202,15 @@ impl ClusterView {
         self.facts_cache.refresh(bus, &self.cluster).await
     }
 
-    /// Resolves an incident whose levels a person has accepted.
+    /// Resolves an incident whose levels a person has accepted, or the episode of a finding.
     pub(super) fn accept(&mut self, incident: &Incident, now: Timestamp) -> Option<IncidentEvent> {
+        if is_episode_of_check(&incident.id) {
+            return Some(IncidentEvent::Resolved(Incident {
+                status: IncidentStatus::Resolved,
+                updated_at: now,
+                ..incident.clone()
+            }));
+        }
         let mut correlators = self.correlators.iter_mut();
         let (_, correlator) = correlators.find(|(profile, _)| profile.kind == incident.agent)?;
         correlator.accept(&incident.fingerprint, now)
@@ -303,17 +317,21 @@ impl ClusterView {
         let mut events = Vec::new();
         for (profile, correlator) in &mut self.correlators {
             let mut anomalies = deviations.clone();
-            if let Some(findings) = profile.findings {
-                let services: Vec<_> = self.detector.services().cloned().collect();
-                for service in services {
-                    let readings = merge_telemetry_and_api_readings(
-                        &self.detector,
-                        &self.facts_cache,
-                        &service,
-                        now,
-                    );
-                    anomalies.extend(findings(&mut self.detector, &service, &readings, seen));
-                }
+            if !profile.usage_checks.is_empty() {
+                let cache = &self.facts_cache;
+                let round = UsageRound {
+                    facts: cache.facts.as_deref(),
+                    is_current: self.last_live_step.is_some(),
+                    may_end: self.took_over,
+                    seen,
+                    now,
+                };
+                let readings = readings_of_all_services(&self.detector, cache, now);
+                let measure = |(service, readings)| {
+                    WorkloadUsage::measure(&mut self.detector, service, readings, seen)
+                };
+                let usage: Vec<_> = readings.iter().map(measure).collect();
+                anomalies.extend(self.findings.run_usage_checks(profile.kind, &usage, round));
             }
             correlator.record_rollouts(&changes, seen);
             correlator.set_reporting_interval(interval_ms);

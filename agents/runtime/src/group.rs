@@ -1,5 +1,7 @@
 //! Runs several agents on one detector per cluster.
 
+mod findings;
+
 use crate::agent::{Agent, StepInputs};
 use crate::cluster::ClusterView;
 use crate::left_open::InheritedIncidents;
@@ -125,7 +127,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 
-    /// Reads the ledger and the telemetry, and lets each agent diagnose and propose.
+    /// Reads the ledger and the telemetry, and lets each agent diagnose, propose and check.
     ///
     /// # Errors
     /// Returns the first error of a port. One agent's error does not stop the others. The caller
@@ -164,6 +166,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             }
             agent.remove_expired_cases(now);
         }
+        if !self.settings.replay {
+            result = result.and(self.update_findings(now).await);
+        }
         result
     }
 
@@ -190,6 +195,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         for (cluster, view) in &mut self.clusters {
             let inherited = self.inherited.entry(cluster.clone()).or_default();
             let bus = &self.agents[0].ports.bus;
+            if !self.settings.replay {
+                view.findings.load(bus, now).await?;
+            }
             view.refresh(bus).await?;
             let mut events = view.detect_incidents(bus, &self.settings, now).await?;
             let is_current = view.is_telemetry_current(now);

@@ -1,6 +1,7 @@
 //! Takes over the incidents that were open before this process started. No other component would
 //! resolve them.
 
+use crate::findings::is_episode_of_check;
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
@@ -53,7 +54,7 @@ impl InheritedIncidents {
                 self.records.remove(&incident.id);
                 continue;
             }
-            if !self.records.contains_key(&incident.id) {
+            if !self.records.contains_key(&incident.id) && !is_episode_of_check(&incident.id) {
                 for anomaly in &incident.anomalies {
                     if !is_deleted(bus, &anomaly.service).await? {
                         detector.inherit_anomaly(anomaly);
@@ -64,6 +65,15 @@ impl InheritedIncidents {
         }
         self.has_read = true;
         Ok(())
+    }
+
+    pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.records.values().map(|record| &record.incident)
+    }
+
+    /// Forgets an episode that an agent continues.
+    pub fn forget(&mut self, id: &IncidentId) {
+        self.records.remove(id);
     }
 
     /// Gives an incident that was detected again its earlier id and opening time. `is_known` says
@@ -117,6 +127,8 @@ impl InheritedIncidents {
         let recovered = self
             .records
             .iter()
+            // The episode of a check ends with its finding.
+            .filter(|(id, _)| !is_episode_of_check(id))
             .filter(|(_, record)| detector.has_recovered(&record.incident.anomalies, now));
         let ids: Vec<IncidentId> = recovered.map(|(id, _)| id.clone()).collect();
         for id in ids {
@@ -125,7 +137,7 @@ impl InheritedIncidents {
         Ok(())
     }
 
-    async fn resolve<B: Bus>(
+    pub async fn resolve<B: Bus>(
         &mut self,
         bus: &B,
         id: &IncidentId,
@@ -148,6 +160,7 @@ fn is_same_fault(earlier: &Incident, later: &Incident) -> bool {
         all.any(|b| (&a.service, a.symptom, &a.object) == (&b.service, b.symptom, &b.object))
     };
     earlier.agent == later.agent
+        && !is_episode_of_check(&earlier.id)
         && earlier.service == later.service
         && (earlier.fingerprint == later.fingerprint || earlier.anomalies.iter().any(is_shared))
 }

@@ -1,12 +1,10 @@
 //! The profile, the settings and the ports of an agent.
 
-use crate::Check;
+use crate::{Check, UsageCheck};
 use picket_core::action::Action;
-use picket_core::anomaly::Anomaly;
-use picket_core::ids::{AgentKind, ClusterName, ServiceId};
+use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::ports::Readings;
-use picket_core::time::Timestamp;
-use picket_detection::{CorrelationSettings, DetectionSettings, Detector};
+use picket_detection::{CorrelationSettings, DetectionSettings};
 use std::sync::Arc;
 
 /// The behaviour that distinguishes the SRE, FinOps and SecOps agents.
@@ -14,7 +12,7 @@ use std::sync::Arc;
 pub struct AgentProfile {
     pub kind: AgentKind,
     pub checks: &'static [Check],
-    pub findings: Option<FindAnomalies>,
+    pub usage_checks: &'static [UsageCheck],
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
@@ -65,10 +63,6 @@ pub struct AgentPorts<B, C, D, P, N> {
     /// Pages the on-call engineer.
     pub notifier: N,
 }
-
-/// Finds long-term problems that are not deviations from a baseline, such as wasted resources.
-/// Called for each service at every baseline update.
-pub type FindAnomalies = fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>;
 
 #[cfg(test)]
 impl AgentSettings {

@@ -9,7 +9,7 @@ pub fn profile() -> AgentProfile {
     AgentProfile {
         kind: AgentKind::SecOps,
         checks: &[],
-        findings: None,
+        usage_checks: &[],
         monthly_saving_usd: |_, _| None,
         patient: false,
     }

@@ -3,6 +3,7 @@
 use crate::feed::SnapshotFeed;
 use crate::outage::LastResponse;
 use crate::project::{self, PolledState, ViewSettings};
+use picket_core::coordination::LedgerEntry;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::{Freshness, IncidentRecord};
 use picket_core::parts::ComponentHealthProvider;
@@ -206,22 +207,28 @@ fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
             None => report_unreadable_record(&published.topic),
         }
     }
-    while polled.incidents.len() > INCIDENTS_MAX {
-        let age = |r: &IncidentRecord| {
-            (
-                r.incident.status == IncidentStatus::Open,
-                r.incident.updated_at,
-            )
-        };
-        let Some(oldest) = polled
-            .incidents
-            .iter()
-            .min_by_key(|(_, r)| age(r))
-            .map(|(id, _)| id.clone())
-        else {
-            break;
-        };
-        polled.incidents.remove(&oldest);
+    // Episodes have a limit of their own, so that they cannot crowd out incidents.
+    for is_episode in [false, true] {
+        let records = polled.incidents.values();
+        let mut ranked: Vec<_> = records
+            .filter(|record| record.incident.is_episode() == is_episode)
+            .map(|record| {
+                let is_pending = |entry: &LedgerEntry| {
+                    record.entry.as_ref() == Some(&entry.id) && !entry.state.is_terminal()
+                };
+                let incident = &record.incident;
+                (
+                    is_episode && polled.entries.iter().any(is_pending),
+                    incident.status == IncidentStatus::Open,
+                    incident.updated_at,
+                    incident.id.to_string(),
+                )
+            })
+            .collect();
+        ranked.sort_unstable();
+        for (.., id) in ranked.iter().rev().skip(INCIDENTS_MAX) {
+            polled.incidents.remove(id);
+        }
     }
 }
 

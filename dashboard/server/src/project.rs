@@ -73,6 +73,11 @@ pub fn build_snapshot(polled: &PolledState, settings: &ViewSettings, now: Timest
     let mut incidents: Vec<Incident> = polled
         .incidents
         .values()
+        // An episode is listed only as the evidence of an action that is not over.
+        .filter(|record| {
+            let entry = record.entry.as_ref().and_then(|id| by_id.get(id.as_str()));
+            !record.incident.is_episode() || entry.is_some_and(|entry| !entry.state.over)
+        })
         .map(|record| {
             let id = record.entry.as_ref();
             let outcome = id
@@ -90,6 +95,15 @@ pub fn build_snapshot(polled: &PolledState, settings: &ViewSettings, now: Timest
             .cmp(&a.opened_at_ms)
             .then_with(|| b.id.cmp(&a.id))
     });
+    let is_episode = |view: &&Incident| {
+        let record = polled.incidents.get(&view.id);
+        record.is_some_and(|record| record.incident.is_episode())
+    };
+    let counted: Vec<_> = incidents
+        .iter()
+        .filter(|i| !is_episode(i))
+        .cloned()
+        .collect();
     let safety = Safety {
         parts: outage::to_component_views(&polled.parts),
         outage: outage::describe_outage(polled, now),
@@ -122,7 +136,7 @@ pub fn build_snapshot(polled: &PolledState, settings: &ViewSettings, now: Timest
         },
         headline: build_headline(
             &safety,
-            &incidents,
+            &counted,
             &entries,
             status.and_then(|s| s.breakers.first_key_value()),
         ),

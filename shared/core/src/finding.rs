@@ -4,6 +4,7 @@
 use crate::action::Digest;
 use crate::ids::{AgentKind, ClusterName};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// How soon a finding needs attention.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -13,6 +14,28 @@ pub enum FindingSeverity {
     Medium,
     High,
     Critical,
+}
+
+impl fmt::Display for FindingSeverity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Low => "low",
+            Self::Medium => "medium",
+            Self::High => "high",
+            Self::Critical => "critical",
+        })
+    }
+}
+
+impl std::str::FromStr for FindingSeverity {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        [Self::Low, Self::Medium, Self::High, Self::Critical]
+            .into_iter()
+            .find(|severity| severity.to_string().eq_ignore_ascii_case(text))
+            .ok_or_else(|| format!("`{text}` is no severity: use low, medium, high or critical"))
+    }
 }
 
 /// What one check found on one object.

@@ -50,6 +50,18 @@ impl Incident {
     /// Maximum number of anomalies kept per incident. It bounds memory use during an alert storm.
     pub const ANOMALIES_MAX: usize = 200;
 
+    /// Prefix of the ids of the episodes that checks of objects open.
+    pub const EPISODE_ID_PREFIX: &'static str = "ep-";
+
+    /// Returns true if this record only carries the diagnosis and the proposals of a finding. An
+    /// episode pages nobody and is not counted as an incident.
+    #[must_use]
+    pub fn is_episode(&self) -> bool {
+        let is_waste = |a: &Anomaly| matches!(a.symptom, Symptom::OverRequested | Symptom::Idle);
+        self.id.as_str().starts_with(Self::EPISODE_ID_PREFIX)
+            || (!self.anomalies.is_empty() && self.anomalies.iter().all(is_waste))
+    }
+
     /// Returns the symptoms of one service, without duplicates.
     #[must_use]
     pub fn symptoms_of(&self, service: &ServiceId) -> Vec<Symptom> {

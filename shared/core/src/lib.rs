@@ -18,6 +18,7 @@ pub mod episodes;
 pub mod evidence;
 pub mod facts;
 pub mod finding;
+pub mod finding_record;
 pub mod foreign;
 pub mod freeze;
 pub mod graph;

@@ -6,6 +6,7 @@ use crate::redacted::redacted;
 use crate::retention::Retention;
 use crate::sql::KEY_BYTES_MAX;
 use picket_core::coordination::LedgerEntry;
+use picket_core::finding_record::FindingRecord;
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::{AgentKind, EntryId, IncidentId};
 use picket_core::incident_record::IncidentRecord;
@@ -99,6 +100,8 @@ pub struct RecordBatch {
     pub(crate) grades: Vec<Adjudication>,
     #[serde(default)]
     pub(crate) measures: Vec<MetricSummary>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) findings: Vec<FindingRecord>,
 }
 
 impl RecordBatch {
@@ -116,6 +119,16 @@ impl RecordBatch {
     pub fn from_incidents(records: &[IncidentRecord]) -> Self {
         Self {
             incidents: convert_and_count_failures(records, redacted),
+            ..Self::default()
+        }
+    }
+
+    /// Creates a batch from findings on the bus.
+    #[must_use]
+    pub fn from_findings(records: &[FindingRecord]) -> Self {
+        let fits = |record: &FindingRecord| record.finding.id.len() <= KEY_BYTES_MAX;
+        Self {
+            findings: convert_and_count_failures(records, |record| redacted(record).filter(fits)),
             ..Self::default()
         }
     }
@@ -152,6 +165,8 @@ impl RecordBatch {
             .retain(|decision| now.since_ms(decision.made_at) < retention.decisions_ms);
         self.incidents
             .retain(|record| now.since_ms(record.incident.updated_at) < retention.incidents_ms);
+        self.findings
+            .retain(|record| now.since_ms(record.updated_at) < retention.incidents_ms);
         self.grades
             .retain(|grade| now.since_ms(grade.at) < retention.decisions_ms);
         self
@@ -161,6 +176,7 @@ impl RecordBatch {
     pub const fn is_empty(&self) -> bool {
         self.decisions.is_empty()
             && self.incidents.is_empty()
+            && self.findings.is_empty()
             && self.grades.is_empty()
             && self.measures.is_empty()
     }

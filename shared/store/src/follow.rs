@@ -4,9 +4,11 @@
 use crate::decision::{GRADE_TOPIC_PREFIX, RecordBatch};
 use crate::owner::StoreService;
 use crate::port::Store;
+use picket_core::finding_record::FindingRecord;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::ports::{Bus, Coordinator, PortResult};
+use picket_core::ports::{Bus, Coordinator, PortResult, TopicValue};
 use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 
 /// Maximum number of finished ledger entries to read when the ledger has compacted changes that
 /// were not read yet. It is higher than the number that the ledger keeps.
@@ -18,6 +20,8 @@ const LEDGER_PAGES_PER_POLL_MAX: usize = 16;
 const ENTRIES_PER_BATCH: usize = 100;
 /// Maximum number of messages per batch.
 const MESSAGES_PER_BATCH: usize = 50;
+/// Maximum number of pages of findings that one poll stores, so that incidents do not wait.
+const FINDING_PAGES_PER_POLL_MAX: usize = 16;
 /// Maximum size of an incident record on the bus. Larger records are ignored, because no real
 /// incident is that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
@@ -32,6 +36,11 @@ pub struct LedgerAndBusReader {
     ledger: u64,
     incidents: u64,
     grades: u64,
+    findings: u64,
+    /// The pages of findings that wait to be stored, by topic.
+    unstored_pages: BTreeMap<String, TopicValue>,
+    /// The stored revision of each page, because redacting all again at each rescan takes long.
+    stored_pages: BTreeMap<String, u64>,
     steps: u32,
 }
 
@@ -90,7 +99,7 @@ impl LedgerAndBusReader {
     ) -> PortResult<()> {
         self.steps += 1;
         if self.steps >= POLLS_PER_BUS_RESCAN {
-            (self.steps, self.incidents, self.grades) = (0, 0, 0);
+            (self.steps, self.incidents, self.grades, self.findings) = (0, 0, 0, 0);
         }
         let (incidents, grades) = (IncidentRecord::TOPIC_PREFIX, GRADE_TOPIC_PREFIX);
         follow_topics(
@@ -108,7 +117,39 @@ impl LedgerAndBusReader {
             RecordBatch::from_grades,
             owner,
         )
-        .await
+        .await?;
+        self.follow_findings(bus, owner).await
+    }
+
+    async fn follow_findings<S: Store>(
+        &mut self,
+        bus: &impl Bus,
+        owner: &StoreService<S>,
+    ) -> PortResult<()> {
+        for page in bus
+            .latest(FindingRecord::TOPIC_PREFIX, self.findings)
+            .await?
+        {
+            self.findings = self.findings.max(page.revision);
+            if self.stored_pages.get(&page.topic) != Some(&page.revision) {
+                self.unstored_pages.insert(page.topic.clone(), page);
+            }
+        }
+        for _ in 0..FINDING_PAGES_PER_POLL_MAX {
+            let Some(page) = self
+                .unstored_pages
+                .values()
+                .min_by_key(|page| page.revision)
+            else {
+                break;
+            };
+            let records: Vec<_> = serde_json::from_slice(&page.value).unwrap_or_default();
+            owner.write(RecordBatch::from_findings(&records)).await?;
+            let (topic, revision) = (page.topic.clone(), page.revision);
+            self.unstored_pages.remove(&topic);
+            self.stored_pages.insert(topic, revision);
+        }
+        Ok(())
     }
 }
 

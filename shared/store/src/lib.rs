@@ -1,4 +1,4 @@
-//! Long-term storage for decisions, incidents, metric summaries and the team's runbooks. The store
+//! Long-term storage for decisions, incidents, findings, metric summaries and the team's runbooks. The store
 //! keeps records longer than the ledger and the bus do.
 //!
 //! The port [`Store`] has two implementations: SQLite and PostgreSQL. One process owns the store.
@@ -14,6 +14,7 @@ mod confirmation;
 mod copy;
 mod decision;
 mod documents;
+mod findings;
 mod follow;
 mod journal;
 mod location;
@@ -42,6 +43,7 @@ pub use confirmation::{RunbookConfirmation, SignatureVerifier};
 pub use copy::{CopiedTable, copy_to_postgres};
 pub use decision::{Decision, GRADE_TOPIC_PREFIX, RecordBatch};
 pub use documents::{RunbookMetadata, remedies_by_cause};
+pub use findings::FindingQuery;
 pub use follow::LedgerAndBusReader;
 pub use journal::BatchJournal;
 pub use location::{AnyStore, StoreLocation};

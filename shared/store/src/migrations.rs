@@ -11,10 +11,11 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 3] = [
+const MIGRATIONS: [Migration; 4] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
+    ADD_FINDINGS,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -112,6 +113,17 @@ const ADD_HISTORY_TABLES: Migration = Migration {
         DROP INDEX decisions_by_incident; DROP INDEX incidents_by_service; DROP TABLE grades;
         DROP TABLE audit; DROP TABLE baselines; DROP TABLE series; DROP TABLE measures_1m;
         DROP TABLE measures_10m; DROP TABLE measures_60m; DROP TABLE stale_steps;",
+};
+
+const ADD_FINDINGS: Migration = Migration {
+    name: "findings",
+    up: "
+        CREATE TABLE findings (
+            id TEXT PRIMARY KEY, first_seen BIGINT NOT NULL, updated_at BIGINT NOT NULL,
+            is_gone BIGINT NOT NULL, agent TEXT NOT NULL, cluster TEXT NOT NULL, body TEXT NOT NULL
+        );
+        CREATE INDEX findings_by_change ON findings (updated_at);",
+    down: "DROP TABLE findings;",
 };
 
 /// The schema version that this program requires.

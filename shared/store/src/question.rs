@@ -6,10 +6,11 @@ use crate::documents::RunbookMetadata;
 use crate::owner::StoreServiceStatus;
 use crate::shadow::ShadowedAction;
 use crate::{
-    Baselines, IncidentOccurrence, MetricSummary, MetricSummaryQuery, PrunedCounts,
+    Baselines, FindingQuery, IncidentOccurrence, MetricSummary, MetricSummaryQuery, PrunedCounts,
     RecurrenceSummary, RedactedAuditRecord,
 };
 use picket_core::action::Digest;
+use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
@@ -100,6 +101,10 @@ pub enum StoreRequest {
         query: String,
         embedding: Option<QuantisedVector>,
     },
+    /// Lists findings in the order of their ids.
+    Findings {
+        query: FindingQuery,
+    },
 }
 
 /// A response from the process that owns the database. `next` is the value of `after` for the next
@@ -153,6 +158,10 @@ pub enum StoreResponse {
     },
     Passages {
         passages: Vec<FoundPassage>,
+    },
+    Findings {
+        records: Vec<FindingRecord>,
+        next: Option<String>,
     },
     Failed {
         why: String,

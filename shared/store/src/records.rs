@@ -2,6 +2,7 @@
 
 use crate::backend::SqlBackend;
 use crate::decision::{Decision, RecordBatch};
+use crate::findings::finding_row;
 use crate::measures;
 use crate::port::{DecisionQuery, IncidentQuery, StoredDecision};
 use crate::sql::{Cell, Statement, json_cell, parse_records, text_cell, variant_name};
@@ -43,6 +44,7 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         incidents,
         grades,
         measures,
+        findings,
     } = batch;
     let mut rows: Vec<TableRows> = vec![
         (
@@ -58,6 +60,10 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
             incidents.iter().map(incident_row).collect(),
         ),
         (&tables::GRADES, grades.iter().map(grade_row).collect()),
+        (
+            &tables::FINDINGS,
+            findings.iter().map(finding_row).collect(),
+        ),
     ];
     rows.extend(measures::metric_summary_rows(measures));
     rows.retain(|(_, rows)| !rows.is_empty());

@@ -47,6 +47,9 @@ const UNREDACTED_KEYS: &[&str] = &[
     "outcome",
     "episode",
     "digest",
+    "check",
+    "controls",
+    "subject",
 ];
 
 /// Returns the record without secrets. Returns `None` if the redacted record cannot be

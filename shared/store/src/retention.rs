@@ -16,7 +16,8 @@ pub const KEEP_BASELINES_MS: i64 = 21 * 86_400_000;
 /// limit keeps the statements short, because writes wait for them.
 const ROWS_PER_STATEMENT: u32 = 5_000;
 
-/// How long each kind of record is kept. Users' reviews of diagnoses are kept as long as decisions.
+/// How long each kind of record is kept. Users' reviews of diagnoses are kept as long as decisions,
+/// and findings as long as incidents.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Retention {
     pub decisions_ms: i64,
@@ -47,6 +48,7 @@ impl From<&StoreSettings> for Retention {
 pub struct PrunedCounts {
     pub decisions: u64,
     pub incidents: u64,
+    pub findings: u64,
     pub grades: u64,
     pub audit: u64,
     pub baselines: u64,
@@ -72,6 +74,7 @@ pub async fn prune(
     let pruned = PrunedCounts {
         decisions: older(&tables::DECISIONS, "made_at", keep.decisions_ms).await?,
         incidents: older(&tables::INCIDENTS, "updated_at", keep.incidents_ms).await?,
+        findings: older(&tables::FINDINGS, "updated_at", keep.incidents_ms).await?,
         grades: older(&tables::GRADES, "at", keep.decisions_ms).await?,
         audit: older(&tables::AUDIT, "at", keep.audit_ms).await?,
         baselines: older(&tables::BASELINES, "at", KEEP_BASELINES_MS).await?,

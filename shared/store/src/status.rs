@@ -25,6 +25,8 @@ pub struct StoreStatus {
     pub size_bytes: u64,
     pub decisions: TableStatus,
     pub incidents: TableStatus,
+    #[serde(default)]
+    pub findings: TableStatus,
     /// The team's runbooks.
     #[serde(default)]
     pub documents: TableStatus,
@@ -67,6 +69,7 @@ pub async fn query_status(store: &impl SqlBackend) -> PortResult<StoreStatus> {
         size_bytes: engine.size_bytes,
         decisions: count("decisions", "made_at").await?,
         incidents: count("incidents", "opened_at").await?,
+        findings: count("findings", "first_seen").await?,
         documents: count("documents", "added_at").await?,
         grades: count("grades", "at").await?,
         audit: count("audit", "at").await?,

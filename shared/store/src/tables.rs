@@ -83,6 +83,17 @@ pub const INCIDENTS: Table = Table::new(
     "id, opened_at, updated_at, status, agent, service, body",
 )
 .replaced_if("excluded.updated_at >= known.updated_at AND excluded.body <> known.body");
+/// An agent that lost its findings reports them as new until it has read them from the store. That
+/// must not erase the age and the acceptance of a finding that still exists.
+pub const FINDINGS: Table = Table::new(
+    "findings",
+    1,
+    "id, first_seen, updated_at, is_gone, agent, cluster, body",
+)
+.replaced_if(
+    "excluded.updated_at >= known.updated_at AND excluded.body <> known.body
+     AND (excluded.first_seen <= known.first_seen OR known.is_gone + excluded.is_gone > 0)",
+);
 pub const GRADES: Table = Table::new("grades", 2, "incident, at, correct, body");
 /// The key uses the hash instead of the sequence number, because an actuator on a new disk numbers
 /// its records from 1 again.
@@ -99,7 +110,7 @@ pub const METRIC_SUMMARIES_60M: Table = Table::for_metric_summaries("measures_60
 pub const STALE_INTERVALS: Table = Table::new("stale_steps", 3, "minutes, at, write_id");
 
 /// All tables but the one of migrations. A test compares them with the schema.
-pub const TABLES: [Table; 15] = [
+pub const TABLES: [Table; 16] = [
     DECISIONS,
     DECISION_INPUTS,
     INCIDENTS,
@@ -117,4 +128,5 @@ pub const TABLES: [Table; 15] = [
     METRIC_SUMMARIES_10M,
     METRIC_SUMMARIES_60M,
     STALE_INTERVALS,
+    FINDINGS,
 ];

@@ -1,8 +1,9 @@
 //! Connects the agents with the store. Requests run as background tasks, at most one of each kind,
 //! so the agents never wait for the store.
 
-use crate::roles::store::client::{query_store, retry, send_records};
+use crate::roles::store::client::{query_store, read_stored_findings, retry, send_records};
 use picket_agent_runtime::{AgentGroup, IncidentCase};
+use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
@@ -11,8 +12,8 @@ use picket_core::time::Timestamp;
 use picket_detection::{Detector, LearnedServiceState};
 use picket_nats::JetStreamBus;
 use picket_store::{
-    Baselines, IncidentOccurrence, MetricSummary, StoreRequest, StoreResponse, SummaryInterval,
-    ValueSummary,
+    Baselines, FindingQuery, IncidentOccurrence, MetricSummary, StoreRequest, StoreResponse,
+    SummaryInterval, ValueSummary,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,6 +37,7 @@ pub struct HistorySync {
     /// only one does.
     writes_measures: bool,
     loading: JoinSet<Vec<(ServiceId, LearnedServiceState)>>,
+    findings: JoinSet<Vec<FindingRecord>>,
     clusters: BTreeMap<ClusterName, ClusterUploads>,
     /// For each incident, the fingerprint that was last used to search the store for earlier
     /// occurrences.
@@ -44,7 +46,7 @@ pub struct HistorySync {
 }
 
 impl HistorySync {
-    /// Starts to load the baselines. Returns `None` without agents.
+    /// Starts to load the baselines and the findings. Returns `None` without agents.
     pub fn start(bus: JetStreamBus, kinds: &[AgentKind]) -> Option<Self> {
         // Prefer the baselines of the FinOps agent, because only they include idle time.
         let agent = *kinds
@@ -52,11 +54,14 @@ impl HistorySync {
             .min_by_key(|kind| (**kind != AgentKind::FinOps, **kind))?;
         let mut loading = JoinSet::new();
         loading.spawn(load_baselines(bus.clone(), agent));
+        let mut findings = JoinSet::new();
+        findings.spawn(load_findings(bus.clone()));
         Some(Self {
             bus,
             agent,
             writes_measures: kinds.contains(&AgentKind::Sre),
             loading,
+            findings,
             clusters: BTreeMap::new(),
             looked_up: BTreeMap::new(),
             lookup: JoinSet::new(),
@@ -78,6 +83,9 @@ impl HistorySync {
         if let Some(Ok(stored)) = self.loading.try_join_next() {
             tracing::info!(services = stored.len(), "read baselines from the store");
             agents.restore_detector_state(stored);
+        }
+        if let Some(Ok(stored)) = self.findings.try_join_next() {
+            agents.restore_findings(stored, now);
         }
         for (cluster, detector) in agents.live_detectors(now) {
             let outbox = self.clusters.entry(cluster.clone()).or_default();
@@ -224,6 +232,11 @@ async fn load_baselines(
             return all;
         }
     }
+}
+
+async fn load_findings(bus: JetStreamBus) -> Vec<FindingRecord> {
+    let read = || read_stored_findings(&bus, FindingQuery::default());
+    retry("read findings", read).await
 }
 
 async fn find_earlier_occurrence(

@@ -1,10 +1,11 @@
 //! Uses the store from another process, over the bus.
 
 use anyhow::{Context as _, bail};
+use picket_core::finding_record::FindingRecord;
 use picket_core::ports::PortError;
 use picket_core::retry::Backoff;
 use picket_nats::JetStreamBus;
-use picket_store::{QUERY_SUBJECT, StoreRequest, StoreResponse};
+use picket_store::{FindingQuery, QUERY_SUBJECT, StoreRequest, StoreResponse};
 use serde::Serialize;
 
 /// Maximum size of the records in one message. The bus accepts messages up to 1 MiB.
@@ -31,6 +32,27 @@ pub async fn query_store(
     match serde_json::from_slice(&text).context("the dashboard runs a different release")? {
         StoreResponse::Failed { why } => bail!("{why} (`picket db status` shows more)"),
         answer => Ok(answer),
+    }
+}
+
+/// Returns all pages of the stored findings that a query selects.
+pub async fn read_stored_findings(
+    bus: &JetStreamBus,
+    mut query: FindingQuery,
+) -> anyhow::Result<Vec<FindingRecord>> {
+    let mut all = Vec::new();
+    loop {
+        let question = StoreRequest::Findings {
+            query: query.clone(),
+        };
+        let StoreResponse::Findings { records, next } = query_store(bus, &question).await? else {
+            bail!("unexpected response from the dashboard");
+        };
+        all.extend(records);
+        match next {
+            Some(after) => query.after = after,
+            None => return Ok(all),
+        }
     }
 }
 

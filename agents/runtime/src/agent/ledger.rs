@@ -101,7 +101,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let command = match is_incident_open(&self.cases, &entry.proposal) {
             None => return Ok(()),
             Some(true) => {
-                let evidence_echo = round.refreshed_evidence_time(&entry.proposal);
+                let case = self.cases.get(&entry.proposal.incident);
+                let evidence_echo = round.refreshed_evidence_time(&entry.proposal, case);
                 Command::Refresh {
                     entry: entry.id.clone(),
                     digest: entry.digest.clone(),

@@ -27,6 +27,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let interval_ms = view.map_or(0, ClusterView::report_interval_ms);
         let needs_person = !self.settings.replay
             && !self.profile.patient
+            && !case.incident.is_episode()
             && !view.is_some_and(|view| is_old_crash(&case.incident, view))
             && case.needs_operator(round.now, self.settings.page_after_ms, interval_ms);
         if needs_person {

@@ -10,6 +10,7 @@ use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::post_mortem::PostMortem;
 use picket_core::time::Timestamp;
 use picket_detection::Detector;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Changes count as possible causes if they happened at most this many milliseconds, or this many
@@ -87,8 +88,18 @@ impl ClusterView {
     }
 }
 
+pub(super) fn readings_of_all_services(
+    detector: &Detector,
+    facts_cache: &ClusterStateCache,
+    now: Timestamp,
+) -> BTreeMap<ServiceId, Readings> {
+    let readings = |service| merge_telemetry_and_api_readings(detector, facts_cache, service, now);
+    let services = detector.services();
+    services.map(|id| (id.clone(), readings(id))).collect()
+}
+
 /// Returns a service's metrics from telemetry, completed with values from the cluster's API.
-pub(super) fn merge_telemetry_and_api_readings(
+fn merge_telemetry_and_api_readings(
     detector: &Detector,
     facts_cache: &ClusterStateCache,
     service: &ServiceId,

@@ -70,7 +70,7 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
         let profile = AgentProfile {
             kind,
             checks: &[],
-            findings: None,
+            usage_checks: &[],
             monthly_saving_usd: |_, _| None,
             patient: false,
         };

@@ -1,6 +1,7 @@
 //! Handles the store queries that other processes send over the bus.
 
 use super::StoreService;
+use crate::findings::list_findings;
 use crate::question::{StoreRequest, StoreResponse, truncate_to_page};
 use crate::seen_before::find_earlier_incidents;
 use crate::{
@@ -113,6 +114,12 @@ impl<S: Store> StoreService<S> {
             StoreRequest::Passages { query, embedding } => StoreResponse::Passages {
                 passages: store.find_passages(query, embedding.as_ref()).await?,
             },
+            StoreRequest::Findings { query } => {
+                let all = list_findings(store, query, RECORDS_PER_PAGE_MAX).await?;
+                let (records, next) =
+                    truncate_to_page(all, RECORDS_PER_PAGE_MAX, |one| one.finding.id.clone());
+                StoreResponse::Findings { records, next }
+            }
         })
     }
 

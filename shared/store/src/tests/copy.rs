@@ -27,6 +27,8 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     ]))
     .await
     .unwrap();
+    let findings = RecordBatch::from_findings(&[super::findings::sample_finding(1)]);
+    from.write(&findings).await.unwrap();
     let (document, passages) = sample_document("odd/text", TEXT_WITH_SPECIAL_CHARACTERS, Some(3));
     from.put_document(&document, &passages).await.unwrap();
     super::history::write_history_records(&super::new_store_service(

@@ -3,6 +3,7 @@ mod conformance;
 mod copy;
 mod documents;
 mod faults;
+mod findings;
 mod history;
 mod owner;
 mod postgres;

@@ -19,9 +19,9 @@ use picket_core::time::Timestamp;
 use std::sync::Arc;
 
 /// A ledger that has compacted its changes before revision `changes_from`.
-struct FakeLedger {
-    entries: Vec<LedgerEntry>,
-    changes_from: u64,
+pub struct FakeLedger {
+    pub entries: Vec<LedgerEntry>,
+    pub changes_from: u64,
 }
 
 impl Coordinator for FakeLedger {

@@ -1,8 +1,14 @@
 //! Tests the findings with a complete detector over weeks of virtual time.
 
-use super::*;
+use super::ALL;
+use super::idle::DAY_MS;
+use picket_agent_runtime::{UsageResult, WorkloadUsage};
+use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::ids::ServiceId;
+use picket_core::ports::Readings;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, Temporality};
-use picket_detection::DetectionSettings;
+use picket_core::time::Timestamp;
+use picket_detection::{DetectionSettings, Detector};
 use std::collections::BTreeMap;
 
 const STEP_MS: i64 = 900_000;
@@ -84,6 +90,22 @@ impl SimulatedWorkload {
         }
         found
     }
+}
+
+fn find_waste(
+    detector: &mut Detector,
+    service: &ServiceId,
+    readings: &Readings,
+    now: Timestamp,
+) -> Vec<Anomaly> {
+    let usage = WorkloadUsage::measure(detector, service, readings, now);
+    let results = ALL.iter().map(|check| (check.run)(&usage));
+    results
+        .filter_map(|result| match result {
+            UsageResult::Found(found) => found.anomaly(&service.cluster, now),
+            UsageResult::Passed | UsageResult::Unknown => None,
+        })
+        .collect()
 }
 
 fn service() -> ServiceId {

@@ -1,0 +1,3 @@
+//! The agent's checks, one file each.
+
+pub mod usage;

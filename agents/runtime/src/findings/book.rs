@@ -1,0 +1,284 @@
+//! The life cycle of one agent's findings in one cluster.
+
+use picket_core::finding::Finding;
+use picket_core::finding_record::{CheckCoverage, FindingAcceptance, FindingRecord, FindingState};
+use picket_core::ids::{AgentKind, ClusterName, IncidentId};
+use picket_core::time::Timestamp;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of findings that are not gone, and of those that are. With the limits on texts,
+/// a page stays below the 1 MiB that the bus accepts.
+pub(super) const FINDINGS_MAX: usize = 10_000;
+const SUMMARY_BYTES_MAX: usize = 500;
+const FIX_BYTES_MAX: usize = 1_000;
+const EVIDENCE_LINES_MAX: usize = 5;
+const EVIDENCE_BYTES_MAX: usize = 200;
+
+/// The bus drops a topic after a week without a write, so all are written again after this time.
+const REWRITE_INTERVAL_MS: i64 = 86_400_000;
+/// How long a finding that is gone stays on the bus. The store keeps it longer.
+const GONE_RETENTION_MS: i64 = 7 * 86_400_000;
+
+pub(super) struct FindingBook {
+    records: BTreeMap<String, FindingRecord>,
+    /// The checks that the agent has. Findings of other checks end.
+    checks: BTreeSet<&'static str>,
+    coverage: CheckCoverage,
+    /// The number of findings of each check that did not fit.
+    left_out: BTreeMap<String, usize>,
+    unwritten_pages: BTreeSet<u8>,
+    written_coverage: Option<CheckCoverage>,
+    rewritten_at: Option<Timestamp>,
+}
+
+/// A value that the bus does not have yet.
+pub(super) struct UnwrittenValue {
+    pub topic: String,
+    pub value: Vec<u8>,
+    /// `None` for the coverage.
+    page: Option<u8>,
+}
+
+impl FindingBook {
+    pub fn new(cluster: &ClusterName, agent: AgentKind, checks: BTreeSet<&'static str>) -> Self {
+        let not_run = |name: &&str| ((*name).to_owned(), "it has not run yet".to_owned());
+        Self {
+            records: BTreeMap::new(),
+            coverage: CheckCoverage {
+                cluster: cluster.clone(),
+                agent,
+                unknown: checks.iter().map(not_run).collect(),
+                left_out: 0,
+            },
+            checks,
+            left_out: BTreeMap::new(),
+            unwritten_pages: BTreeSet::new(),
+            written_coverage: None,
+            rewritten_at: None,
+        }
+    }
+
+    pub fn get(&self, id: &str) -> Option<&FindingRecord> {
+        self.records.get(id)
+    }
+
+    pub fn records(&self) -> impl Iterator<Item = &FindingRecord> {
+        self.records.values()
+    }
+
+    pub fn is_open(&self, id: &str, now: Timestamp) -> bool {
+        self.get(id)
+            .is_some_and(|record| record.state(now) == FindingState::Open)
+    }
+
+    pub fn is_accepted(&self, id: &str, now: Timestamp) -> bool {
+        let accepted = self.get(id).and_then(|record| record.accepted.as_ref());
+        accepted.is_some_and(|accepted| now < accepted.until)
+    }
+
+    pub fn is_known(&self, check: &str) -> bool {
+        !self.coverage.unknown.contains_key(check)
+    }
+
+    /// Takes over a finding of an earlier process. The next result of its check confirms or ends it.
+    pub fn restore(&mut self, earlier: FindingRecord, now: Timestamp) {
+        if (&earlier.cluster, earlier.finding.agent)
+            != (&self.coverage.cluster, self.coverage.agent)
+        {
+            return;
+        }
+        let id = earlier.finding.id.clone();
+        let is_checked = self.checks.contains(earlier.finding.check.as_str());
+        let known = self.records.entry(id.clone());
+        known.or_insert_with(|| earlier.clone());
+        self.edit(&id, now, |record| {
+            record.first_seen = record.first_seen.min(earlier.first_seen);
+            record.accepted = record.accepted.take().or(earlier.accepted);
+            if !is_checked {
+                record.gone_at.get_or_insert(now);
+            }
+        });
+    }
+
+    /// Records the result of a check. Ends its earlier findings that are missing from `found`, if
+    /// `may_end` allows it. Returns how many of them stay.
+    pub fn record_result(
+        &mut self,
+        check: &str,
+        found: Vec<Finding>,
+        may_end: impl Fn(&Finding) -> bool,
+        now: Timestamp,
+    ) -> usize {
+        let found: BTreeMap<_, _> = found.into_iter().map(|f| (f.id.clone(), f)).collect();
+        let (ended, staying): (Vec<_>, Vec<_>) = self
+            .records()
+            .filter(|record| record.gone_at.is_none() && record.finding.check == check)
+            .map(|record| &record.finding)
+            .filter(|finding| !found.contains_key(&finding.id))
+            .partition(|finding| may_end(finding));
+        let staying = staying.len();
+        let ended: Vec<_> = ended.iter().map(|finding| finding.id.clone()).collect();
+        for id in ended {
+            self.edit(&id, now, |record| record.gone_at = Some(now));
+        }
+        let mut new = Vec::new();
+        for (id, mut finding) in found {
+            shorten_texts(&mut finding);
+            match self.get(&id).filter(|record| record.gone_at.is_none()) {
+                Some(record) => {
+                    // The saving may come from the episode's proposal.
+                    let proposed = record.episode.as_ref().map(|_| &record.finding);
+                    let proposed = proposed.and_then(|known| known.monthly_saving_usd);
+                    finding.monthly_saving_usd = finding.monthly_saving_usd.or(proposed);
+                    self.edit(&id, now, |record| record.finding = finding);
+                }
+                None => new.push(finding),
+            }
+        }
+        self.admit(check, new, now);
+        staying
+    }
+
+    /// Adds the findings that are among the worst `FINDINGS_MAX`. Among equals, known ones stay.
+    fn admit(&mut self, check: &str, mut new: Vec<Finding>, now: Timestamp) {
+        self.left_out.remove(check);
+        let known = self.records().filter(|record| record.gone_at.is_none());
+        let mut all: Vec<_> = known.map(|record| &record.finding).chain(&new).collect();
+        if all.len() > FINDINGS_MAX {
+            let saving = |finding: &Finding| finding.monthly_saving_usd.unwrap_or(0.0);
+            all.sort_by(|a, b| (b.severity.cmp(&a.severity)).then(saving(b).total_cmp(&saving(a))));
+            let least = all[FINDINGS_MAX..].iter();
+            let least: BTreeMap<_, _> = least.map(|f| (f.id.clone(), f.check.clone())).collect();
+            new.retain(|finding| !least.contains_key(&finding.id));
+            for (id, check) in least {
+                *self.left_out.entry(check).or_default() += 1;
+                self.remove(&id);
+            }
+        }
+        self.coverage.left_out = self.left_out.values().sum();
+        for finding in new {
+            // A finding that returns keeps its age and its acceptance.
+            let earlier = self.records.remove(&finding.id);
+            let record = FindingRecord {
+                cluster: self.coverage.cluster.clone(),
+                first_seen: earlier.as_ref().map_or(now, |record| record.first_seen),
+                updated_at: now,
+                gone_at: None,
+                accepted: earlier.and_then(|record| record.accepted),
+                episode: None,
+                finding,
+            };
+            let id = record.finding.id.clone();
+            self.unwritten_pages.insert(FindingRecord::page_of(&id));
+            self.records.insert(id, record);
+        }
+    }
+
+    /// Records why the result of a check is unknown, or that it is known.
+    pub fn set_unknown(&mut self, check: &str, why: Option<String>) {
+        match why {
+            Some(why) => self.coverage.unknown.insert(check.to_owned(), why),
+            None => self.coverage.unknown.remove(check),
+        };
+    }
+
+    pub fn accept(&mut self, id: &str, acceptance: &FindingAcceptance, now: Timestamp) {
+        let accepted = Some(acceptance.clone()).filter(|accepted| now < accepted.until);
+        self.edit(id, now, |record| record.accepted = accepted);
+    }
+
+    /// Records a finding's episode, and the saving of its proposal if the check knows none.
+    pub fn link(&mut self, id: &str, episode: &IncidentId, saving: Option<f64>, now: Timestamp) {
+        self.edit(id, now, |record| {
+            record.episode = Some(episode.clone());
+            record.finding.monthly_saving_usd = saving.or(record.finding.monthly_saving_usd);
+        });
+    }
+
+    /// Ends acceptances that have run out, forgets old findings, and keeps the topics alive.
+    pub fn expire(&mut self, now: Timestamp) {
+        let mut gone: Vec<_> = self.records().filter(|r| r.gone_at.is_some()).collect();
+        gone.sort_by_key(|record| Reverse(record.gone_at));
+        let kept = gone.partition_point(|r| r.gone_at >= Some(now.plus_ms(-GONE_RETENTION_MS)));
+        let old = gone[kept.min(FINDINGS_MAX)..].iter();
+        for id in old.map(|r| r.finding.id.clone()).collect::<Vec<_>>() {
+            self.remove(&id);
+        }
+        let is_old = |at: Timestamp| now.since_ms(at) >= REWRITE_INTERVAL_MS;
+        let is_due = self.rewritten_at.is_none_or(is_old);
+        if is_due {
+            (self.rewritten_at, self.written_coverage) = (Some(now), None);
+        }
+        for (id, record) in &mut self.records {
+            let has_run_out = record.accepted.take_if(|a| now >= a.until).is_some();
+            if has_run_out || (is_due && record.gone_at.is_none()) {
+                record.updated_at = now.max(record.updated_at);
+                self.unwritten_pages.insert(FindingRecord::page_of(id));
+            }
+        }
+    }
+
+    /// Returns the next value to write. Call [`Self::mark_written`] when the bus has it.
+    pub fn next_unwritten(&self) -> Option<UnwrittenValue> {
+        let page = self.unwritten_pages.first().copied();
+        let (topic, value) = match page {
+            Some(page) => {
+                let is_on_page = |r: &&FindingRecord| FindingRecord::page_of(&r.finding.id) == page;
+                let records: Vec<_> = self.records().filter(is_on_page).collect();
+                let prefix =
+                    FindingRecord::topic_prefix(&self.coverage.cluster, self.coverage.agent);
+                (format!("{prefix}{page}"), serde_json::to_vec(&records))
+            }
+            None if self.written_coverage.as_ref() == Some(&self.coverage) => return None,
+            None => (self.coverage.topic(), serde_json::to_vec(&self.coverage)),
+        };
+        let value = value.expect("serialization cannot fail");
+        Some(UnwrittenValue { topic, value, page })
+    }
+
+    pub fn mark_written(&mut self, written: &UnwrittenValue) {
+        match written.page {
+            Some(page) => _ = self.unwritten_pages.remove(&page),
+            None => self.written_coverage = Some(self.coverage.clone()),
+        }
+    }
+
+    /// Changes a record. Only a real change causes a write.
+    fn edit(&mut self, id: &str, now: Timestamp, change: impl FnOnce(&mut FindingRecord)) {
+        let Some(record) = self.records.get_mut(id) else {
+            return;
+        };
+        let before = record.clone();
+        change(record);
+        if *record != before {
+            record.updated_at = now.max(record.updated_at);
+            self.unwritten_pages.insert(FindingRecord::page_of(id));
+        }
+    }
+
+    fn remove(&mut self, id: &str) {
+        if self.records.remove(id).is_some() {
+            self.unwritten_pages.insert(FindingRecord::page_of(id));
+        }
+    }
+}
+
+fn shorten_texts(finding: &mut Finding) {
+    let shorten = |text: &mut String, bytes_max: usize| {
+        if text.len() > bytes_max {
+            text.truncate(text.floor_char_boundary(bytes_max));
+            text.push('…');
+        }
+    };
+    shorten(&mut finding.summary, SUMMARY_BYTES_MAX);
+    if let Some(fix) = &mut finding.fix {
+        shorten(fix, FIX_BYTES_MAX);
+    }
+    finding.evidence.truncate(EVIDENCE_LINES_MAX);
+    for line in &mut finding.evidence {
+        shorten(line, EVIDENCE_BYTES_MAX);
+    }
+    // NaN differs from itself, so it would be written again and again.
+    finding.monthly_saving_usd = finding.monthly_saving_usd.filter(|usd| usd.is_finite());
+}

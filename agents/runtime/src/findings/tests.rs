@@ -1,0 +1,433 @@
+use super::book::{FINDINGS_MAX, FindingBook};
+use crate::{
+    AgentGroup, AgentPolicyCheck, AgentPorts, AgentProfile, AgentSettings, Check, Found,
+    FoundSymptom, UsageCheck, UsageResult,
+};
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::action::{Action, Digest, Remediation};
+use picket_core::anomaly::Symptom;
+use picket_core::cause::Cause;
+use picket_core::coordination::{
+    Answer, Command, CoordinatorStatus, Decision, LedgerEntry, WatchPage,
+};
+use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::finding::FindingSeverity;
+use picket_core::finding_record::FindingState::{Accepted, Gone, Open};
+use picket_core::finding_record::{
+    CheckCoverage, FindingAcceptance, FindingRecord, FindingState, read_findings,
+};
+use picket_core::ids::{AgentKind, RequestId, ServiceId};
+use picket_core::incident::{Incident, IncidentStatus};
+use picket_core::incident_record::IncidentRecord;
+use picket_core::limits::LimitRules;
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult,
+};
+use picket_core::proposal::Proposal;
+use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatch, SignalKind};
+use picket_core::time::Timestamp;
+use picket_inventory::published::{self, InventoryIndex, KindCoverage};
+use picket_inventory::{Kind, ProblemSubject};
+use serde_json::json;
+use std::sync::Mutex;
+
+/// Finds every Deployment. The one named `web` shows a symptom that another agent usually handles.
+const CHECK: Check = Check {
+    name: "exists",
+    controls: &[],
+    kinds: &[Kind::Deployment],
+    run: |inputs| {
+        let found = inputs.objects.of_kind(Kind::Deployment).map(|object| {
+            let found = Found::new(object.subject(), FindingSeverity::Low, "it exists".into());
+            match object.name.as_str() {
+                "web" => {
+                    found.with_symptom(object.subject(), FoundSymptom::new(Symptom::CpuHigh, 1.0))
+                }
+                _ => found,
+            }
+        });
+        found.collect()
+    },
+};
+
+/// Reads its result from the days that the workload's certificate has left.
+const USAGE_CHECK: UsageCheck = UsageCheck {
+    name: "wasteful",
+    needs: "a measure",
+    run: |usage| match usage
+        .readings
+        .certificates
+        .first()
+        .map(|(_, s)| s / 86_400.0)
+    {
+        Some(..100.0) => UsageResult::Passed,
+        Some(..200.0) => {
+            let found = Found::new(usage.subject(), FindingSeverity::Low, "it wastes".into());
+            let symptom = FoundSymptom::new(Symptom::OverRequested, 1.0);
+            UsageResult::Found(Box::new(found.with_symptom(usage.subject(), symptom)))
+        }
+        _ => UsageResult::Unknown,
+    },
+};
+
+/// Finds waste in every incident, records proposals as in Observe, and panics on a page.
+#[derive(Default)]
+struct Ports {
+    proposals: Mutex<Vec<Proposal>>,
+}
+
+impl Coordinator for &Ports {
+    async fn submit(&self, _: RequestId, command: Command) -> PortResult<Answer> {
+        let Command::Propose { proposal } = command else {
+            panic!("unexpected command {command:?}")
+        };
+        self.proposals.lock().unwrap().push(*proposal);
+        Ok(Answer::Decided {
+            entry: "act-1".into(),
+            decision: Decision::Shadowed,
+        })
+    }
+
+    async fn status(&self) -> PortResult<CoordinatorStatus> {
+        Ok(CoordinatorStatus::default())
+    }
+
+    async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
+        Ok(Vec::new())
+    }
+
+    async fn watch(&self, revision: u64, _: u64) -> PortResult<WatchPage> {
+        Ok(WatchPage {
+            changes: Vec::new(),
+            revision,
+            compacted: false,
+            now: None,
+        })
+    }
+}
+
+impl DiagnosticEngine for &Ports {
+    async fn diagnose(&self, incident: &Incident, _: &DiagnosisContext) -> PortResult<Diagnosis> {
+        let service = incident.service.clone();
+        let action = Action {
+            service: service.clone(),
+            remediation: Remediation::Scale {
+                replicas: 0,
+                from: 1,
+            },
+        };
+        let verdict = Verdict::Cause {
+            cause: Cause::IdleService,
+            service,
+            action: Some(action),
+        };
+        let diagnosis = json!({
+            "incident": incident.id, "at": 0, "verdict": verdict, "confidence": 1.0, "ranking": [],
+            "evidence": [], "documents": [], "sentence": "", "reasoner": "", "latency_ms": 0.0,
+            "cost_usd": 0.0,
+        });
+        Ok(serde_json::from_value(diagnosis).unwrap())
+    }
+}
+
+impl Notifier for &Ports {
+    async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
+        panic!("unexpected page {text}")
+    }
+}
+
+type Agents<'a> = AgentGroup<InMemoryBus, &'a Ports, &'a Ports, AgentPolicyCheck, &'a Ports>;
+
+struct Mesh<'a> {
+    bus: InMemoryBus,
+    ports: &'a Ports,
+    agents: Agents<'a>,
+    now: Timestamp,
+    /// `None` while the observer may not read them.
+    deployments: Option<&'static [&'static str]>,
+    /// `None` without telemetry.
+    days_left: Option<f64>,
+}
+
+fn start_agent<'a>(bus: &InMemoryBus, ports: &'a Ports, now: Timestamp) -> Agents<'a> {
+    let profile = AgentProfile {
+        kind: AgentKind::FinOps,
+        checks: &[CHECK],
+        usage_checks: &[USAGE_CHECK],
+        monthly_saving_usd: |_, _| None,
+        patient: false,
+    };
+    let ports = AgentPorts {
+        bus: bus.clone(),
+        coordinator: ports,
+        engine: ports,
+        policy: AgentPolicyCheck {
+            rules: LimitRules::default(),
+        },
+        notifier: ports,
+    };
+    let settings = AgentSettings {
+        name: now.0.to_string(),
+        ..AgentSettings::for_tests(&"east".into())
+    };
+    AgentGroup::new([(profile, ports)], settings, 0)
+}
+
+impl<'a> Mesh<'a> {
+    fn new(ports: &'a Ports, deployments: &'static [&'static str]) -> Self {
+        let (bus, now) = (InMemoryBus::default(), Timestamp(0));
+        Self {
+            agents: start_agent(&bus, ports, now),
+            bus,
+            ports,
+            now,
+            deployments: Some(deployments),
+            days_left: None,
+        }
+    }
+
+    fn restart(&mut self) {
+        self.agents = start_agent(&self.bus, self.ports, self.now);
+    }
+
+    async fn run_for_s(&mut self, seconds: i64) {
+        for _ in 0..seconds / 5 {
+            self.now = self.now.plus_ms(5_000);
+            self.publish_objects().await;
+            self.publish_telemetry().await;
+            self.agents.step(self.now).await.unwrap();
+        }
+    }
+
+    async fn publish_objects(&self) {
+        let (cluster, kind) = ("east".into(), Kind::Deployment);
+        let mut coverage = KindCoverage::Unknown {
+            why: "forbidden".into(),
+        };
+        if let Some(names) = self.deployments {
+            let object = |name| json!({ "metadata": { "namespace": "shop", "name": name } });
+            let objects = Vec::from_iter(names.iter().map(|name| object(name).to_string().into()));
+            let shard = published::encode_shard(&objects);
+            let digest = published::digest_of_shards([&Digest::of(&shard)]);
+            coverage = KindCoverage::Complete { shards: 1, digest };
+            let topic = format!("{}0", published::shard_topic_prefix(&cluster, kind));
+            self.bus.put(&topic, shard).await.unwrap();
+        }
+        let index = InventoryIndex {
+            at: self.now,
+            kinds: [(kind.as_str().to_owned(), coverage)].into(),
+        };
+        let (topic, index) = (published::index_topic(&cluster), serde_json::to_vec(&index));
+        self.bus.put(&topic, index.unwrap()).await.unwrap();
+    }
+
+    async fn publish_telemetry(&self) {
+        let Some(days) = self.days_left else { return };
+        let point = MetricPoint {
+            resource: Resource {
+                service: ServiceId::new("east", "shop", "batch"),
+                ..Resource::default()
+            },
+            name: "tlscheck.time_left".into(),
+            unit: String::new(),
+            attributes: [("k8s.secret.name".into(), "tls".into())].into(),
+            at: self.now,
+            value: MetricValue::Gauge {
+                value: days * 86_400.0,
+            },
+        };
+        let batch = SignalBatch {
+            cluster: "east".into(),
+            namespace: "shop".into(),
+            kind: SignalKind::Metrics,
+            replay: false,
+            signals: vec![Signal::Metric(point)],
+        };
+        let digest = Digest::of(&self.now.0.to_be_bytes());
+        self.bus.publish(&batch, &digest).await.unwrap();
+    }
+
+    async fn finding(&self, name: &str) -> FindingRecord {
+        let records = read_findings(&self.bus, FindingRecord::TOPIC_PREFIX).await;
+        let mut records = records.unwrap().into_iter();
+        records.find(|r| r.finding.subject.ends_with(name)).unwrap()
+    }
+
+    async fn state(&self, name: &str) -> FindingState {
+        self.finding(name).await.state(self.now)
+    }
+
+    async fn why_unknown(&self, check: &str) -> Option<String> {
+        let values = self.bus.latest(CheckCoverage::TOPIC_PREFIX, 0).await;
+        let coverage = serde_json::from_slice::<CheckCoverage>(&values.unwrap()[0].value);
+        coverage.unwrap().unknown.remove(check)
+    }
+
+    async fn episode(&self, name: &str) -> Incident {
+        let topic = IncidentRecord::topic(&self.finding(name).await.episode.unwrap());
+        let values = self.bus.latest(&topic, 0).await.unwrap();
+        let record = serde_json::from_slice::<IncidentRecord>(&values[0].value);
+        record.unwrap().incident
+    }
+
+    async fn accept_for_s(&self, name: &str, seconds: i64) {
+        let acceptance = FindingAcceptance {
+            until: self.now.plus_ms(seconds * 1000),
+            by: "ann".into(),
+            why: "planned".into(),
+            at: self.now,
+        };
+        let prefix = FindingAcceptance::topic_prefix(&"east".into());
+        let topic = format!("{prefix}{}", self.finding(name).await.finding.id);
+        let value = serde_json::to_vec(&acceptance).unwrap();
+        self.bus.put(&topic, value).await.unwrap();
+    }
+
+    fn proposal_count(&self) -> usize {
+        self.ports.proposals.lock().unwrap().len()
+    }
+
+    /// Accepts a finding that has proposed once, and checks that it is silent for just that long.
+    async fn assert_acceptance_suspends_proposals(&mut self, name: &str) {
+        let episode = self.episode(name).await;
+        assert!(episode.is_episode());
+        assert_eq!(self.proposal_count(), 1);
+        assert_eq!(self.ports.proposals.lock().unwrap()[0].incident, episode.id);
+        self.accept_for_s(name, 200).await;
+        self.run_for_s(5).await;
+        assert_eq!(self.episode(name).await.status, IncidentStatus::Resolved);
+        self.restart();
+        self.run_for_s(190).await;
+        assert_eq!(
+            (self.state(name).await, self.proposal_count()),
+            (Accepted, 1)
+        );
+        self.run_for_s(30).await;
+        assert_eq!(
+            (self.finding(name).await.accepted, self.proposal_count()),
+            (None, 2)
+        );
+    }
+}
+
+#[tokio::test]
+async fn findings_outlast_unknown_results_and_restarts_until_they_are_gone() {
+    let ports = Ports::default();
+    let mut mesh = Mesh::new(&ports, &["cart", "pay"]);
+    mesh.run_for_s(10).await;
+    let (cart, pay) = (mesh.finding("cart").await, mesh.finding("pay").await);
+    let written = mesh.bus.latest("finding", 0).await.unwrap();
+    mesh.run_for_s(1_300).await;
+    assert_eq!(mesh.bus.latest("finding", 0).await.unwrap(), written);
+
+    mesh.deployments = None;
+    mesh.run_for_s(10).await;
+    assert_eq!(mesh.why_unknown("exists").await.unwrap(), "forbidden");
+    assert_eq!(mesh.state("pay").await, Open);
+
+    mesh.deployments = Some(&["cart"]);
+    mesh.restart();
+    mesh.run_for_s(10).await;
+    assert_eq!(mesh.why_unknown("exists").await, None);
+    assert_eq!(
+        (mesh.state("cart").await, mesh.state("pay").await),
+        (Open, Gone)
+    );
+    assert_eq!(mesh.finding("cart").await.first_seen, cart.first_seen);
+
+    // The bus loses its topics, and the store answers late with what it has.
+    mesh.bus = InMemoryBus::default();
+    mesh.restart();
+    mesh.run_for_s(10).await;
+    mesh.agents
+        .restore_findings(vec![cart.clone(), pay], mesh.now);
+    mesh.run_for_s(10).await;
+    assert_eq!(mesh.finding("cart").await.first_seen, cart.first_seen);
+    assert_eq!(mesh.state("pay").await, Gone);
+}
+
+#[tokio::test]
+async fn symptom_of_a_check_proposes_without_telemetry_or_page_unless_accepted() {
+    let ports = Ports::default();
+    let mut mesh = Mesh::new(&ports, &["web", "cart"]);
+    mesh.run_for_s(120).await;
+    assert_eq!(mesh.finding("cart").await.episode, None);
+    mesh.assert_acceptance_suspends_proposals("web").await;
+}
+
+#[tokio::test]
+async fn episode_keeps_its_id_after_a_restart_and_ends_with_its_finding() {
+    let ports = Ports::default();
+    let mut mesh = Mesh::new(&ports, &["web"]);
+    mesh.run_for_s(5).await;
+    let id = mesh.episode("web").await.id;
+    mesh.restart();
+    mesh.run_for_s(5).await;
+    mesh.deployments = None;
+    mesh.run_for_s(60).await;
+    let episode = mesh.episode("web").await;
+    assert_eq!((episode.id, episode.status), (id, IncidentStatus::Open));
+    mesh.deployments = Some(&[]);
+    mesh.restart();
+    mesh.run_for_s(5).await;
+    assert_eq!(mesh.episode("web").await.status, IncidentStatus::Resolved);
+}
+
+#[tokio::test]
+async fn waste_is_a_finding_that_only_a_measurement_ends() {
+    let ports = Ports::default();
+    let mut mesh = Mesh::new(&ports, &[]);
+    mesh.days_left = Some(150.0);
+    mesh.run_for_s(60).await;
+    mesh.assert_acceptance_suspends_proposals("batch").await;
+    mesh.days_left = Some(250.0);
+    mesh.run_for_s(60).await;
+    assert_eq!(mesh.state("batch").await, Open);
+    assert!(mesh.why_unknown("wasteful").await.is_some());
+    mesh.days_left = Some(90.0);
+    mesh.run_for_s(20).await;
+    assert_eq!(
+        (
+            mesh.state("batch").await,
+            mesh.why_unknown("wasteful").await
+        ),
+        (Gone, None)
+    );
+}
+
+#[test]
+fn worst_findings_are_kept_and_topics_are_rewritten_daily() {
+    let (cluster, agent) = ("east".into(), AgentKind::Sre);
+    let mut book = FindingBook::new(&cluster, agent, ["low", "high"].into());
+    let findings = |check, severity, count| {
+        let finding = |number: usize| {
+            let subject = ProblemSubject {
+                namespace: String::new(),
+                kind: "Node".into(),
+                name: number.to_string(),
+            };
+            let found = Found::new(subject, severity, String::new());
+            found.into_finding(Some(&cluster), agent, check, &[])
+        };
+        (0..count).map(finding).collect()
+    };
+    let low = findings("low", FindingSeverity::Low, FINDINGS_MAX);
+    book.record_result("low", low, |_| true, Timestamp(0));
+    let high = findings("high", FindingSeverity::High, 3);
+    book.record_result("high", high, |_| true, Timestamp(0));
+    let high = book.records().filter(|r| r.finding.check == "high").count();
+    assert_eq!((book.records().count(), high), (FINDINGS_MAX, 3));
+
+    let mut book = FindingBook::new(&cluster, agent, ["low"].into());
+    let low = findings("low", FindingSeverity::Low, 1);
+    book.record_result("low", low, |_| true, Timestamp(0));
+    let mut writes_at = |hours: i64| {
+        book.expire(Timestamp(hours * 3_600_000));
+        let write = || {
+            book.next_unwritten()
+                .inspect(|next| book.mark_written(next))
+        };
+        std::iter::from_fn(write).count()
+    };
+    assert_eq!([0, 23, 24].map(&mut writes_at), [2, 0, 2]);
+}

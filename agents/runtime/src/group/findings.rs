@@ -1,0 +1,81 @@
+//! Lets the agents run their checks, and opens and ends the episodes of their findings.
+
+use super::AgentGroup;
+use crate::agent::Agent;
+use crate::cluster::ClusterView;
+use crate::left_open::InheritedIncidents;
+use picket_core::finding_record::FindingRecord;
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+};
+use picket_core::time::Timestamp;
+use picket_detection::{Acceptance, IncidentEvent};
+
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    AgentGroup<B, C, D, P, N>
+{
+    /// Takes over the stored findings that are not gone. The bus loses them with its disk, or if the
+    /// agents do not run for a week. Call this after a successful [`Self::step`].
+    pub fn restore_findings(&mut self, stored: Vec<FindingRecord>, now: Timestamp) {
+        for record in stored {
+            if let Some(view) = self.clusters.get_mut(&record.cluster) {
+                view.findings.restore(record, now);
+            }
+        }
+    }
+
+    /// Returns the first error. One cluster's error does not stop the others.
+    pub(super) async fn update_findings(&mut self, now: Timestamp) -> PortResult<()> {
+        let mut result = Ok(());
+        for (cluster, view) in &mut self.clusters {
+            let inherited = self.inherited.entry(cluster.clone()).or_default();
+            let (bus, has_telemetry) = (&self.agents[0].ports.bus, view.is_telemetry_current(now));
+            let stepped = view.findings.step(bus, has_telemetry, now).await;
+            // A failed step may have read an acceptance.
+            if !matches!(stepped, Ok(false)) {
+                for agent in &mut self.agents {
+                    result = result.and(Self::update_episodes(agent, view, inherited, now).await);
+                }
+            }
+            let published = view.findings.publish(&self.agents[0].ports.bus).await;
+            result = result.and(stepped).and(published);
+        }
+        result
+    }
+
+    async fn update_episodes(
+        agent: &mut Agent<B, C, D, P, N>,
+        view: &mut ClusterView,
+        inherited: &mut InheritedIncidents,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        let (kind, cases) = (agent.profile.kind, agent.cases.values());
+        let changes = view
+            .findings
+            .episode_changes(kind, cases, inherited.incidents(), now);
+        // An error must not keep an accepted finding's episode open.
+        let mut result = Ok(());
+        for (id, accepted) in changes.ended {
+            let Some(case) = agent.cases.get(&id) else {
+                result = result.and(inherited.resolve(&agent.ports.bus, &id, now).await);
+                continue;
+            };
+            result = result.and(match accepted {
+                Some(accepted) => {
+                    let acceptance = Acceptance::new(&case.incident, accepted.by, accepted.why);
+                    Self::end_accepted_case(agent, view, &acceptance, now).await
+                }
+                None => match view.accept(&case.incident, now) {
+                    Some(event) => agent.handle_event(event, view, now).await,
+                    None => Ok(()),
+                },
+            });
+        }
+        for episode in changes.open {
+            inherited.forget(&episode.id);
+            let event = IncidentEvent::Updated(episode);
+            result = result.and(agent.handle_event(event, view, now).await);
+        }
+        result
+    }
+}

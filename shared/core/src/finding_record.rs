@@ -1,0 +1,128 @@
+//! The life cycle of findings, as agents publish it on the bus.
+
+use crate::finding::Finding;
+use crate::ids::{AgentKind, ClusterName, IncidentId};
+use crate::ports::{Bus, PortResult};
+use crate::signal::sanitize_subject_token;
+use crate::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// An agent spreads a cluster's findings over this many topics. A change then rewrites few
+/// findings, and a reader needs few requests however many there are.
+const PAGES: u8 = 128;
+
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FindingState {
+    Open,
+    /// A person has accepted it until a date.
+    Accepted,
+    /// Its check no longer finds it.
+    Gone,
+}
+
+impl fmt::Display for FindingState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Open => "open",
+            Self::Accepted => "accepted",
+            Self::Gone => "gone",
+        })
+    }
+}
+
+/// A finding in a cluster. The value of a topic is a list of these.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct FindingRecord {
+    #[serde(flatten)]
+    pub finding: Finding,
+    pub cluster: ClusterName,
+    pub first_seen: Timestamp,
+    /// The time of the last change. Until the finding is gone, it also advances once a day.
+    pub updated_at: Timestamp,
+    pub gone_at: Option<Timestamp>,
+    pub accepted: Option<FindingAcceptance>,
+    /// The latest incident record through which the finding proposes an action.
+    pub episode: Option<IncidentId>,
+}
+
+impl FindingRecord {
+    /// Prefix of the topics of all findings.
+    pub const TOPIC_PREFIX: &'static str = "finding.";
+
+    /// Returns the prefix of an agent's topics for a cluster. The page number follows it.
+    #[must_use]
+    pub fn topic_prefix(cluster: &ClusterName, agent: AgentKind) -> String {
+        let cluster = sanitize_subject_token(cluster.as_str());
+        format!("{}{cluster}.{agent}.", Self::TOPIC_PREFIX)
+    }
+
+    /// Returns the number of the topic that holds the finding with this id.
+    #[must_use]
+    pub fn page_of(id: &str) -> u8 {
+        let digits = id.get(2..4).unwrap_or_default();
+        u8::from_str_radix(digits, 16).unwrap_or_default() % PAGES
+    }
+
+    #[must_use]
+    pub fn state(&self, now: Timestamp) -> FindingState {
+        match (self.gone_at, &self.accepted) {
+            (Some(_), _) => FindingState::Gone,
+            (None, Some(accepted)) if now < accepted.until => FindingState::Accepted,
+            (None, _) => FindingState::Open,
+        }
+    }
+}
+
+/// A person's decision to live with a finding for a while.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FindingAcceptance {
+    pub until: Timestamp,
+    pub by: String,
+    pub why: String,
+    pub at: Timestamp,
+}
+
+impl FindingAcceptance {
+    /// Returns the prefix of a cluster's topics. The id of the finding follows it.
+    #[must_use]
+    pub fn topic_prefix(cluster: &ClusterName) -> String {
+        let cluster = sanitize_subject_token(cluster.as_str());
+        format!("finding-accepted.{cluster}.")
+    }
+}
+
+/// What an agent's findings in a cluster do not cover.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckCoverage {
+    pub cluster: ClusterName,
+    pub agent: AgentKind,
+    /// The checks whose result is unknown, each with the reason.
+    pub unknown: std::collections::BTreeMap<String, String>,
+    /// The number of findings beyond the agent's limit.
+    pub left_out: usize,
+}
+
+impl CheckCoverage {
+    /// Prefix of the topics of all agents and clusters.
+    pub const TOPIC_PREFIX: &'static str = "finding-coverage.";
+
+    #[must_use]
+    pub fn topic(&self) -> String {
+        let cluster = sanitize_subject_token(self.cluster.as_str());
+        format!("{}{cluster}.{}", Self::TOPIC_PREFIX, self.agent)
+    }
+}
+
+/// Returns the findings on the topics that start with `prefix`. Skips unreadable values.
+///
+/// # Errors
+/// Returns an error if the bus does not answer.
+pub async fn read_findings(bus: &impl Bus, prefix: &str) -> PortResult<Vec<FindingRecord>> {
+    let values = bus.latest(prefix, 0).await?;
+    let pages = values
+        .iter()
+        .filter_map(|value| serde_json::from_slice::<Vec<FindingRecord>>(&value.value).ok());
+    Ok(pages.flatten().collect())
+}

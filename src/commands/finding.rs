@@ -1,0 +1,412 @@
+//! `picket finding ls | show | accept`.
+
+use super::incident::{ACCEPT_CHECK_INTERVAL, ACCEPT_CHECKS_MAX, parse_reason};
+use super::table;
+use crate::roles::store::client::read_stored_findings;
+use crate::wiring::Wiring;
+use anyhow::Context as _;
+use picket_core::config::Span;
+use picket_core::finding::FindingSeverity;
+use picket_core::finding_record::{
+    CheckCoverage, FindingAcceptance, FindingRecord, FindingState, read_findings,
+};
+use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::ports::Bus as _;
+use picket_core::time::Timestamp;
+use picket_nats::JetStreamBus;
+use picket_store::{FindingQuery, format_utc};
+use serde_json::json;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// Inspect and accept findings.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum FindingCommand {
+    /// List open findings, worst first, and the checks whose result is unknown.
+    Ls {
+        #[command(flatten)]
+        filter: FindingFilter,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Show a finding with its evidence, fix and episode.
+    Show {
+        /// Id of the finding.
+        id: String,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Accept a finding until a date. It proposes no action until then.
+    Accept {
+        /// Id of the finding.
+        id: String,
+        /// The last day in UTC, such as `2027-03-31`, a time in RFC 3339, or a period such as `30d`.
+        #[arg(long, value_name = "DATE", value_parser = parse_until)]
+        until: Until,
+        /// Why the finding is acceptable. The finding shows this.
+        #[arg(long, value_name = "TEXT", value_parser = parse_reason)]
+        why: String,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct FindingFilter {
+    /// List only the findings of this agent.
+    #[arg(long, value_name = "NAME")]
+    agent: Option<String>,
+    /// List only the findings in this cluster.
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    /// List only the findings in this namespace. Can be repeated.
+    #[arg(long, short, value_name = "NS")]
+    namespace: Vec<String>,
+    /// List only findings of at least this severity: low, medium, high or critical.
+    #[arg(long)]
+    severity: Option<FindingSeverity>,
+    /// List only the findings of this check.
+    #[arg(long, value_name = "NAME")]
+    check: Option<String>,
+    /// Also list the findings that are accepted or gone.
+    #[arg(long)]
+    all: bool,
+}
+
+/// The end of an acceptance.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub enum Until {
+    At(Timestamp),
+    AfterMs(i64),
+}
+
+fn parse_until(text: &str) -> Result<Until, String> {
+    let end_of_day = || Timestamp::parse(&format!("{}T23:59:59Z", text.trim()));
+    let time = Timestamp::parse(text).or_else(end_of_day).map(Until::At);
+    time.or_else(|| Some(Until::AfterMs(text.parse::<Span>().ok()?.ms())))
+        .ok_or_else(|| "give a day such as 2027-03-31, or a period such as 30d".to_owned())
+}
+
+impl FindingFilter {
+    fn covers(&self, cluster: &ClusterName, agent: AgentKind, check: Option<&str>) -> bool {
+        let allows = |wanted: &Option<String>, name| wanted.as_deref().is_none_or(|w| w == name);
+        allows(&self.cluster, cluster.as_str())
+            && allows(&self.agent, agent.as_str())
+            && check.is_none_or(|check| allows(&self.check, check))
+    }
+
+    fn selects(&self, record: &FindingRecord, now: Timestamp) -> bool {
+        let finding = &record.finding;
+        let is_in = |wanted: &String| {
+            let parts = finding.subject.split_once('/');
+            parts.is_some_and(|(namespace, rest)| namespace == wanted && rest.contains('/'))
+        };
+        self.covers(&record.cluster, finding.agent, Some(&finding.check))
+            && (self.namespace.is_empty() || self.namespace.iter().any(is_in))
+            && self.severity.is_none_or(|least| finding.severity >= least)
+            && (self.all || record.state(now) == FindingState::Open)
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Returns an error if the bus does not answer or the finding is unknown.
+pub async fn run(wiring: &Wiring, command: &FindingCommand) -> anyhow::Result<()> {
+    let (bus, now) = (wiring.connect_bus().await?, wiring.clock.now());
+    match command {
+        FindingCommand::Ls { filter, json } => list(&bus, filter, *json, now).await,
+        FindingCommand::Show { id, json } => {
+            let record = find(&bus, id).await?;
+            if *json {
+                return super::print_json(&with_state(&record, now));
+            }
+            print_finding(&record, now);
+            Ok(())
+        }
+        FindingCommand::Accept {
+            id,
+            until,
+            why,
+            json,
+        } => {
+            let until = match *until {
+                Until::At(at) => at,
+                Until::AfterMs(ms) => now.plus_ms(ms),
+            };
+            let end = format_utc(until);
+            anyhow::ensure!(until > now, "--until must be in the future, not {end}");
+            let acceptance = FindingAcceptance {
+                until,
+                by: super::current_user().to_string(),
+                why: why.clone(),
+                at: now,
+            };
+            let record = accept(&bus, id, &acceptance).await?;
+            if *json {
+                return super::print_json(&with_state(&record, now));
+            }
+            println!("{id} accepted until {end}; it proposes nothing until then");
+            Ok(())
+        }
+    }
+}
+
+#[derive(serde::Serialize)]
+struct FindingWithState<'a> {
+    state: FindingState,
+    #[serde(flatten)]
+    record: &'a FindingRecord,
+}
+
+fn with_state(record: &FindingRecord, now: Timestamp) -> FindingWithState<'_> {
+    let state = record.state(now);
+    FindingWithState { state, record }
+}
+
+async fn list(
+    bus: &JetStreamBus,
+    filter: &FindingFilter,
+    json: bool,
+    now: Timestamp,
+) -> anyhow::Result<()> {
+    let mut records = read_records(bus, filter.all).await?;
+    records.retain(|record| filter.selects(record, now));
+    records.sort_by_cached_key(|record| {
+        let finding = &record.finding;
+        let cents = (finding.monthly_saving_usd.unwrap_or(0.0) * 100.0) as i64;
+        let place = (record.cluster.clone(), finding.subject.clone());
+        (record.state(now), Reverse((finding.severity, cents)), place)
+    });
+    let values = bus.latest(CheckCoverage::TOPIC_PREFIX, 0).await?;
+    let coverage: Vec<CheckCoverage> = values
+        .iter()
+        .filter_map(|value| serde_json::from_slice::<CheckCoverage>(&value.value).ok())
+        .filter(|one| filter.covers(&one.cluster, one.agent, None))
+        .collect();
+    let mut unknown: Vec<_> = coverage
+        .iter()
+        .flat_map(|of| of.unknown.iter().map(move |(check, why)| (of, check, why)))
+        .filter(|(of, check, _)| filter.covers(&of.cluster, of.agent, Some(check)))
+        .collect();
+    unknown.sort_by_key(|(of, check, _)| (&of.cluster, *check));
+    let left_out: usize = coverage.iter().map(|one| one.left_out).sum();
+    if coverage.is_empty() {
+        eprintln!(
+            "no agent has reported on its checks: check the names in --agent and --cluster, and \
+             whether the agents run (`picket doctor`)"
+        );
+    }
+    if json {
+        let findings: Vec<_> = records.iter().map(|one| with_state(one, now)).collect();
+        let unknown = unknown.iter().map(|(of, check, why)| {
+            json!({ "cluster": of.cluster, "agent": of.agent, "check": check, "why": why })
+        });
+        let unknown: Vec<_> = unknown.collect();
+        let report = json!({ "findings": findings, "unknown": unknown, "left_out": left_out });
+        return super::print_json(&report);
+    }
+    print_table(&records, filter.all, now);
+    if !unknown.is_empty() {
+        println!();
+    }
+    for (of, check, why) in unknown {
+        println!("unknown: {check} in {}: {why}", of.cluster);
+    }
+    if left_out > 0 {
+        println!("\n{left_out} less severe findings are beyond the agents' limit and not listed");
+    }
+    Ok(())
+}
+
+/// Returns the findings on the bus. `with_stored` adds those that only the store still has.
+async fn read_records(bus: &JetStreamBus, with_stored: bool) -> anyhow::Result<Vec<FindingRecord>> {
+    let mut records = Vec::new();
+    if with_stored {
+        let query = FindingQuery {
+            with_gone: true,
+            ..FindingQuery::default()
+        };
+        match read_stored_findings(bus, query).await {
+            Ok(stored) => records = stored,
+            Err(error) => eprintln!("findings that went over a week ago are missing: {error:#}"),
+        }
+    }
+    records.extend(read_findings(bus, FindingRecord::TOPIC_PREFIX).await?);
+    let by_id = records.into_iter().map(|one| (one.finding.id.clone(), one));
+    Ok(by_id.collect::<BTreeMap<_, _>>().into_values().collect())
+}
+
+/// Returns a finding from the bus, which has the newest state, or else from the store.
+async fn find(bus: &JetStreamBus, id: &str) -> anyhow::Result<FindingRecord> {
+    let mut records = read_findings(bus, FindingRecord::TOPIC_PREFIX).await?;
+    records.retain(|record| record.finding.id == id);
+    if records.is_empty() && !id.is_empty() {
+        let query = FindingQuery {
+            id: Some(id.to_owned()),
+            with_gone: true,
+            ..FindingQuery::default()
+        };
+        // Without a store, only findings on the bus are found.
+        records = read_stored_findings(bus, query).await.unwrap_or_default();
+    }
+    let missing = || format!("no finding `{id}` (`picket finding ls --all` lists them)");
+    records.pop().with_context(missing)
+}
+
+/// Asks the agent to accept a finding, and returns the finding once the agent has done so.
+async fn accept(
+    bus: &JetStreamBus,
+    id: &str,
+    acceptance: &FindingAcceptance,
+) -> anyhow::Result<FindingRecord> {
+    let record = find(bus, id).await?;
+    anyhow::ensure!(record.gone_at.is_none(), "{id} is gone already");
+    let topic = format!("{}{id}", FindingAcceptance::topic_prefix(&record.cluster));
+    bus.put(&topic, serde_json::to_vec(acceptance)?).await?;
+    let agent = record.finding.agent;
+    let prefix = FindingRecord::topic_prefix(&record.cluster, agent);
+    let page = format!("{prefix}{}", FindingRecord::page_of(id));
+    for _ in 0..ACCEPT_CHECKS_MAX {
+        tokio::time::sleep(ACCEPT_CHECK_INTERVAL).await;
+        let mut records = read_findings(bus, &page).await?.into_iter();
+        let is_accepted =
+            |now: &FindingRecord| now.finding.id == id && now.accepted.as_ref() == Some(acceptance);
+        if let Some(accepted) = records.find(is_accepted) {
+            return Ok(accepted);
+        }
+    }
+    anyhow::bail!(
+        "the acceptance is stored, but the {agent} agent has not applied it yet; `picket doctor` \
+         says whether the agent runs"
+    )
+}
+
+fn print_table(records: &[FindingRecord], all: bool, now: Timestamp) {
+    let row = |record: &FindingRecord| {
+        let finding = &record.finding;
+        let saving = finding.monthly_saving_usd;
+        let saving = saving.map(|usd| format!(" (saving: {usd:.2} USD a month)"));
+        [
+            finding.id.clone(),
+            finding.severity.to_string(),
+            record.state(now).to_string(),
+            finding.check.clone(),
+            format!("{}/{}", record.cluster, finding.subject),
+            format!("{}{}", finding.summary, saving.unwrap_or_default()),
+        ]
+    };
+    table::print(
+        [
+            "FINDING", "SEVERITY", "STATE", "CHECK", "SUBJECT", "SUMMARY",
+        ],
+        &records.iter().map(row).collect::<Vec<_>>(),
+        if all {
+            "no findings"
+        } else {
+            "no open findings; --all also lists those that are accepted or gone"
+        },
+    );
+}
+
+fn print_finding(record: &FindingRecord, now: Timestamp) {
+    let finding = &record.finding;
+    let (id, cluster, state) = (&finding.id, &record.cluster, record.state(now));
+    println!(
+        "{id} {} {cluster}/{}: {state}",
+        finding.severity, finding.subject
+    );
+    println!("{}\n", finding.summary);
+    let accepted = record.accepted.as_ref().filter(|one| now < one.until);
+    let lines = [
+        (
+            "check",
+            Some(format!("{} of the {} agent", finding.check, finding.agent)),
+        ),
+        (
+            "controls",
+            (!finding.controls.is_empty()).then(|| finding.controls.join(", ")),
+        ),
+        ("container", finding.container.clone()),
+        ("first seen", Some(format_utc(record.first_seen))),
+        ("gone since", record.gone_at.map(format_utc)),
+        (
+            "accepted",
+            accepted
+                .map(|one| format!("until {} by {}: {}", format_utc(one.until), one.by, one.why)),
+        ),
+        (
+            "saving",
+            finding
+                .monthly_saving_usd
+                .map(|usd| format!("{usd:.2} USD a month")),
+        ),
+        ("fix", finding.fix.clone()),
+    ];
+    for (name, text) in lines {
+        if let Some(text) = text {
+            println!("{name}: {text}");
+        }
+    }
+    for line in &finding.evidence {
+        println!("evidence: {line}");
+    }
+    if let Some(episode) = &record.episode {
+        println!("episode: {episode} (`picket incident show {episode}` has its proposal)");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn until_takes_a_day_a_time_or_a_period() {
+        let at = |text| Ok(Until::At(Timestamp::parse(text).unwrap()));
+        assert_eq!(parse_until("2027-03-31"), at("2027-03-31T23:59:59Z"));
+        assert_eq!(
+            parse_until("2027-03-31T12:00:00+02:00"),
+            at("2027-03-31T10:00:00Z")
+        );
+        assert_eq!(parse_until("2d"), Ok(Until::AfterMs(172_800_000)));
+        for text in ["", "soon", "2027-02-30", "31.03.2027", "30"] {
+            assert!(parse_until(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn filters_select_by_place_least_severity_and_state() {
+        let record: FindingRecord = serde_json::from_value(json!({
+            "id": "f-1", "agent": "sre", "check": "one-replica", "controls": [],
+            "subject": "shop/Deployment/cart", "severity": "high", "summary": "", "cluster": "east",
+            "first_seen": 0, "updated_at": 0,
+            "accepted": { "until": 10, "by": "ann", "why": "planned", "at": 0 },
+        }))
+        .unwrap();
+        let selects = |arguments: &str, now| {
+            use clap::{Args as _, FromArgMatches as _};
+            let command =
+                FindingFilter::augment_args(clap::Command::new("ls").no_binary_name(true));
+            let matches = command.get_matches_from(arguments.split_whitespace());
+            let filter = FindingFilter::from_arg_matches(&matches).unwrap();
+            filter.selects(&record, Timestamp(now))
+        };
+        assert!(selects(
+            "--agent sre --cluster east -n pay -n shop --severity medium",
+            10
+        ));
+        assert!(!selects("", 9) && selects("--all", 9));
+        for other in [
+            "--agent finops",
+            "--cluster west",
+            "-n sho",
+            "--severity critical",
+            "--check idle",
+        ] {
+            assert!(!selects(other, 10), "{other}");
+        }
+    }
+}
