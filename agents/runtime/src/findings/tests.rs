@@ -8,7 +8,7 @@ use picket_core::action::{Action, Digest, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::coordination::{
-    Answer, Command, CoordinatorStatus, Decision, LedgerEntry, WatchPage,
+    Answer, Command, CoordinatorStatus, Decision, LedgerEntry, StopView, WatchPage,
 };
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::finding::FindingSeverity;
@@ -89,7 +89,11 @@ impl Coordinator for &Ports {
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {
-        Ok(CoordinatorStatus::default())
+        let status = json!({
+            "now": 0, "revision": 0, "restore_epoch": 0, "demonstration": false, "phases": {},
+            "stop": StopView::default(), "leases": [], "violations": {}, "facts_age_ms": {},
+        });
+        Ok(serde_json::from_value(status).unwrap())
     }
 
     async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
