@@ -90,8 +90,10 @@ impl FindingBook {
         }
         let id = earlier.finding.id.clone();
         let is_checked = self.checks.contains(earlier.finding.check.as_str());
-        let known = self.records.entry(id.clone());
-        known.or_insert_with(|| earlier.clone());
+        if self.get(&id).is_none() {
+            self.records.insert(id.clone(), earlier.clone());
+            self.unwritten_pages.insert(FindingRecord::page_of(&id));
+        }
         self.edit(&id, now, |record| {
             record.first_seen = record.first_seen.min(earlier.first_seen);
             record.accepted = record.accepted.take().or(earlier.accepted);
