@@ -3,7 +3,6 @@
 
 mod checks;
 mod price;
-mod waste;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
@@ -14,7 +13,7 @@ pub fn profile() -> AgentProfile {
         kind: AgentKind::FinOps,
         checks: checks::ALL,
         problems: &[],
-        findings: Some(waste::find_waste),
+        usage_checks: checks::usage::ALL,
         monthly_saving_usd: price::monthly_saving_usd,
         patient: true,
     }

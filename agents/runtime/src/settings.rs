@@ -1,12 +1,10 @@
 //! The profile, the settings and the ports of an agent.
 
-use crate::Check;
+use crate::{Check, UsageCheck};
 use picket_core::action::Action;
-use picket_core::anomaly::Anomaly;
-use picket_core::ids::{AgentKind, ClusterName, ServiceId};
+use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::ports::Readings;
-use picket_core::time::Timestamp;
-use picket_detection::{CorrelationSettings, DetectionSettings, Detector};
+use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_inventory::FindProblems;
 use std::sync::Arc;
 
@@ -18,7 +16,7 @@ pub struct AgentProfile {
     /// Finds what the cluster's API shows to be broken now. The observer runs these functions, so
     /// only those of built-in agents count.
     pub problems: &'static [FindProblems],
-    pub findings: Option<FindAnomalies>,
+    pub usage_checks: &'static [UsageCheck],
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
@@ -69,10 +67,6 @@ pub struct AgentPorts<B, C, D, P, N> {
     /// Pages the on-call engineer.
     pub notifier: N,
 }
-
-/// Finds long-term problems that are not deviations from a baseline, such as wasted resources.
-/// Called for each service at every baseline update.
-pub type FindAnomalies = fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>;
 
 #[cfg(test)]
 impl AgentSettings {

@@ -15,7 +15,7 @@ pub fn profile() -> AgentProfile {
         problems: &[|inventory, now| {
             certificate::find_certificate_problems(inventory, now).collect()
         }],
-        findings: None,
+        usage_checks: &[],
         monthly_saving_usd: |_, _| None,
         patient: false,
     }

@@ -13,7 +13,7 @@ pub fn profile() -> AgentProfile {
         kind: AgentKind::Sre,
         checks: checks::ALL,
         problems: &[problem::find_all_problems],
-        findings: None,
+        usage_checks: &[],
         monthly_saving_usd: |_, _| None,
         patient: false,
     }

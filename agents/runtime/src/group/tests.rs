@@ -71,7 +71,7 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
             kind,
             checks: &[],
             problems: &[],
-            findings: None,
+            usage_checks: &[],
             monthly_saving_usd: |_, _| None,
             patient: false,
         };
