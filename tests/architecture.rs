@@ -17,14 +17,31 @@ const ADAPTER_DEPENDENCIES: &[&str] = &[
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-core", &[]),
     ("picket-detection", &["picket-core"]),
-    ("picket-diagnosis", &["picket-core", "picket-detection"]),
+    ("picket-knowledge", &["picket-core"]),
+    ("picket-diagnosis", &["picket-core", "picket-knowledge"]),
+    (
+        "picket-built-in-agents",
+        &[
+            "picket-core",
+            "picket-diagnosis",
+            "picket-agent-runtime",
+            "picket-agent-sre",
+            "picket-agent-finops",
+            "picket-agent-secops",
+        ],
+    ),
     (
         "picket-cluster-control",
         &["picket-core", "picket-inventory", "picket-detection"],
     ),
     (
         "picket-agent-runtime",
-        &["picket-core", "picket-inventory", "picket-detection"],
+        &[
+            "picket-core",
+            "picket-inventory",
+            "picket-detection",
+            "picket-diagnosis",
+        ],
     ),
     (
         "picket-agent-sre",
@@ -78,8 +95,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         &["picket-core", "picket-inventory", "picket-files"],
     ),
     ("picket-embedding", &["picket-core"]),
-    // The store uses the diagnosis crate's redaction to remove secrets from its records.
-    ("picket-store", &["picket-core", "picket-diagnosis"]),
+    ("picket-store", &["picket-core", "picket-knowledge"]),
     ("picket-state-machine", &["picket-core"]),
     ("picket-rules", &["picket-core"]),
     ("picket-executor-conformance", &["picket-core"]),
@@ -155,6 +171,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-core",
             "picket-detection",
             "picket-diagnosis",
+            "picket-built-in-agents",
             "picket-files",
         ],
     ),
@@ -167,6 +184,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-core",
             "picket-detection",
             "picket-diagnosis",
+            "picket-built-in-agents",
             "picket-agent-runtime",
             "picket-cluster-control",
             "picket-adapters",
@@ -198,6 +216,7 @@ const PURE_CRATES: &[&str] = &[
     "picket-detection",
     "picket-diagnosis",
     "picket-inventory",
+    "picket-knowledge",
     "picket-state-machine",
     "picket-agent-runtime",
     "picket-cluster-control",
@@ -283,6 +302,49 @@ fn crates_depend_only_on_what_the_architecture_allows() {
                 allowed.contains(own.as_str()),
                 "{name} may not depend on {own}"
             );
+        }
+    }
+}
+
+/// Their tests may not do so either.
+#[test]
+fn shared_crates_and_the_coordinator_import_nothing_from_agents() {
+    let metadata = cargo_metadata();
+    let is_in = |path: &serde_json::Value, folder: &str| {
+        Path::new(path.as_str().unwrap_or_default()).starts_with(workspace_root().join(folder))
+    };
+    let mut checked = 0;
+    for package in metadata["packages"].as_array().expect("a list") {
+        let manifest = &package["manifest_path"];
+        if is_in(manifest, "shared") || is_in(manifest, "coordinator") {
+            for dependency in package["dependencies"].as_array().expect("a list") {
+                let (user, used) = (&package["name"], &dependency["name"]);
+                assert!(
+                    !is_in(&dependency["path"], "agents"),
+                    "{user} may not depend on {used}"
+                );
+                checked += usize::from(is_in(&dependency["path"], "shared"));
+            }
+        }
+    }
+    assert!(checked > 10, "only {checked} dependencies have a path");
+}
+
+/// Each cause belongs to an agent. Tests may name one.
+#[test]
+fn diagnosis_names_no_cause() {
+    let folder = workspace_root().join("agents/diagnosis/src");
+    for path in rust_files() {
+        if path.starts_with(&folder) && !path.ends_with("tests.rs") {
+            let text = std::fs::read_to_string(&path).expect("UTF-8");
+            let code = text
+                .split("#[cfg(test)]\nmod tests {")
+                .next()
+                .unwrap_or_default();
+            let mut words = code.split(|c: char| !c.is_alphanumeric() && c != ':');
+            let named =
+                words.find(|word| word.starts_with("Cause::") || word.contains("::Cause::"));
+            assert_eq!(named, None, "{}", path.display());
         }
     }
 }

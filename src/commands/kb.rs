@@ -144,7 +144,7 @@ async fn search_documents(
 }
 
 async fn list_documents(wiring: Option<Wiring>, json: bool) -> anyhow::Result<()> {
-    let shipped = picket_diagnosis::built_in_documents();
+    let shipped = picket_built_in_agents::built_in_documents();
     let team = match &wiring {
         Some(wiring) => fetch_documents(wiring).await.unwrap_or_else(|error| {
             eprintln!("only the built-in runbooks are listed: {error:#}");

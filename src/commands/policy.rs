@@ -153,7 +153,7 @@ pub async fn run(
             json: true,
             ..
         } => {
-            let rules = picket_rules::default_rules(*agent);
+            let rules = picket_built_in_agents::default_rules(*agent);
             super::print_json(&serde_json::json!({ "agent": agent, "rules": rules }))
         }
         PolicyCommand::Rules {
@@ -161,7 +161,7 @@ pub async fn run(
             shipped: true,
             ..
         } => {
-            print!("{}", picket_rules::default_rules(*agent));
+            print!("{}", picket_built_in_agents::default_rules(*agent));
             Ok(())
         }
         PolicyCommand::Rules {

@@ -237,7 +237,8 @@ mod tests {
     fn set_accepts_output_of_show() {
         let mut value = sample_policy();
         value["caps"] = serde_json::json!([{ "namespace": "pay", "at_most": "observe" }]);
-        value["rules"] = serde_json::json!({ "sre": picket_rules::default_rules(AgentKind::Sre) });
+        value["rules"] =
+            serde_json::json!({ "sre": picket_built_in_agents::default_rules(AgentKind::Sre) });
         let policy = read_from_text(&value.to_string()).unwrap();
         assert_eq!(policy, serde_json::from_value(value).unwrap());
         assert_eq!((policy.version, policy.caps.len()), (3, 1));

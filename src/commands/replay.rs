@@ -6,6 +6,7 @@ use crate::roles::pager::Pager;
 use picket_adapters::clock::RunClock;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
+use picket_built_in_agents::built_in_catalogue;
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::ledger::EntryState;
@@ -116,6 +117,7 @@ pub async fn run(options: &ReplayOptions) -> anyhow::Result<()> {
         bus,
         coordinator: coordinator.handle_for(Principal::Agent(AgentKind::Sre)),
         engine: EvidenceEngine::new(
+            built_in_catalogue(),
             tokio::task::spawn_blocking(load_shared_retriever).await??,
             EngineSettings::default(),
         ),

@@ -12,6 +12,7 @@ use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
+use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::parts::Part;
@@ -19,7 +20,7 @@ use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
 use picket_models::HttpModel;
 use picket_rules::AgentSideRuleCheck;
@@ -186,7 +187,11 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
     let (mut members, mut rule_updates) = (Vec::new(), Vec::new());
     for (&kind, panel) in kinds.iter().zip(panels) {
-        let evidence = EvidenceEngine::new(retriever.clone(), engine_settings(wiring));
+        let evidence = EvidenceEngine::new(
+            built_in_catalogue(),
+            retriever.clone(),
+            engine_settings(wiring),
+        );
         let policy = AgentSideRuleCheck::new(AgentPolicyCheck {
             rules: wiring.config.limit_rules(),
         });

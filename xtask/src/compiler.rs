@@ -20,8 +20,10 @@ const OPTIMISED_TEST_CRATES: &[&str] = &[
 ];
 /// Large test programs for which level 1 gives the shortest sum of build time and run time.
 const LIGHTLY_OPTIMISED_TEST_CRATES: &[&str] = &[
+    "diagnosis",
     "picket_detection",
     "picket_diagnosis",
+    "picket_knowledge",
     "picket_loadtest",
     "random",
 ];

@@ -13,6 +13,16 @@ pub(crate) fn unsupported_workload_kind_reason(service: &ServiceId) -> Option<St
         .then(|| "Picket does not modify OpenShift DeploymentConfigs".to_owned())
 }
 
+/// Returns true if the action replaces pods and may stop all of them at the same time.
+pub(crate) fn may_stop_all_pods(action: &Action, context: &DiagnosisContext) -> bool {
+    let replaces = action.kind().replaces_pods();
+    let known = context
+        .facts
+        .as_ref()
+        .and_then(|facts| facts.services.get(&action.service));
+    replaces && known.is_some_and(|known| known.desired > 0 && known.kept_ready == Some(0))
+}
+
 /// Returns why the action should not be proposed now.
 pub(crate) fn reason_to_wait(action: &Action, context: &DiagnosisContext) -> Option<String> {
     let known = &context.readings.get(&action.service)?.circumstances;

@@ -1,7 +1,7 @@
 //! Parses a runbook or post-mortem: a short front matter between two `---` lines, then Markdown.
 
+use crate::catalogue::Catalogue;
 use picket_core::action::RemediationKind;
-use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
 use picket_core::knowledge::Document;
 
@@ -31,7 +31,11 @@ pub enum KnowledgeError {
 }
 
 /// Parses a document. `id` is the file's name without its extension.
-pub fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> {
+pub fn parse_document(
+    catalogue: &Catalogue,
+    id: &str,
+    text: &str,
+) -> Result<Document, KnowledgeError> {
     if text.len() > DOCUMENT_MAX_BYTES {
         return Err(KnowledgeError::TooLong {
             document: id.to_owned(),
@@ -85,8 +89,9 @@ pub fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> 
             }
             "cause" => {
                 cause = Some(
-                    parse_cause(value)
-                        .ok_or_else(|| wrong(number, unknown_cause_message(value)))?,
+                    catalogue
+                        .find_by_name(value)
+                        .ok_or_else(|| wrong(number, unknown_cause_message(catalogue, value)))?,
                 )
             }
             "remedies" => remedies = parse_remedies(value).map_err(|why| wrong(number, why))?,
@@ -130,12 +135,8 @@ fn strip_quotes(value: &str) -> &str {
         .unwrap_or(value)
 }
 
-fn parse_cause(value: &str) -> Option<Cause> {
-    Cause::ALL.into_iter().find(|c| c.as_str() == value)
-}
-
-fn unknown_cause_message(value: &str) -> String {
-    let known: Vec<_> = Cause::ALL.iter().map(|c| c.as_str()).collect();
+fn unknown_cause_message(catalogue: &Catalogue, value: &str) -> String {
+    let known: Vec<_> = catalogue.names().collect();
     format!(
         "`{value}` is not in the catalogue of causes ({}); omit the key for any other cause",
         known.join(", ")
@@ -169,6 +170,15 @@ fn parse_remedies(value: &str) -> Result<Vec<RemediationKind>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::CauseProfile;
+    use picket_core::cause::Cause;
+    use picket_core::ids::AgentKind;
+
+    fn parse_document(id: &str, text: &str) -> Result<Document, KnowledgeError> {
+        const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::MemoryLimitTooLow, "a limit")];
+        let catalogue = Catalogue::new([(AgentKind::Sre, CAUSES)]).unwrap();
+        super::parse_document(&catalogue, id, text)
+    }
 
     #[test]
     fn front_matter_is_read() {

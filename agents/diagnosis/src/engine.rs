@@ -5,25 +5,24 @@
 mod offer;
 
 use crate::calibration::Calibrator;
+use crate::catalogue::{Catalogue, CauseProfile};
 use crate::circumstances::{
-    reason_to_wait, unsupported_workload_kind_reason, warnings_for_approver,
+    may_stop_all_pods, reason_to_wait, unsupported_workload_kind_reason, warnings_for_approver,
 };
 use crate::experience::{describe_post_mortem, find_post_mortem, reject_repeated_failure};
 use crate::intervals::window_for_reports_ms;
-use crate::obstacle::{may_stop_all_pods, why_remedy_would_fail};
 use crate::rank::rank_services;
-use crate::reason::{ScoredCause, cause_description, score_all_causes};
-use crate::remedy::choose_remedy;
+use crate::reason::{ScoredCause, score_all_causes};
+use crate::remedy::{choose_remedy, why_no_remedy};
 use crate::retrieve::Retriever;
-use crate::self_healing::{manual_rollback_reason, self_healing_reason};
+use crate::self_healing::self_healing_reason;
 use crate::sentence;
 use crate::signs::{describe_idle_time, describe_measured_and_usual, symptom_description};
 use crate::validate::{
     HypothesisRejection, check_no_competing_cause, passage_supports_remedy, validate_hypothesis,
 };
-use picket_core::action::{Action, RemediationKind, Reversibility};
-use picket_core::anomaly::{Anomaly, Symptom};
-use picket_core::cause::Cause;
+use picket_core::action::{Action, Reversibility};
+use picket_core::anomaly::Anomaly;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::DocumentId;
@@ -92,14 +91,20 @@ impl Default for EngineSettings {
 /// caller measures the time.
 #[derive(Clone, Debug)]
 pub struct EvidenceEngine {
+    catalogue: Catalogue,
     retriever: Arc<Retriever>,
     settings: EngineSettings,
 }
 
 impl EvidenceEngine {
     #[must_use]
-    pub const fn new(retriever: Arc<Retriever>, settings: EngineSettings) -> Self {
+    pub const fn new(
+        catalogue: Catalogue,
+        retriever: Arc<Retriever>,
+        settings: EngineSettings,
+    ) -> Self {
         Self {
+            catalogue,
             retriever,
             settings,
         }
@@ -108,6 +113,11 @@ impl EvidenceEngine {
     #[must_use]
     pub const fn settings(&self) -> &EngineSettings {
         &self.settings
+    }
+
+    #[must_use]
+    pub const fn catalogue(&self) -> &Catalogue {
+        &self.catalogue
     }
 
     /// Diagnoses an incident.
@@ -131,7 +141,7 @@ impl EvidenceEngine {
     ) -> PortResult<IncidentAnalysis> {
         let fresh = self.without_stale_anomalies(incident, context);
         if fresh.anomalies.is_empty() {
-            let diagnosis = Self::abstain(
+            let diagnosis = self.abstain(
                 incident,
                 context,
                 &Calibrator::default(),
@@ -152,7 +162,7 @@ impl EvidenceEngine {
             let why = Abstention::TooEarly {
                 why: describe_idle_time(idle),
             };
-            let diagnosis = Self::abstain(incident, context, &Calibrator::default(), &[], why);
+            let diagnosis = self.abstain(incident, context, &Calibrator::default(), &[], why);
             return Ok(IncidentAnalysis {
                 diagnosis,
                 weighed: Vec::new(),
@@ -162,7 +172,8 @@ impl EvidenceEngine {
         // The calibrator is fitted to earlier diagnoses that were graded. Without any, it does not
         // change the probabilities.
         let calibrator = Calibrator::fit(&context.reliability.to_samples());
-        let mut weighed = score_all_causes(&fresh, context, &rank_services(&fresh, context));
+        let ranked = rank_services(&fresh, context);
+        let mut weighed = score_all_causes(&self.catalogue, &fresh, context, &ranked);
         let mut diagnosis =
             self.choose_cause_or_abstain(&fresh, context, &calibrator, &mut weighed)?;
         crate::team::cite_team_runbooks(&self.retriever, &fresh, &mut diagnosis)?;
@@ -184,12 +195,12 @@ impl EvidenceEngine {
         // If faults overlap, several causes can be true. Prefer the causes that this agent handles,
         // then those on the service with the main symptom.
         let mut sure: Vec<_> = (0..weighed.len())
-            .filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].cause))
+            .filter(|i| confidence(&weighed[*i]) >= self.required_confidence(weighed[*i].profile))
             .collect();
         sure.sort_by(|a, b| {
             let order = |w: &ScoredCause| {
                 (
-                    w.cause.agent() != incident.agent,
+                    self.catalogue.agent_of(w.cause) != Some(incident.agent),
                     w.service != incident.service,
                 )
             };
@@ -197,9 +208,9 @@ impl EvidenceEngine {
                 .cmp(&order(&weighed[*b]))
                 .then(weighed[*b].score.total_cmp(&weighed[*a].score))
         });
-        let leading = sure.first().map(|i| weighed[*i].cause);
+        let leading = sure.first().map(|i| weighed[*i].profile);
         if let Some(why) = self_healing_reason(incident, context, leading, &self.settings) {
-            return Ok(Self::abstain(
+            return Ok(self.abstain(
                 incident,
                 context,
                 calibrator,
@@ -222,6 +233,7 @@ impl EvidenceEngine {
                 .and_then(|()| reject_repeated_failure(chosen, action.as_ref(), context))
                 .and_then(|()| {
                     validate_hypothesis(
+                        &self.catalogue,
                         &chosen.to_hypothesis(),
                         action.as_ref(),
                         &chosen.evidence,
@@ -256,7 +268,7 @@ impl EvidenceEngine {
             return Ok(offer);
         }
         let why = against.unwrap_or_else(|| self.abstention_reason(calibrator, weighed));
-        Ok(Self::abstain(incident, context, calibrator, weighed, why))
+        Ok(self.abstain(incident, context, calibrator, weighed, why))
     }
 
     /// Searches the knowledge base for passages about a candidate and its remedy.
@@ -314,12 +326,8 @@ impl EvidenceEngine {
     }
 
     /// Returns the confidence needed to name this cause, 0 to 1.
-    pub(crate) fn required_confidence(&self, cause: Cause) -> f64 {
-        match cause
-            .remedies()
-            .first()
-            .map(|kind: &RemediationKind| kind.reversibility())
-        {
+    pub(crate) fn required_confidence(&self, cause: &CauseProfile) -> f64 {
+        match cause.remedies.first().map(|kind| kind.reversibility()) {
             Some(Reversibility::None) => self
                 .settings
                 .min_confidence
@@ -336,7 +344,7 @@ impl EvidenceEngine {
             let together = best.probability + second.probability;
             // The probabilities of compatible causes can add up to more than 1. In that case both
             // are reported as uncertain, not as ambiguous.
-            if calibrator.apply(best.probability) < self.required_confidence(best.cause)
+            if calibrator.apply(best.probability) < self.required_confidence(best.profile)
                 && second.probability >= AMBIGUOUS_RUNNER_UP_PROBABILITY_MIN
                 && (AMBIGUOUS_PAIR_PROBABILITY_MIN..=1.0).contains(&together)
             {
@@ -354,6 +362,7 @@ impl EvidenceEngine {
     }
 
     fn abstain(
+        &self,
         incident: &Incident,
         context: &DiagnosisContext,
         calibrator: &Calibrator,
@@ -386,7 +395,7 @@ impl EvidenceEngine {
         Diagnosis {
             incident: incident.id.clone(),
             at: context.now,
-            sentence: sentence::describe_abstention(incident, &why, best),
+            sentence: sentence::describe_abstention(&self.catalogue, incident, &why, best),
             verdict: Verdict::Abstained { why },
             confidence: best.map_or(0.0, |b| calibrator.apply(b.probability)),
             evidence,
@@ -439,11 +448,7 @@ fn build_diagnosis(
     passages: &[Passage],
 ) -> Diagnosis {
     let chosen = &weighed[index];
-    let why_not = context.readings.get(&chosen.service).and_then(|readings| {
-        why_remedy_would_fail(chosen.cause, readings, affected_object(incident, chosen))
-    });
-    let why_not = why_not
-        .or_else(|| manual_rollback_reason(chosen.cause, &chosen.service, incident, context));
+    let why_not = why_no_remedy(chosen, incident, context);
     let wait = action
         .as_ref()
         .and_then(|action| reason_to_wait(action, context));
@@ -542,26 +547,11 @@ fn assign_evidence_ids(evidence: &mut Vec<Evidence>) {
     }
 }
 
-/// Returns the volume claim, certificate or container that the symptom names.
-pub(crate) fn affected_object<'a>(incident: &'a Incident, chosen: &ScoredCause) -> Option<&'a str> {
-    let symptom = match chosen.cause {
-        Cause::DiskFilling => Symptom::DiskFilling,
-        Cause::CertificateExpiring => Symptom::CertificateExpiring,
-        Cause::MemoryLimitTooLow => Symptom::OomKilled,
-        _ => return None,
-    };
-    incident
-        .anomalies
-        .iter()
-        .filter(|a| a.service == chosen.service && a.symptom == symptom)
-        .find_map(|a| a.object.as_deref())
-}
-
 /// Returns search terms for the cause and its remedy.
 fn search_terms_for_cause(chosen: &ScoredCause, action: Option<&Action>) -> Vec<String> {
     let mut parts = vec![
         chosen.cause.as_str().replace('_', " "),
-        cause_description(chosen.cause).to_owned(),
+        chosen.profile.description.to_owned(),
     ];
     parts.extend(action.map(|a| a.kind().as_str().replace('_', " ")));
     parts

@@ -1,7 +1,7 @@
 //! Uses Picket's own post-mortems: cites them as evidence, and rejects a remedy
 //! that has repeatedly failed.
 
-use crate::reason::{ScoredCause, cause_description};
+use crate::reason::ScoredCause;
 use crate::validate::HypothesisRejection;
 use picket_core::action::Action;
 use picket_core::ports::DiagnosisContext;
@@ -37,7 +37,7 @@ pub(crate) fn reject_repeated_failure(
             if p.failures_in_a_row >= CONSECUTIVE_REMEDY_FAILURES_MAX
                 && context.now.since_ms(p.at) <= FAILURE_TTL_MS =>
         {
-            let (remedy, cause, service) = (p.remedy, cause_description(p.cause), &p.service.name);
+            let (remedy, cause, service) = (p.remedy, chosen.profile.description, &p.service.name);
             let (failures, incident) = (p.failures_in_a_row, &p.incident);
             Err(HypothesisRejection::Contradicted(format!(
                 "{remedy} did not help with {cause} on {service} the last {failures} times it was \

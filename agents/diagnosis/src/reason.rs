@@ -1,12 +1,13 @@
 //! The built-in reasoner. For each candidate service it computes the log-odds of every cause in the
 //! catalogue against an unknown cause.
 
+use crate::catalogue::{Catalogue, CauseProfile};
 use crate::rank::RankedService;
 use crate::signs::{
     DiagnosticSign, DiagnosticSignEvaluator, Observation, callees_of, callers_of,
     is_independent_of_request_metrics, symptom_description,
 };
-use crate::weights::{self, CauseProfile, cause_profile};
+use crate::weights;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{CandidateCause, Hypothesis};
@@ -26,6 +27,7 @@ const EVIDENCE_WEIGHT_MIN: f64 = 0.1;
 #[derive(Clone, Debug)]
 pub struct ScoredCause {
     pub cause: Cause,
+    pub profile: &'static CauseProfile,
     pub service: ServiceId,
     /// Log-odds against an unknown cause.
     pub score: f64,
@@ -79,6 +81,7 @@ impl ScoredCause {
 /// are far less probable than an unknown one are left out.
 #[must_use]
 pub fn score_all_causes(
+    catalogue: &Catalogue,
     incident: &Incident,
     context: &DiagnosisContext,
     ranked: &[RankedService],
@@ -99,9 +102,9 @@ pub fn score_all_causes(
             callees: callees_of(service, incident, context),
             failed_node: failed_node(service, incident),
         };
-        for cause in Cause::ALL {
+        for profile in catalogue.profiles() {
             if let Some(one) = score_cause_on_service(
-                cause,
+                profile,
                 place,
                 &observer,
                 &mut answers,
@@ -157,7 +160,7 @@ fn failed_node(service: &ServiceId, incident: &Incident) -> Option<String> {
     reason = "a private helper with a single caller"
 )]
 fn score_cause_on_service<'a>(
-    cause: Cause,
+    profile: &'static CauseProfile,
     place: &'a RankedService,
     observer: &DiagnosticSignEvaluator<'a>,
     answers: &mut BTreeMap<DiagnosticSign, Observation>,
@@ -166,7 +169,6 @@ fn score_cause_on_service<'a>(
     context: &DiagnosisContext,
 ) -> Option<ScoredCause> {
     let service = &place.service;
-    let profile = cause_profile(cause);
     let mut answer = |sign: DiagnosticSign| {
         answers
             .entry(sign)
@@ -175,7 +177,7 @@ fn score_cause_on_service<'a>(
     };
     // Without pods, nothing in them can be at fault, whatever telemetry suggests.
     let has_no_pods = answer(DiagnosticSign::ScaledToZero).present == Some(true);
-    if has_no_pods && !profile.standalone && cause != Cause::ScaledToZero {
+    if has_no_pods && !profile.standalone && !profile.applies_without_pods {
         return None;
     }
     let mut is_confirmed = true;
@@ -185,7 +187,7 @@ fn score_cause_on_service<'a>(
             is_confirmed = false;
             // A cause for which the data is missing is no candidate. A cheap remedy may still be
             // offered on the first group alone.
-            if seen.contains(&None) && !(place > 0 && weights::has_cheap_remedy(cause)) {
+            if seen.contains(&None) && !(place > 0 && profile.has_cheap_remedy) {
                 return None;
             }
         }
@@ -237,7 +239,7 @@ fn score_cause_on_service<'a>(
             EvidenceSource::Graph,
             context.now,
         );
-        for (weight, text) in unexplained_symptoms(cause, profile, service, shown, near) {
+        for (weight, text) in unexplained_symptoms(profile, service, shown, near) {
             add(weight, text, EvidenceSource::Graph, context.now);
         }
     }
@@ -248,7 +250,8 @@ fn score_cause_on_service<'a>(
     let key = symptoms_supporting_cause(profile, service, shown);
     evidence.sort_by(|a, b| b.weight.abs().total_cmp(&a.weight.abs()));
     Some(ScoredCause {
-        cause,
+        cause: profile.cause,
+        profile,
         service: service.clone(),
         score,
         probability: 0.0,
@@ -307,28 +310,25 @@ fn symptoms_supporting_cause(
 
 /// Returns true if a cause on `service` can lead to `symptom` on `at`.
 fn cause_explains_symptom(
-    cause: Cause,
+    cause: &CauseProfile,
     service: &ServiceId,
     near: &ServiceNeighbourhood,
     at: &ServiceId,
     symptom: Symptom,
 ) -> bool {
+    let is_among =
+        |own: &[Symptom], usual: &[Symptom]| own.contains(&symptom) || usual.contains(&symptom);
     if at == service {
-        return cause_profile(cause).explains.contains(&symptom)
-            || weights::EFFECTS_ON_SERVICE.contains(&symptom);
+        return is_among(cause.explains, &weights::EFFECTS_ON_SERVICE);
     }
-    (near.callers.contains(at) && weights::EFFECTS_ON_CALLERS.contains(&symptom))
+    (near.callers.contains(at) && is_among(cause.explains_on_callers, &weights::EFFECTS_ON_CALLERS))
         || (near.callees.contains(at)
-            && (weights::EFFECTS_ON_CALLEES.contains(&symptom) || (cause == Cause::LoadSurge && weights::SURGE_EFFECTS_ON_CALLEES.contains(&symptom))))
-        // A callee does not cause higher load on its caller, but such load does not
-        // contradict a load surge either.
-        || (cause == Cause::LoadSurge && near.callers.contains(at) && symptom == Symptom::TrafficHigh)
+            && is_among(cause.explains_on_callees, &weights::EFFECTS_ON_CALLEES))
 }
 
 /// Returns the symptoms that the cause does not explain, as evidence against it. Their
 /// total weight is limited.
 fn unexplained_symptoms(
-    cause: Cause,
     profile: &CauseProfile,
     service: &ServiceId,
     shown: &BTreeSet<(&ServiceId, Symptom)>,
@@ -345,7 +345,7 @@ fn unexplained_symptoms(
         .iter()
         .filter(|(_, s)| !is_independent_of_request_metrics(*s))
     {
-        if cause_explains_symptom(cause, service, near, at, *symptom)
+        if cause_explains_symptom(profile, service, near, at, *symptom)
             || (*at != service && !services.insert(*at))
         {
             continue;
@@ -362,7 +362,7 @@ fn unexplained_symptoms(
                 weight,
                 format!(
                     "{} on {} would not explain this symptom of {}: {}",
-                    cause_description(cause),
+                    profile.description,
                     service.name,
                     at.name,
                     symptom_description(*symptom)
@@ -380,21 +380,20 @@ fn are_mutually_exclusive(
     b: &ScoredCause,
     reach: &BTreeMap<ServiceId, ServiceNeighbourhood>,
 ) -> bool {
-    if cause_profile(a.cause).standalone || cause_profile(b.cause).standalone {
+    if a.profile.standalone || b.profile.standalone {
         return false;
     }
     if a.service == b.service {
         return true;
     }
-    // A surge loads every service on its path, and each of them needs more replicas.
-    if a.cause == Cause::LoadSurge && b.cause == Cause::LoadSurge {
+    if a.cause == b.cause && a.profile.spreads_to_callees {
         return false;
     }
     let covers = |x: &ScoredCause, y: &ScoredCause| {
         reach.get(&x.service).is_some_and(|near| {
             !y.key.is_empty()
                 && y.key.iter().all(|(at, symptom)| {
-                    cause_explains_symptom(x.cause, &x.service, near, at, *symptom)
+                    cause_explains_symptom(x.profile, &x.service, near, at, *symptom)
                 })
         })
     };
@@ -435,24 +434,4 @@ fn probability_and_strongest_rival(
         (mine / all).min(most),
         strongest.map(|(cause, theirs)| (cause, theirs / all)),
     )
-}
-
-/// Returns a noun phrase for a cause, to which the caller can append "on SERVICE".
-#[must_use]
-pub const fn cause_description(cause: Cause) -> &'static str {
-    match cause {
-        Cause::MemoryLimitTooLow => "a memory limit that is too low",
-        Cause::MemoryLeak => "a memory leak",
-        Cause::BadDeployment => "a bad deployment",
-        Cause::CrashLoop => "a new revision that does not start (crash loop)",
-        Cause::LoadSurge => "a surge of load",
-        Cause::StuckProcess => "a stuck process",
-        Cause::DiskFilling => "a volume filling up",
-        Cause::CertificateExpiring => "a certificate that ends soon",
-        Cause::SlowDependency => "a slow dependency",
-        Cause::OverRequested => "resource requests far above use",
-        Cause::IdleService => "idleness",
-        Cause::ScaledToZero => "a scale to zero although the service is called",
-        Cause::SuspiciousWorkload => "behaviour of an intruder",
-    }
 }

@@ -1,15 +1,11 @@
 //! Chooses the remedy for a candidate cause, unless the evidence is too weak to act on.
 
-use crate::engine::affected_object;
 use crate::reason::ScoredCause;
-use crate::self_healing::manual_rollback_reason;
-use crate::signs::SERIOUS_FINDING_SCORE;
-use crate::size::remedy_for;
+use crate::size::{RemedyTarget, default_remedy_for, remedy_for};
 use picket_core::action::Action;
-use picket_core::anomaly::Symptom;
-use picket_core::cause::Cause;
-use picket_core::incident::Incident;
+use picket_core::incident::{ChangeEvent, ChangeKind, Incident};
 use picket_core::ports::DiagnosisContext;
+use picket_core::revisions::RollbackRisk;
 
 /// Returns the action for a cause, whether the built-in reasoner or a language model named the
 /// cause.
@@ -25,34 +21,61 @@ pub(crate) fn choose_remedy(
     ) {
         return None;
     }
-    let object = affected_object(incident, chosen);
-    let shown = |symptom| {
-        incident
-            .anomalies
-            .iter()
-            .filter(move |a| a.service == chosen.service && a.symptom == symptom)
-    };
-    let is_enough = match chosen.cause {
-        // A minor finding of a security sensor does not justify isolating the workload.
-        Cause::SuspiciousWorkload => {
-            shown(Symptom::SecurityFinding).any(|a| a.score >= SERIOUS_FINDING_SCORE)
-        }
-        // An alert's name for a certificate may differ from the name of its Secret. So renew it
-        // only if Picket measured its expiry or the service has a certificate of that name.
-        Cause::CertificateExpiring => {
-            let is_known = || {
-                context
-                    .readings
-                    .get(&chosen.service)
-                    .is_some_and(|r| r.certificates.iter().any(|c| Some(c.0.as_str()) == object))
-            };
-            shown(Symptom::CertificateExpiring).any(|a| a.alert_level().is_none()) || is_known()
-        }
-        cause => manual_rollback_reason(cause, &chosen.service, incident, context).is_none(),
-    };
+    let target = target_of(chosen, incident, context);
+    let is_enough = (chosen.profile.has_enough_evidence)(target, incident)
+        && why_left_to_person(chosen, incident, context).is_none();
     if is_enough {
-        remedy_for(chosen.cause, &chosen.service, object, context)
+        remedy_for(chosen.profile, target)
     } else {
         None
     }
+}
+
+/// Returns why the cause's remedy would not work, or why an operator must decide about it.
+pub(crate) fn why_no_remedy(
+    chosen: &ScoredCause,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Option<String> {
+    target_of(chosen, incident, context)
+        .obstacle(chosen.profile)
+        .or_else(|| why_left_to_person(chosen, incident, context))
+}
+
+fn target_of<'a>(
+    chosen: &'a ScoredCause,
+    incident: &'a Incident,
+    context: &'a DiagnosisContext,
+) -> RemedyTarget<'a> {
+    let object = incident
+        .anomalies
+        .iter()
+        .filter(|a| a.service == chosen.service && Some(a.symptom) == chosen.profile.object_symptom)
+        .find_map(|a| a.object.as_deref());
+    RemedyTarget::new(&chosen.service, object, context)
+}
+
+fn why_left_to_person(
+    chosen: &ScoredCause,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Option<String> {
+    if repeats_rollback(chosen, context) {
+        return Some("it has already been rolled back".to_owned());
+    }
+    (chosen.profile.left_to_person)(&chosen.service, incident, context)
+}
+
+/// Returns true if the remedy is a rollback of a workload that Picket has just rolled back. Its
+/// previous revision is now the bad release, which a second rollback would restore.
+fn repeats_rollback(chosen: &ScoredCause, context: &DiagnosisContext) -> bool {
+    let (cause, service) = (chosen.profile, &chosen.service);
+    let by_picket = |c: &ChangeEvent| c.kind == ChangeKind::PicketRollback && &c.service == service;
+    // The API server may have rejected Picket's rollback, so the revision history must confirm it.
+    let shows_rollback = |action| {
+        RollbackRisk::find_for_action(&action, context.readings.get(service))
+            .contains(&RollbackRisk::AlreadyRolledBack)
+    };
+    context.changes.iter().any(by_picket)
+        && default_remedy_for(cause, service, context).is_some_and(shows_rollback)
 }

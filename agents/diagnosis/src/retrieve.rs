@@ -18,7 +18,7 @@ const QUERY_MAX_CHARS: usize = 1000;
 /// result and hide others that support a remedy.
 const PASSAGES_PER_DOCUMENT_MAX: usize = 2;
 /// Number of top passages that the [`PassageReranker`] reranks. Each takes a few milliseconds.
-const RERANKED_PASSAGES_MAX: usize = 24;
+pub const RERANKED_PASSAGES_MAX: usize = 24;
 
 /// Compares the query with single passages.
 enum PassageIndex {
@@ -348,107 +348,5 @@ fn z_score(score: f64, (mean, deviation): (f64, f64)) -> f64 {
         (score - mean) / deviation
     } else {
         0.0
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::library::built_in_documents;
-    use std::sync::Mutex;
-
-    /// A reranker that prefers passages with a certain word and records how many it has scored.
-    struct MockScorer {
-        word: &'static str,
-        nan: bool,
-        asked: Mutex<Vec<usize>>,
-    }
-
-    impl PassageReranker for MockScorer {
-        fn score(&self, _: &str, passages: &[&str]) -> PortResult<Vec<f32>> {
-            self.asked.lock().unwrap().push(passages.len());
-            Ok(passages
-                .iter()
-                .map(|text| {
-                    if self.nan {
-                        f32::NAN
-                    } else {
-                        text.matches(self.word).count() as f32
-                    }
-                })
-                .collect())
-        }
-    }
-
-    fn retriever_with_scorer(scorer: &Arc<MockScorer>) -> Retriever {
-        Retriever::new(built_in_documents(), None)
-            .unwrap()
-            .with_reranker(scorer.clone())
-    }
-
-    #[test]
-    fn reranker_promotes_preferred_passages() {
-        let query = "memory limit of a container exceeded";
-        let plain = Retriever::new(built_in_documents(), None)
-            .unwrap()
-            .search(query, 5)
-            .unwrap();
-        // Take a passage from another document and a word in it that the best
-        // passage does not contain.
-        let other = plain
-            .iter()
-            .find(|passage| passage.document != plain[0].document)
-            .unwrap();
-        let word = other
-            .text
-            .split_whitespace()
-            .filter(|word| word.len() > 4)
-            .find(|word| !plain[0].text.contains(word))
-            .unwrap();
-        let scorer = Arc::new(MockScorer {
-            word: word.to_owned().leak(),
-            nan: false,
-            asked: Mutex::default(),
-        });
-        let moved = retriever_with_scorer(&scorer).search(query, 5).unwrap();
-        let place = |found: &[Passage]| {
-            found
-                .iter()
-                .position(|p| p.document == other.document && p.text == other.text)
-        };
-        assert!(
-            place(&moved) < place(&plain),
-            "{word}: from {:?} to {:?}",
-            place(&plain),
-            place(&moved)
-        );
-        assert!(moved.windows(2).all(|pair| pair[0].score >= pair[1].score));
-        assert_eq!(*scorer.asked.lock().unwrap(), [RERANKED_PASSAGES_MAX]);
-    }
-
-    #[test]
-    fn equal_scores_keep_order_and_nan_is_rejected() {
-        let query = "disk is almost full";
-        let plain = Retriever::new(built_in_documents(), None)
-            .unwrap()
-            .search(query, 8)
-            .unwrap();
-        let scorer = |nan| {
-            Arc::new(MockScorer {
-                word: "\u{1}",
-                nan,
-                asked: Mutex::default(),
-            })
-        };
-        assert_eq!(
-            retriever_with_scorer(&scorer(false))
-                .search(query, 8)
-                .unwrap(),
-            plain
-        );
-        assert!(matches!(
-            retriever_with_scorer(&scorer(true)).search(query, 8),
-            Err(PortError::Damaged { .. })
-        ));
     }
 }

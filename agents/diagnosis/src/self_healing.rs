@@ -1,18 +1,16 @@
 //! Recognises self-healing incidents. Picket must not act on these, even if their cause is clear.
 
+use crate::catalogue::CauseProfile;
 use crate::engine::EngineSettings;
 use crate::intervals::{reporting_interval_ms, window_for_reports_ms};
 use crate::signs::{
     HIGH_TRAFFIC_RATIO, SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS,
     is_independent_of_request_metrics, latest_change_before,
 };
-use crate::size::default_remedy_for;
 use picket_core::anomaly::Symptom;
-use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
-use picket_core::incident::{ChangeEvent, ChangeKind, Incident};
+use picket_core::incident::{ChangeKind, Incident};
 use picket_core::ports::DiagnosisContext;
-use picket_core::revisions::RollbackRisk;
 use picket_core::severity::has_impact;
 
 /// Errors and latency count as recovering once they fall below this share of the last minute's
@@ -50,8 +48,6 @@ const ROLLOUT_GRACE_IF_REPORTS_ARE_RARE_MS: i64 = 180_000;
 const SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS: i64 = 200_000;
 /// Replaces `SUSTAINED_LOAD_IF_REPORTS_ARE_RARE_MS` if spans show the load, and so its end, at once.
 const SUSTAINED_LOAD_IN_SPANS_MS: i64 = 135_000;
-/// New pods may be slow or fail for this long while they warm up, however late they start.
-const WARM_UP_MS: i64 = 30_000;
 /// A release that does severe harm for this long without a break gets no more time to settle.
 const SEVERE_HARM_PATIENCE_MS: i64 = 45_000;
 /// Harm is severe if this share of requests fails in addition, or if they take this many times as
@@ -61,37 +57,44 @@ const SEVERE_LATENCY_FACTOR: f64 = 2.0;
 /// Load below this multiple of the usual load no longer counts as a surge.
 const SURGE_RATIO_MIN: f64 = 1.2;
 
+/// What a reason to wait depends on.
+#[derive(Copy, Clone, Debug)]
+pub struct WaitInputs<'a> {
+    pub incident: &'a Incident,
+    pub context: &'a DiagnosisContext,
+    pub settings: &'a EngineSettings,
+    /// Whether a cause is probable enough to be named.
+    pub has_cause: bool,
+}
+
+/// The reasons to wait that apply while no cause leads.
+const WAITS_WITHOUT_CAUSE: &[fn(WaitInputs<'_>) -> Option<String>] = &[
+    reason_to_wait_for_load_to_fall,
+    reason_to_wait_for_recent_rollout,
+    reason_to_wait_for_recovery,
+];
+
 /// Returns why the incident is expected to resolve by itself, or `None` if it is not. `leading` is
 /// the best candidate if its confidence is high enough.
 #[must_use]
 pub fn self_healing_reason(
     incident: &Incident,
     context: &DiagnosisContext,
-    leading: Option<Cause>,
+    leading: Option<&CauseProfile>,
     settings: &EngineSettings,
 ) -> Option<String> {
-    if leading.is_some_and(|cause| crate::weights::cause_profile(cause).standalone) {
+    if leading.is_some_and(|cause| cause.standalone) {
         return None;
     }
+    let inputs = WaitInputs {
+        incident,
+        context,
+        settings,
+        has_cause: leading.is_some(),
+    };
+    let waits = leading.map_or(WAITS_WITHOUT_CAUSE, |cause| cause.waits);
     symptoms_ended_reason(incident, context, settings)
-        .or_else(|| reason_to_wait_for_load_to_fall(incident, context, leading))
-        .or_else(|| reason_to_wait_for_recent_rollout(incident, context, leading, settings))
-        .or_else(|| reason_to_wait_for_recovery(incident, context, leading))
-        .or_else(|| reason_to_wait_for_warm_up(incident, context, leading))
-}
-
-fn reason_to_wait_for_warm_up(
-    incident: &Incident,
-    context: &DiagnosisContext,
-    leading: Option<Cause>,
-) -> Option<String> {
-    let since = context.readings.get(&incident.service)?.degraded_since?;
-    (leading == Some(Cause::BadDeployment) && context.now.since_ms(since) < WARM_UP_MS).then(|| {
-        format!(
-            "the new pods of {} may still be warming up",
-            incident.service.name
-        )
-    })
+        .or_else(|| waits.iter().find_map(|wait| wait(inputs)))
 }
 
 /// Returns a reason to wait if no symptom was seen recently. Ignores OOM kills and crash loops,
@@ -140,14 +143,14 @@ fn symptoms_ended_reason(
 }
 
 /// Returns a reason to wait if the increased load is harmless or already falling.
-fn reason_to_wait_for_load_to_fall(
-    incident: &Incident,
-    context: &DiagnosisContext,
-    leading: Option<Cause>,
-) -> Option<String> {
-    if !matches!(leading, None | Some(Cause::LoadSurge)) {
-        return None;
-    }
+#[must_use]
+pub fn reason_to_wait_for_load_to_fall(inputs: WaitInputs<'_>) -> Option<String> {
+    let WaitInputs {
+        incident,
+        context,
+        has_cause,
+        ..
+    } = inputs;
     let Some(loaded) = incident
         .anomalies
         .iter()
@@ -156,7 +159,7 @@ fn reason_to_wait_for_load_to_fall(
         // The latest metrics already show more load, but the detector needs a few more measurement
         // windows to confirm it.
         let has_peaked = |service| has_unconfirmed_load_peak(service, incident, context);
-        return (leading.is_some() || incident.services.iter().any(has_peaked))
+        return (has_cause || incident.services.iter().any(has_peaked))
             .then(|| "the load has only just risen and may fall again".to_owned());
     };
     let name = &loaded.service.name;
@@ -196,7 +199,7 @@ fn reason_to_wait_for_load_to_fall(
     } else {
         SUSTAINED_TRAFFIC_MIN_MS
     };
-    (leading.is_some()
+    (has_cause
         && since_ms
             < window_for_reports_ms(
                 least_ms,
@@ -232,7 +235,8 @@ fn has_unconfirmed_load_peak(
 /// Returns true if the service's own requests have failed or been slow, severely and without a
 /// break, for longer than new pods need to warm up. Its baseline shows that the old pods did
 /// better.
-fn has_lasting_severe_harm(
+#[must_use]
+pub fn has_lasting_severe_harm(
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
@@ -253,18 +257,14 @@ fn has_lasting_severe_harm(
 
 /// Returns a reason to wait if a rollout is so recent that unavailable pods and a few errors are
 /// normal.
-fn reason_to_wait_for_recent_rollout(
-    incident: &Incident,
-    context: &DiagnosisContext,
-    leading: Option<Cause>,
-    settings: &EngineSettings,
-) -> Option<String> {
-    if !matches!(
-        leading,
-        None | Some(Cause::BadDeployment | Cause::CrashLoop)
-    ) {
-        return None;
-    }
+#[must_use]
+pub fn reason_to_wait_for_recent_rollout(inputs: WaitInputs<'_>) -> Option<String> {
+    let WaitInputs {
+        incident,
+        context,
+        settings,
+        ..
+    } = inputs;
     incident.services.iter().find_map(|service| {
         let reported_ms =
             |least_ms, reports| window_for_reports_ms(least_ms, reports, service, context);
@@ -313,14 +313,11 @@ fn reason_to_wait_for_recent_rollout(
 
 /// Returns a reason to wait if errors or latency are falling after a recent rollout, as they do
 /// while caches fill and pods become ready.
-fn reason_to_wait_for_recovery(
-    incident: &Incident,
-    context: &DiagnosisContext,
-    leading: Option<Cause>,
-) -> Option<String> {
-    if !matches!(leading, None | Some(Cause::BadDeployment)) {
-        return None;
-    }
+#[must_use]
+pub fn reason_to_wait_for_recovery(inputs: WaitInputs<'_>) -> Option<String> {
+    let WaitInputs {
+        incident, context, ..
+    } = inputs;
     incident.services.iter().find_map(|service| {
         let least_ms = if reports_rarely(service, context) {
             RECOVERY_WAIT_MAX_IF_REPORTS_ARE_RARE_MS
@@ -361,71 +358,14 @@ fn reason_to_wait_for_recovery(
     })
 }
 
-/// Returns why an operator must decide about a rollback: Picket has rolled back already, or no
-/// metric shows that the impact persists and at least one metric is missing. Returns `None` if
-/// Picket may decide, or if `cause` is not a bad deployment.
-pub(crate) fn manual_rollback_reason(
-    cause: Cause,
-    service: &ServiceId,
-    incident: &Incident,
-    context: &DiagnosisContext,
-) -> Option<String> {
-    if repeats_rollback(cause, service, context) {
-        return Some("it has already been rolled back".to_owned());
-    }
-    // A pod that crashes may never live to report its requests.
-    let pods = context.readings.get(service).and_then(|r| r.pods);
-    let has_crashed = pods.is_some_and(|pods| pods.current.crashed_at.is_some());
-    if cause != Cause::BadDeployment
-        || has_crashed
-        || has_lasting_severe_harm(service, incident, context)
-    {
-        return None;
-    }
-    let complaint = |symptom| {
-        incident
-            .anomalies
-            .iter()
-            .any(|a| a.peer.as_ref() == Some(service) && a.symptom == symptom)
-    };
-    let harm = match error_and_latency_flags(service, incident) {
-        (false, false) => (
-            complaint(Symptom::DependencyErrorsHigh),
-            complaint(Symptom::DependencyLatencyHigh),
-        ),
-        own => own,
-    };
-    let shares = impact_shares_and_recovery_thresholds(service, harm, context);
-    let lasts = shares
-        .iter()
-        .any(|(share, receded)| share.is_some_and(|share| share >= *receded));
-    let is_missing = shares.iter().any(|(share, _)| share.is_none());
-    (is_missing && !lasts).then(|| {
-        "no metric shows whether it is recovering, and an operator should decide about a rollback"
-            .to_owned()
-    })
-}
-
-/// Returns true if the remedy is a rollback of a workload that Picket has just rolled back. Its
-/// previous revision is now the bad release, which a second rollback would restore.
-fn repeats_rollback(cause: Cause, service: &ServiceId, context: &DiagnosisContext) -> bool {
-    let by_picket = |c: &ChangeEvent| c.kind == ChangeKind::PicketRollback && &c.service == service;
-    // The API server may have rejected Picket's rollback, so the revision history must confirm it.
-    let shows_rollback = |action| {
-        RollbackRisk::find_for_action(&action, context.readings.get(service))
-            .contains(&RollbackRisk::AlreadyRolledBack)
-    };
-    context.changes.iter().any(by_picket)
-        && default_remedy_for(cause, service, context).is_some_and(shows_rollback)
-}
-
 fn reports_rarely(service: &ServiceId, context: &DiagnosisContext) -> bool {
     reporting_interval_ms(service, context)
         .is_some_and(|every_ms| every_ms >= LONG_REPORTING_INTERVAL_MS)
 }
 
 /// Returns whether the service fails requests, and whether it is slow.
-fn error_and_latency_flags(service: &ServiceId, incident: &Incident) -> (bool, bool) {
+#[must_use]
+pub fn error_and_latency_flags(service: &ServiceId, incident: &Incident) -> (bool, bool) {
     let shown = incident.symptoms_of(service);
     (
         shown.contains(&Symptom::ErrorRateHigh),
@@ -435,7 +375,8 @@ fn error_and_latency_flags(service: &ServiceId, incident: &Incident) -> (bool, b
 
 /// Returns one pair for errors and one for latency, if the service has that symptom: the current
 /// level as a share of its peak, and the share below which the service counts as recovering.
-fn impact_shares_and_recovery_thresholds(
+#[must_use]
+pub fn impact_shares_and_recovery_thresholds(
     service: &ServiceId,
     (fails, is_slow): (bool, bool),
     context: &DiagnosisContext,

@@ -1,10 +1,10 @@
 //! Writes the one-sentence summary of a diagnosis that operators see.
 
-use crate::reason::{ScoredCause, cause_description};
+use crate::catalogue::Catalogue;
+use crate::reason::ScoredCause;
 use crate::signs::symptom_description;
 use picket_core::action::Action;
 use picket_core::anomaly::Symptom;
-use picket_core::cause::Cause;
 use picket_core::diagnosis::Abstention;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -32,10 +32,9 @@ pub fn describe_cause(
         None if why_not.is_some() => {
             format!("{}, so I change nothing", why_not.unwrap_or_default())
         }
-        None if chosen.cause.remedies().is_empty() => format!(
-            "the fault is in {} or in the network path to it, so I change nothing",
-            chosen.service.name
-        ),
+        None if chosen.profile.remedies.is_empty() => {
+            "there is no remedy for it in the catalogue, so I change nothing".to_owned()
+        }
         None => {
             "the readings needed to compute a remedy are missing, so I change nothing".to_owned()
         }
@@ -57,10 +56,9 @@ pub(crate) fn describe_withheld_action(
 
 fn describe_harm_and_cause(incident: &Incident, chosen: &ScoredCause) -> String {
     let (subject, harm) = describe_harm(incident, &chosen.service);
-    let cause = if chosen.cause == Cause::SlowDependency && subject == chosen.service.name {
-        "calls to it are slow".to_owned()
-    } else {
-        cause_clause(chosen.cause, &chosen.service)
+    let cause = match chosen.profile.clause_about_itself {
+        Some(clause) if subject == chosen.service.name => clause.to_owned(),
+        _ => (chosen.profile.clause)(&chosen.service.name),
     };
     match &chosen.main_reason {
         Some(reason) => format!("{subject} {harm} because {cause} ({reason})"),
@@ -71,6 +69,7 @@ fn describe_harm_and_cause(incident: &Incident, chosen: &ScoredCause) -> String 
 /// Returns the sentence for an abstention. It says what was seen and why Picket changes nothing.
 #[must_use]
 pub fn describe_abstention(
+    catalogue: &Catalogue,
     incident: &Incident,
     why: &Abstention,
     best: Option<&ScoredCause>,
@@ -85,7 +84,7 @@ pub fn describe_abstention(
     let best = best.map(|b| {
         format!(
             "{} on {} is the best candidate at {:.0} %",
-            cause_description(b.cause),
+            b.profile.description,
             b.service.name,
             b.probability * 100.0
         )
@@ -106,13 +105,13 @@ pub fn describe_abstention(
         Abstention::Ambiguous { between: [a, b] } if a == b => {
             format!(
                 "the cause, {}, could be in any of several services",
-                cause_description(*a)
+                catalogue.describe(*a)
             )
         }
         Abstention::Ambiguous { between: [a, b] } => format!(
             "{} and {} are about equally likely",
-            cause_description(*a),
-            cause_description(*b)
+            catalogue.describe(*a),
+            catalogue.describe(*b)
         ),
         Abstention::Contradicted { why } => format!("the best explanation is contradicted: {why}"),
         Abstention::SelfHealing { why } => format!("it may resolve by itself: {why}"),
@@ -121,7 +120,10 @@ pub fn describe_abstention(
         Abstention::TooEarly { why } => why.clone(),
         Abstention::LeftToPerson => "there is no remedy for it in the catalogue".to_owned(),
         Abstention::Offered { cause, action } => {
-            let cause = cause_clause(*cause, &action.service);
+            let cause = catalogue.get(*cause).map_or_else(
+                || cause.to_string(),
+                |known| (known.clause)(&action.service.name),
+            );
             let action = action.sentence();
             return format!(
                 "{subject} {harm}, probably because {cause}; I am not sure, so I propose to \
@@ -181,25 +183,4 @@ fn describe_harm(incident: &Incident, service: &ServiceId) -> (String, String) {
         }
     };
     (service.name.clone(), harm.to_owned())
-}
-
-fn cause_clause(cause: Cause, service: &ServiceId) -> String {
-    let name = &service.name;
-    match cause {
-        Cause::MemoryLimitTooLow => format!("the memory limit of {name} is too low"),
-        Cause::MemoryLeak => format!("{name} leaks memory"),
-        Cause::BadDeployment => format!("the new revision of {name} is bad"),
-        Cause::CrashLoop => format!("the new revision of {name} does not start"),
-        Cause::LoadSurge => format!("{name} gets more load than its replicas can carry"),
-        Cause::StuckProcess => format!("the processes of {name} are stuck"),
-        Cause::DiskFilling => format!("a volume of {name} is filling up"),
-        Cause::CertificateExpiring => format!("a certificate of {name} expires soon"),
-        Cause::SlowDependency => format!("{name}, which it depends on, is slow"),
-        Cause::OverRequested => format!("{name} requests far more than it uses"),
-        Cause::IdleService => format!("{name} gets no requests"),
-        Cause::ScaledToZero => {
-            format!("{name} was scaled to zero, and other services call it")
-        }
-        Cause::SuspiciousWorkload => format!("a workload of {name} shows signs of an intrusion"),
-    }
 }

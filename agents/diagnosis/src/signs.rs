@@ -12,12 +12,14 @@ mod rollouts;
 mod traffic;
 
 pub use observation::Observation;
-pub(crate) use resources::{CPU_THROTTLED_SHARE, CPU_THROTTLED_SHARE_HEAVY};
+pub use resources::{CPU_THROTTLED_SHARE, CPU_THROTTLED_SHARE_HEAVY};
 pub use rollouts::{
     RECENT_ROLLOUT_AGE_MAX_MS, SUSPICIOUS_ROLLOUT_AGE_MAX_MS, latest_change_before,
 };
 pub(crate) use traffic::HIGH_TRAFFIC_RATIO;
-pub use traffic::{SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS};
+pub use traffic::{
+    IDLE_REQUESTS_PER_SECOND, SUSTAINED_TRAFFIC_MIN_MS, SUSTAINED_TRAFFIC_MIN_REPORTS,
+};
 
 use crate::intervals::window_for_reports_ms;
 pub use crate::reach::{callees_of, callers_of};
@@ -30,11 +32,12 @@ use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
-/// Minimum score of a serious security finding (direct signals score 10).
-pub(crate) const SERIOUS_FINDING_SCORE: f64 = 5.0;
-
 /// A condition of a service that counts as evidence for or against a cause.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[allow(
+    unpredictable_function_pointer_comparisons,
+    reason = "signs are compared only to avoid observing one twice"
+)]
 pub enum DiagnosticSign {
     Shows(Symptom),
     /// Its requests are slow or fail, according to its own metrics or its callers'.
@@ -70,7 +73,6 @@ pub enum DiagnosticSign {
     TrafficAbove,
     /// It has had more requests than usual for some time.
     TrafficSustained,
-    NoTraffic,
     /// It should have no replicas.
     ScaledToZero,
     /// Its CPU use is near the limit, or the limit throttles its bursts.
@@ -83,8 +85,9 @@ pub enum DiagnosticSign {
     FirstToShow,
     /// Several unrelated services became anomalous at the same time without a local cause.
     SpreadUnrelated,
-    /// A security sensor reported a serious finding.
-    SeriousFinding,
+    /// A sign that an agent observes itself. Without the data that would show it, the function must
+    /// return [`DiagnosticSignEvaluator::observation_without_data`].
+    Own(fn(&DiagnosticSignEvaluator<'_>) -> Observation),
 }
 
 /// Returns true for symptoms of a problem in the service itself and not in what it calls.
@@ -130,10 +133,10 @@ pub const fn is_independent_of_request_metrics(symptom: Symptom) -> bool {
 /// incident.
 #[derive(Debug)]
 pub struct DiagnosticSignEvaluator<'a> {
-    incident: &'a Incident,
-    context: &'a DiagnosisContext,
-    service: &'a ServiceId,
-    readings: Option<&'a Readings>,
+    pub incident: &'a Incident,
+    pub context: &'a DiagnosisContext,
+    pub service: &'a ServiceId,
+    pub readings: Option<&'a Readings>,
     callers: BTreeSet<ServiceId>,
     callees: BTreeSet<ServiceId>,
     related: BTreeSet<ServiceId>,
@@ -167,7 +170,7 @@ impl<'a> DiagnosticSignEvaluator<'a> {
         }
     }
 
-    fn anomalies_of(&self, service: &'a ServiceId) -> impl Iterator<Item = &'a Anomaly> {
+    pub fn anomalies_of(&self, service: &'a ServiceId) -> impl Iterator<Item = &'a Anomaly> {
         self.incident
             .anomalies
             .iter()
@@ -242,28 +245,14 @@ impl<'a> DiagnosticSignEvaluator<'a> {
             DiagnosticSign::WorkingSetAtLimit => self.observe_working_set_at_limit(),
             DiagnosticSign::TrafficAbove => self.observe_high_traffic(),
             DiagnosticSign::TrafficSustained => self.observe_sustained_traffic(),
-            DiagnosticSign::NoTraffic => self.observe_no_traffic(),
             DiagnosticSign::ScaledToZero => self.observe_scaled_to_zero(),
             DiagnosticSign::CpuNearLimit => self.observe_cpu_near_limit(),
             DiagnosticSign::CpuThrottled => self.observe_cpu_throttled(),
             DiagnosticSign::CpuModest => self.observe_low_cpu_use(),
             DiagnosticSign::FirstToShow => self.observe_earliest_onset(),
             DiagnosticSign::SpreadUnrelated => self.observe_unrelated_services_deviating(),
-            DiagnosticSign::SeriousFinding => self.observe_serious_security_finding(),
+            DiagnosticSign::Own(observe) => observe(self),
         }
-    }
-
-    fn observe_serious_security_finding(&self) -> Observation {
-        let name = &self.service.name;
-        let found = self
-            .anomalies_of(self.service)
-            .filter(|a| a.symptom == Symptom::SecurityFinding)
-            .max_by(|a, b| a.score.total_cmp(&b.score));
-        self.observation_from_optional_anomaly(
-            found.filter(|a| a.score >= SERIOUS_FINDING_SCORE),
-            &format!("a serious security finding on {name}"),
-            &format!("no serious security finding on {name}"),
-        )
     }
 
     fn observe_symptom(&self, symptom: Symptom) -> Observation {

@@ -1,12 +1,12 @@
 //! Validates the hypotheses of all reasoners. A hypothesis is accepted only if it agrees with the
 //! call graph, the order of events, the evidence that its cause requires, and the runbooks (I12).
 
+use crate::catalogue::{Catalogue, CauseProfile};
 use crate::intervals::window_for_reports_ms;
 use crate::reason::ScoredCause;
 use crate::signs::{
     DiagnosticSignEvaluator, callees_of, callers_of, is_independent_of_request_metrics,
 };
-use crate::weights::cause_profile;
 use picket_core::action::Action;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::Hypothesis;
@@ -51,6 +51,7 @@ pub fn check_no_competing_cause(weighed: &ScoredCause) -> Result<(), HypothesisR
 
 /// Checks a hypothesis and its action. Returns the documents that support them.
 pub fn validate_hypothesis(
+    catalogue: &Catalogue,
     hypothesis: &Hypothesis,
     action: Option<&Action>,
     evidence: &[Evidence],
@@ -58,29 +59,29 @@ pub fn validate_hypothesis(
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Result<Vec<DocumentId>, HypothesisRejection> {
+    let profile = hypothesis.cause.and_then(|cause| catalogue.get(cause));
     validate(
+        profile.ok_or(HypothesisRejection::NoCause)?,
         hypothesis,
         action,
         evidence,
         passages,
         incident,
         context,
-        usize::MAX,
     )
 }
 
-/// Like [`validate_hypothesis`], but requires only the first `groups` groups of the cause's
-/// required evidence.
+/// Like [`validate_hypothesis`], for a cause that is described by `profile`.
 pub(crate) fn validate(
+    profile: &CauseProfile,
     hypothesis: &Hypothesis,
     action: Option<&Action>,
     evidence: &[Evidence],
     passages: &[Passage],
     incident: &Incident,
     context: &DiagnosisContext,
-    groups: usize,
 ) -> Result<Vec<DocumentId>, HypothesisRejection> {
-    let cause = hypothesis.cause.ok_or(HypothesisRejection::NoCause)?;
+    let cause = profile.cause;
     check_citations(hypothesis, evidence)?;
     let contradicted = |why: String| Err(HypothesisRejection::Contradicted(why));
     let service = &hypothesis.service;
@@ -93,9 +94,9 @@ pub(crate) fn validate(
     if !is_part_of_incident(service, incident) {
         return contradicted(format!("{service} is not part of the incident"));
     }
-    check_required_evidence(cause, groups, service, incident, context)?;
-    if !cause_profile(cause).standalone {
-        check_call_path(cause, service, incident, context)?;
+    check_required_evidence(profile, service, incident, context)?;
+    if !profile.standalone {
+        check_call_path(profile, service, incident, context)?;
         check_onset_order(service, incident, context)?;
     }
     if let Some(action) = action {
@@ -111,7 +112,7 @@ pub(crate) fn validate(
                 action.service
             ));
         }
-        if !cause.remedies().contains(&action.kind()) {
+        if !profile.remedies.contains(&action.kind()) {
             return contradicted(format!("{} is not a remedy for {cause}", action.kind()));
         }
     }
@@ -151,14 +152,14 @@ fn is_part_of_incident(service: &ServiceId, incident: &Incident) -> bool {
 }
 
 fn check_required_evidence(
-    cause: Cause,
-    groups: usize,
+    profile: &CauseProfile,
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Result<(), HypothesisRejection> {
     let observer = DiagnosticSignEvaluator::new(service, incident, context);
-    for group in cause_profile(cause).key.iter().take(groups) {
+    let cause = profile.cause;
+    for group in profile.key {
         let seen: Vec<_> = group.iter().map(|sign| observer.observe(*sign)).collect();
         if !seen.iter().any(|s| s.present == Some(true)) {
             let missing: Vec<_> = seen.into_iter().map(|s| s.text).collect();
@@ -174,14 +175,13 @@ fn check_required_evidence(
 /// Checks that the cause could have harmed a service with a symptom: the service
 /// itself or one that calls it.
 fn check_call_path(
-    cause: Cause,
+    profile: &CauseProfile,
     service: &ServiceId,
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Result<(), HypothesisRejection> {
     let callers = callers_of(service, incident, context);
-    // A load surge also harms the services that are called.
-    let callees = if cause == Cause::LoadSurge {
+    let callees = if profile.spreads_to_callees {
         callees_of(service, incident, context)
     } else {
         BTreeSet::new()

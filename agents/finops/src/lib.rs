@@ -1,6 +1,7 @@
 //! The FinOps agent, which reduces waste. It looks at resource use over long periods, while the
 //! other agents look for deviations from a baseline.
 
+mod causes;
 mod price;
 mod waste;
 
@@ -15,5 +16,11 @@ pub fn profile() -> AgentProfile {
         findings: Some(waste::find_waste),
         monthly_saving_usd: price::monthly_saving_usd,
         patient: true,
+        causes: causes::CAUSES,
+        runbooks: RUNBOOKS,
+        rules: include_str!("../rules.cedar"),
     }
 }
+
+const RUNBOOKS: &[picket_agent_runtime::Runbook] =
+    picket_agent_runtime::runbooks!["idle-service", "over-requested",];

@@ -330,7 +330,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let saving = readings.and_then(|r| (self.profile.monthly_saving_usd)(&action, r));
         let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
             || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
-        let mut severity = proposal_severity(case.proposal_severity(cause), &action, readings);
+        let known = self.profile.causes.iter().find(|own| own.cause == cause);
+        let severity = known.map_or(case.incident.severity, |known| {
+            (known.proposal_severity)(&case.incident)
+        });
+        let mut severity = proposal_severity(severity, &action, readings);
         if is_offer {
             // The coordinator requires approval for severity 2 in every phase (I7).
             severity = severity.more_severe(Severity::Two);

@@ -5,7 +5,6 @@ mod paging;
 use super::denials::is_denied;
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
-use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -16,7 +15,7 @@ use picket_core::limits::LimitRule;
 use picket_core::outcome::Outcome;
 use picket_core::ports::Readings;
 use picket_core::proposal::Proposal;
-use picket_core::severity::{Severity, has_impact};
+use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -312,19 +311,6 @@ impl IncidentCase {
             RESOLVED_CASE_RETENTION_MS
         };
         self.is_open() || now.since_ms(self.incident.updated_at) < kept_ms
-    }
-
-    /// Returns the severity of a proposal. A release whose only harm is unavailable pods may just
-    /// start slowly, so its rollback gets severity 2, which always needs approval (I7).
-    pub(super) fn proposal_severity(&self, cause: Cause) -> Severity {
-        let anomalies = self.incident.anomalies.iter();
-        let mut harm = anomalies.filter(|a| has_impact(a.symptom));
-        if cause == Cause::BadDeployment && harm.all(|a| a.symptom == Symptom::ReplicasUnavailable)
-        {
-            self.incident.severity.more_severe(Severity::Two)
-        } else {
-            self.incident.severity
-        }
     }
 
     pub(super) fn is_diagnosis_due(&self, now: Timestamp) -> bool {

@@ -5,6 +5,7 @@
 
 mod agent;
 mod case;
+pub mod causes;
 mod check;
 mod cluster;
 mod crashes;
@@ -13,6 +14,7 @@ mod early_policy;
 mod experience;
 mod facts_cache;
 mod group;
+mod knowledge;
 mod ledger_symptoms;
 mod left_open;
 mod rollouts;
@@ -22,4 +24,6 @@ pub use case::IncidentCase;
 pub use check::{Check, CheckInputs, Found};
 pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
+pub use knowledge::{Runbook, catalogue_of, documents_of};
+pub use picket_diagnosis::{EngineSettings, EvidenceEngine};
 pub use settings::{AgentPorts, AgentProfile, AgentSettings, FindAnomalies};

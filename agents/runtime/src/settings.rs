@@ -1,6 +1,8 @@
 //! The profile, the settings and the ports of an agent.
 
 use crate::Check;
+use crate::causes::CauseProfile;
+use crate::knowledge::Runbook;
 use picket_core::action::Action;
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
@@ -20,6 +22,12 @@ pub struct AgentProfile {
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
     /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
+    /// The causes that the agent handles.
+    pub causes: &'static [CauseProfile],
+    /// The agent proposes only remedies that a runbook supports.
+    pub runbooks: &'static [Runbook],
+    /// Cedar rules for the agent, as a starting point for the user's own.
+    pub rules: &'static str,
 }
 
 /// The settings of an agent.

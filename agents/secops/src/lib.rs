@@ -1,6 +1,8 @@
 //! The SecOps agent, which handles security problems. It uses the security findings and certificate
 //! warnings of the common detection and adds none.
 
+mod causes;
+
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
 
@@ -12,5 +14,16 @@ pub fn profile() -> AgentProfile {
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,
+        causes: causes::CAUSES,
+        runbooks: RUNBOOKS,
+        rules: include_str!("../rules.cedar"),
     }
 }
+
+const RUNBOOKS: &[picket_agent_runtime::Runbook] = picket_agent_runtime::runbooks![
+    "certificate-expiring",
+    "pm-gateway-certificate",
+    "pm-miner",
+    "shared-secret-certificate-rotation",
+    "suspicious-workload",
+];

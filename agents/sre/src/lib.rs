@@ -1,6 +1,8 @@
 //! The SRE agent, which repairs broken services. It uses the findings of the common
 //! detection and adds none.
 
+mod causes;
+
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
 
@@ -12,5 +14,39 @@ pub fn profile() -> AgentProfile {
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,
+        causes: causes::CAUSES,
+        runbooks: RUNBOOKS,
+        rules: include_str!("../rules.cedar"),
     }
 }
+
+const RUNBOOKS: &[picket_agent_runtime::Runbook] = picket_agent_runtime::runbooks![
+    "bad-deployment",
+    "connection-pool-exhausted",
+    "crash-loop",
+    "crash-loop-without-rollout",
+    "deployment-settling",
+    "disk-filling",
+    "dns-failure",
+    "feature-flag-or-clock",
+    "load-ebb",
+    "load-surge",
+    "memory-leak",
+    "memory-limit-sizing",
+    "memory-limit-too-low",
+    "network-packet-loss",
+    "node-pressure",
+    "pm-auth-crashloop",
+    "pm-checkout-oom",
+    "pm-flash-sale",
+    "pm-inventory-db",
+    "pm-ledger-disk",
+    "pm-orders-deadlock",
+    "pm-pricing-rollout",
+    "pm-search-leak",
+    "rollback-safely",
+    "scaled-to-zero",
+    "slow-dependency",
+    "stuck-process",
+    "third-party-outage",
+];

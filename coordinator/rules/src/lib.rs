@@ -15,17 +15,5 @@ mod tests;
 pub use early::AgentSideRuleCheck;
 pub use set::{RuleError, RuleSet};
 
-use picket_core::ids::AgentKind;
-
 /// The schema that rules are validated against.
 pub const SCHEMA: &str = include_str!("../policies/picket.cedarschema");
-
-/// Returns the default rules for an agent, as a starting point for the user's own.
-#[must_use]
-pub const fn default_rules(agent: AgentKind) -> &'static str {
-    match agent {
-        AgentKind::Sre => include_str!("../policies/sre.cedar"),
-        AgentKind::FinOps => include_str!("../policies/finops.cedar"),
-        AgentKind::SecOps => include_str!("../policies/secops.cedar"),
-    }
-}

@@ -2,7 +2,7 @@ use super::*;
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::cause::Cause;
 use picket_core::facts::{ClusterFacts, ServiceFacts};
-use picket_core::ids::ServiceId;
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::limits::{LimitRule, LimitRules, Violation};
 use picket_core::phase::Phase;
 use picket_core::policy::Policy;
@@ -10,6 +10,15 @@ use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::rules::{RULES_BYTES_MAX, RuleQuestion};
 use picket_core::severity::Severity;
+
+/// Reads the files, because the coordinator does not depend on the agents' crates.
+fn default_rules(agent: AgentKind) -> &'static str {
+    match agent {
+        AgentKind::Sre => include_str!("../../../agents/sre/rules.cedar"),
+        AgentKind::FinOps => include_str!("../../../agents/finops/rules.cedar"),
+        _ => include_str!("../../../agents/secops/rules.cedar"),
+    }
+}
 use picket_core::time::Timestamp;
 
 /// Returns the rules' input for a sample action that is proposed at 01:00 on a Saturday.

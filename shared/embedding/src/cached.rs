@@ -105,12 +105,12 @@ impl<E: Embedder> Embedder for CachedEmbedder<E> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use picket_diagnosis::embed_hash::HashEmbedder;
+    use picket_knowledge::embed_hash::HashEmbedder;
 
     #[test]
     fn passes_conformance_suite() {
         let folder = tempfile::tempdir().unwrap();
-        picket_diagnosis::conformance::assert_embedder_conforms(&CachedEmbedder::new(
+        picket_knowledge::conformance::assert_embedder_conforms(&CachedEmbedder::new(
             HashEmbedder,
             folder.path().to_owned(),
         ));

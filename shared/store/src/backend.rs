@@ -6,7 +6,7 @@ use crate::sql::{Cell, Statement};
 use crate::tables::{Table, TableRows};
 use crate::vector_index::VectorIndex;
 use picket_core::ports::PortResult;
-use picket_diagnosis::team::QuantisedVector;
+use picket_knowledge::team::QuantisedVector;
 use std::future::Future;
 
 /// Runs SQL statements on a database.

@@ -8,8 +8,8 @@ use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage};
-use picket_diagnosis::terms::split_into_terms;
+use picket_knowledge::team::{FoundPassage, QuantisedVector, TeamPassage};
+use picket_knowledge::terms::split_into_terms;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -10,7 +10,7 @@ use crate::tables::{Table, TableRows};
 use crate::vector_index::VectorIndex;
 use picket_core::ports::PortResult;
 use picket_core::time::Clock;
-use picket_diagnosis::team::QuantisedVector;
+use picket_knowledge::team::QuantisedVector;
 use std::fmt;
 use std::path::PathBuf;
 

@@ -13,7 +13,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage};
+use picket_knowledge::team::{FoundPassage, QuantisedVector, TeamPassage};
 use std::future::Future;
 
 /// Stores records. An implementation connects at first use, and reconnects after an error.

@@ -13,7 +13,7 @@ use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage};
+use picket_knowledge::team::{FoundPassage, QuantisedVector, TeamPassage};
 use serde::{Deserialize, Serialize};
 
 /// The bus subject on which the process that owns the database receives requests.

@@ -1,6 +1,6 @@
 //! Removes secrets from records before they are stored.
 
-use picket_diagnosis::redact::redact;
+use picket_knowledge::redact::redact;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

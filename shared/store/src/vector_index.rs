@@ -4,7 +4,7 @@ use crate::backend::SqlBackend;
 use crate::documents::PassageKey;
 use crate::sql::{Cell, Statement, damaged_store_error, text_cell};
 use picket_core::ports::PortResult;
-use picket_diagnosis::team::QuantisedVector;
+use picket_knowledge::team::QuantisedVector;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Mutex;

@@ -139,7 +139,8 @@ fn build_store_request(
     embedder: Option<&dyn Embedder>,
 ) -> anyhow::Result<StoreRequest> {
     let text = picket_files::read_text(&file.path).context("could not be read")?;
-    let text = parse_team_runbook(files::name_without_extensions(&file.path), &text)?;
+    let name = files::name_without_extensions(&file.path);
+    let text = parse_team_runbook(&picket_built_in_agents::built_in_catalogue(), name, &text)?;
     let mut passages = text.passages;
     if let Some(embedder) = embedder {
         embed_passages(embedder, &text.title, &mut passages)?;

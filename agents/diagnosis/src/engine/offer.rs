@@ -2,15 +2,15 @@
 
 use super::{EvidenceEngine, KNOWN_CAUSE_PROBABILITY_MIN, assign_evidence_ids, is_protected};
 use crate::calibration::Calibrator;
-use crate::circumstances::{reason_to_wait, warnings_for_approver};
+use crate::catalogue::CauseProfile;
+use crate::circumstances::{may_stop_all_pods, reason_to_wait, warnings_for_approver};
 use crate::experience::reject_repeated_failure;
 use crate::intervals::window_for_reports_ms;
-use crate::obstacle::may_stop_all_pods;
 use crate::reason::ScoredCause;
 use crate::remedy::choose_remedy;
 use crate::self_healing::self_healing_reason;
 use crate::validate::{check_no_competing_cause, validate};
-use crate::weights::{MODERATE_WEIGHT, has_cheap_remedy};
+use crate::weights::MODERATE_WEIGHT;
 use picket_core::action::RemediationKind;
 use picket_core::diagnosis::{Abstention, Diagnosis};
 use picket_core::incident::Incident;
@@ -32,7 +32,7 @@ impl EvidenceEngine {
         weighed: &[ScoredCause],
     ) -> PortResult<Option<Diagnosis>> {
         let is_worth_trying = |best: &&ScoredCause| {
-            has_cheap_remedy(best.cause)
+            best.profile.has_cheap_remedy
                 && calibrator.apply(best.probability) >= KNOWN_CAUSE_PROBABILITY_MIN
                 && best.evidence.iter().all(|e| e.weight > -MODERATE_WEIGHT)
                 && !is_protected(best, context)
@@ -55,20 +55,24 @@ impl EvidenceEngine {
             .and_then(|()| reject_repeated_failure(&best, Some(&action), context))
             .and_then(|()| {
                 let (hypothesis, evidence) = (best.to_hypothesis(), &best.evidence);
+                let key = best.profile.key.get(..1).unwrap_or_default();
                 validate(
+                    &CauseProfile {
+                        key,
+                        ..*best.profile
+                    },
                     &hypothesis,
                     Some(&action),
                     evidence,
                     &passages,
                     incident,
                     context,
-                    1,
                 )
             });
         let Ok(documents) = checked else {
             return Ok(None);
         };
-        let abstain = |why| Self::abstain(incident, context, calibrator, weighed, why);
+        let abstain = |why| self.abstain(incident, context, calibrator, weighed, why);
         let (service, harm_ms) = (&best.service, context.now.since_ms(since).max(0));
         let needed_ms = window_for_reports_ms(
             HARM_BEFORE_OFFER_MS,
@@ -84,7 +88,7 @@ impl EvidenceEngine {
                     harm_ms / 1000
                 )
             })
-            .or_else(|| self_healing_reason(incident, context, Some(best.cause), &self.settings));
+            .or_else(|| self_healing_reason(incident, context, Some(best.profile), &self.settings));
         if let Some(why) = wait {
             return Ok(Some(abstain(Abstention::SelfHealing { why })));
         }

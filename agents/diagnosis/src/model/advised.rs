@@ -122,8 +122,13 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
         }
         // The search may take long, so it runs without the lock.
         let passages = self.passages_for_top_candidates(incident, &analysis.weighed, context)?;
-        let mut question =
-            ModelQuestion::for_incident(incident, context, &analysis.weighed, passages);
+        let mut question = ModelQuestion::for_incident(
+            self.evidence.catalogue(),
+            incident,
+            context,
+            &analysis.weighed,
+            passages,
+        );
         if let Some(compressor) = &self.panel.compressor {
             let asked: Vec<_> = analysis
                 .weighed
@@ -357,8 +362,10 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
         self.ask_models_if_needed(&analysis, context)?;
         self.collect_answers(&analysis.fresh, context.now).await;
         let opinions = self.collect_opinions(&analysis, context);
+        let catalogue = self.evidence.catalogue();
         let needed = diagnosed_cause(&analysis.diagnosis)
-            .map_or(1.0, |(cause, _)| self.evidence.required_confidence(cause));
-        Ok(apply_model_opinions(analysis, opinions, needed))
+            .and_then(|(cause, _)| catalogue.get(cause))
+            .map_or(1.0, |cause| self.evidence.required_confidence(cause));
+        Ok(apply_model_opinions(catalogue, analysis, opinions, needed))
     }
 }

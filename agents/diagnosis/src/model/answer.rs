@@ -76,16 +76,14 @@ pub(super) fn parse_answer(
     let cause = parse_catalogue_value(
         text("cause")?,
         UNKNOWN_CAUSE_ANSWER,
-        &Cause::ALL,
-        Cause::as_str,
+        |name| question.catalogue.find_by_name(name),
         "cause",
     )?;
-    let offered: Vec<_> = question.actions.iter().copied().collect();
+    let mut offered = question.actions.iter().copied();
     let action = parse_catalogue_value(
         text("action")?,
         NO_ACTION_ANSWER,
-        &offered,
-        RemediationKind::as_str,
+        |name| offered.find(|kind| kind.as_str() == name),
         "action",
     )?;
     let service = text("service")?;
@@ -121,14 +119,13 @@ fn not_in_catalogue_error(what: &str) -> UnusableReason {
     }
 }
 
-fn parse_catalogue_value<T: Copy>(
+fn parse_catalogue_value<T>(
     text: &str,
     nothing: &str,
-    all: &[T],
-    name: fn(T) -> &'static str,
+    find: impl FnOnce(&str) -> Option<T>,
     what: &str,
 ) -> Result<Option<T>, UnusableReason> {
-    match all.iter().copied().find(|one| name(*one) == text) {
+    match find(text) {
         None if text == nothing => Ok(None),
         None => Err(not_in_catalogue_error(what)),
         found => Ok(found),

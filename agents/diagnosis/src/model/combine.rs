@@ -5,8 +5,8 @@
 //! must be strong enough for an action. An opinion may lower it, because the worst result is
 //! that an action is not taken.
 
+use crate::catalogue::Catalogue;
 use crate::engine::IncidentAnalysis;
-use crate::reason::cause_description;
 use crate::sentence;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::opinion::{ModelAgreement, ModelOpinion};
@@ -22,6 +22,7 @@ const ODDS_FACTOR_IF_MODEL_UNSURE: f64 = 0.577;
 
 /// Adds the opinions to the diagnosis. `needed` is the confidence needed to name its cause, 0 to 1.
 pub(super) fn apply_model_opinions(
+    catalogue: &Catalogue,
     analysis: IncidentAnalysis,
     opinions: Vec<ModelOpinion>,
     needed: f64,
@@ -84,7 +85,10 @@ pub(super) fn apply_model_opinions(
             diagnosis.sentence = sentence::describe_withheld_action(&analysis.fresh, chosen, why);
         }
     }
-    let words: Vec<_> = opinions.iter().map(describe_opinion).collect();
+    let words: Vec<_> = opinions
+        .iter()
+        .map(|opinion| describe_opinion(catalogue, opinion))
+        .collect();
     if !words.is_empty() {
         diagnosis.sentence = format!("{} ({}.)", diagnosis.sentence, words.join("; "));
     }
@@ -110,25 +114,25 @@ fn confidence_after_opinions(confidence: f64, opinions: &[ModelOpinion]) -> f64 
 }
 
 /// Describes an opinion. The text is part of the proposal and so of the audit log.
-fn describe_opinion(opinion: &ModelOpinion) -> String {
+fn describe_opinion(catalogue: &Catalogue, opinion: &ModelOpinion) -> String {
     let model = &opinion.model;
     match &opinion.stance {
         ModelAgreement::Pending => format!("{model} is being asked"),
         ModelAgreement::Agrees => format!("{model} agrees"),
         ModelAgreement::Compatible { cause, service } => format!(
             "{model} also sees {} on {}",
-            cause_description(*cause),
+            catalogue.describe(*cause),
             service.name
         ),
         ModelAgreement::Disagrees { cause, service } => format!(
             "{model} sees {} on {} instead",
-            cause_description(*cause),
+            catalogue.describe(*cause),
             service.name
         ),
         ModelAgreement::Unknown => format!("{model} names no cause"),
         ModelAgreement::Suggests { cause, service } => format!(
             "{model} suggests {} on {}",
-            cause_description(*cause),
+            catalogue.describe(*cause),
             service.name
         ),
         ModelAgreement::Unusable { why } => format!("{model} was not used: {why}"),

@@ -69,6 +69,7 @@ pub(super) fn check_answer(
         .filter_map(|i| question.passages.get(*i).cloned())
         .collect();
     match validate_hypothesis(
+        &question.catalogue,
         &hypothesis,
         action.as_ref(),
         &evidence,

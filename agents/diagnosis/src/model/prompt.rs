@@ -7,7 +7,6 @@
 
 use super::question::ModelQuestion;
 use crate::redact::redact;
-use picket_core::cause::Cause;
 use picket_core::evidence::EvidenceSource;
 use picket_core::opinion::ModelRequest;
 use serde_json::{Value, json};
@@ -127,9 +126,9 @@ pub(super) fn passage_id(index: usize) -> String {
 /// Builds the schema. It uses only features that the structured outputs of both providers support:
 /// types, enums, all fields required and no others allowed.
 fn answer_schema(question: &ModelQuestion) -> Value {
-    let causes: Vec<_> = Cause::ALL
-        .iter()
-        .map(|c| c.as_str())
+    let causes: Vec<_> = question
+        .catalogue
+        .names()
         .chain([UNKNOWN_CAUSE_ANSWER])
         .collect();
     let actions: Vec<_> = question

@@ -1,11 +1,11 @@
 //! The question to a model. It contains the incident's services, calls and evidence and the
 //! passages that were found, but not the built-in reasoner's conclusions.
 
+use crate::catalogue::Catalogue;
 use crate::reason::ScoredCause;
 use crate::signs::{describe_measured_and_usual, symptom_description};
 use crate::size::default_remedy_for;
 use picket_core::action::RemediationKind;
-use picket_core::cause::Cause;
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -28,6 +28,8 @@ const PASSAGES_MAX: usize = 6;
 /// The incident data sent to a language model, and the candidates used to validate its answer.
 #[derive(Clone, Debug)]
 pub struct ModelQuestion {
+    /// The causes that may be named.
+    pub catalogue: Catalogue,
     /// The services that may be named; the first one has the id `s1`.
     pub services: Vec<ServiceId>,
     /// Calls between them (caller, callee), as indices into `services`.
@@ -50,6 +52,7 @@ impl ModelQuestion {
     /// Builds a question about the current state of `incident`.
     #[must_use]
     pub fn for_incident(
+        catalogue: &Catalogue,
         incident: &Incident,
         context: &DiagnosisContext,
         weighed: &[ScoredCause],
@@ -67,14 +70,15 @@ impl ModelQuestion {
             .into_iter()
             .filter(|p| known.insert((p.document.clone(), p.heading.clone(), p.text.clone())));
         Self {
+            catalogue: catalogue.clone(),
             calls: calls.into_iter().collect(),
             evidence: evidence_to_show(incident, weighed),
             passages: passages.take(PASSAGES_MAX).collect(),
             actions: services
                 .iter()
                 .flat_map(|s| {
-                    Cause::ALL
-                        .into_iter()
+                    catalogue
+                        .profiles()
                         .filter_map(|c| default_remedy_for(c, s, context))
                 })
                 .map(|a| a.kind())

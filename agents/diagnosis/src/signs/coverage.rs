@@ -46,22 +46,16 @@ impl DiagnosticSignEvaluator<'_> {
             D::SpreadUnrelated => (self.first_onset().is_some(), "the onset"),
             // Nothing shows whether the sensors of these symptoms work.
             D::Shows(_) => (false, "this symptom"),
-            D::SeriousFinding => (self.has_symptom(S::SecurityFinding), "a security sensor"),
             // These compare values, and report a missing one themselves.
             D::OneNodeOnly
             | D::WorkingSetAtLimit
             | D::TrafficSustained
-            | D::NoTraffic
+            | D::Own(_)
             | D::CpuThrottled
             | D::CpuModest
             | D::FirstToShow => return None,
         };
         (!is_known).then_some(what)
-    }
-
-    fn has_symptom(&self, symptom: Symptom) -> bool {
-        self.anomalies_of(self.service)
-            .any(|a| a.symptom == symptom)
     }
 
     fn has_request_data(&self, service: &ServiceId) -> bool {

@@ -50,7 +50,8 @@ impl DiagnosticSignEvaluator<'_> {
         }
     }
 
-    pub(super) fn observation_from_condition(
+    #[must_use]
+    pub fn observation_from_condition(
         &self,
         present: bool,
         source: EvidenceSource,
@@ -70,7 +71,8 @@ impl DiagnosticSignEvaluator<'_> {
             .with_measured_values(&describe_measured_and_usual(anomaly))
     }
 
-    pub(super) fn observation_from_optional_anomaly(
+    #[must_use]
+    pub fn observation_from_optional_anomaly(
         &self,
         found: Option<&Anomaly>,
         yes: &str,
@@ -82,7 +84,8 @@ impl DiagnosticSignEvaluator<'_> {
         }
     }
 
-    pub(super) fn observation_without_data(&self, what: &str) -> Observation {
+    #[must_use]
+    pub fn observation_without_data(&self, what: &str) -> Observation {
         Observation {
             present: None,
             ..self.absent_observation(format!("no reading of {what} of {}", self.service.name))

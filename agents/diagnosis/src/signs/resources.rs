@@ -20,8 +20,8 @@ const HIGH_CPU_SHARE_OF_LIMIT: f64 = 0.8;
 const LOW_CPU_SHARE_OF_LIMIT: f64 = 0.6;
 /// A CPU limit that throttles this share of the periods slows requests down, however low the
 /// average use is. At `CPU_THROTTLED_SHARE_HEAVY`, no burst of an idle program explains it.
-pub(crate) const CPU_THROTTLED_SHARE: f64 = 0.1;
-pub(crate) const CPU_THROTTLED_SHARE_HEAVY: f64 = 0.5;
+pub const CPU_THROTTLED_SHARE: f64 = 0.1;
+pub const CPU_THROTTLED_SHARE_HEAVY: f64 = 0.5;
 /// The working set counts as at the memory limit at or above this share of it.
 const FULL_MEMORY_SHARE_OF_LIMIT: f64 = 0.9;
 

@@ -12,7 +12,7 @@ pub const SUSTAINED_TRAFFIC_MIN_REPORTS: i64 = 3;
 pub(crate) const HIGH_TRAFFIC_RATIO: f64 = 1.5;
 const SURGE_OVER_TRAFFIC_RATIO: f64 = 1.2;
 /// With fewer requests per second, a service counts as unused.
-const IDLE_REQUESTS_PER_SECOND: f64 = 0.01;
+pub const IDLE_REQUESTS_PER_SECOND: f64 = 0.01;
 
 impl DiagnosticSignEvaluator<'_> {
     pub(super) fn observe_request_metrics(&self) -> Observation {
@@ -55,20 +55,6 @@ impl DiagnosticSignEvaluator<'_> {
             Some(since.last_seen),
             format!("the higher load on {name} has lasted {seconds} s"),
             format!("the higher load on {name} has lasted only {seconds} s"),
-        )
-    }
-
-    pub(super) fn observe_no_traffic(&self) -> Observation {
-        let name = &self.service.name;
-        let Some(rate) = self.readings.and_then(|r| r.request_rate) else {
-            return self.observation_without_data("the request rate");
-        };
-        self.observation_from_condition(
-            rate <= IDLE_REQUESTS_PER_SECOND,
-            EvidenceSource::Facts,
-            None,
-            format!("{name} gets no requests"),
-            format!("{name} gets {rate:.2} requests per second"),
         )
     }
 

@@ -3,22 +3,19 @@
 
 mod markdown;
 mod read;
-mod short_vector;
 mod supports;
 
+pub use picket_knowledge::team::{FoundPassage, QuantisedVector, TeamPassage};
 pub use read::{ParsedRunbook, RunbookParseError, parse_team_runbook};
-pub use short_vector::QuantisedVector;
 
 use crate::retrieve::Retriever;
 use picket_core::anomaly::Anomaly;
-use picket_core::cause::Cause;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::{DocumentId, ServiceId};
 use picket_core::incident::Incident;
 use picket_core::knowledge::Passage;
 use picket_core::ports::PortResult;
-use serde::{Deserialize, Serialize};
 
 /// A user's runbook is cited only if it ranks this high in the search results. With a larger value,
 /// most diagnoses would cite an unrelated runbook. Built-in documents about the most probable cause
@@ -29,41 +26,6 @@ const CITED_RANK_MAX: usize = 2;
 const PASSAGES_SEARCHED: usize = 12;
 /// Maximum number of alerts whose text is included in the query.
 const QUERY_ALERTS_MAX: usize = 2;
-
-/// A passage of a runbook.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct TeamPassage {
-    /// The heading above the passage, or the document's title if there is none.
-    pub heading: String,
-    pub text: String,
-    /// The cause that the passage is about, as read from its words or given in the front matter.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cause: Option<Cause>,
-    /// The remedies for this cause that the document describes.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub remedies: Vec<picket_core::action::RemediationKind>,
-    /// `None` if the machine that added the document had no embedding model. Keyword search still
-    /// finds the passage.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub embedding: Option<QuantisedVector>,
-}
-
-impl TeamPassage {
-    /// Returns the text to embed and index, as [`crate::Retriever`] does for the built-in runbooks.
-    #[must_use]
-    pub fn text_to_index(&self, title: &str) -> String {
-        format!("{title}. {}. {}", self.heading, self.text)
-    }
-}
-
-/// A passage that a search found, with its document.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct FoundPassage {
-    pub document: DocumentId,
-    pub title: String,
-    /// Its `cause` and `remedies` are empty until an operator has confirmed them.
-    pub passage: TeamPassage,
-}
 
 /// Finds passages in the team's runbooks.
 pub trait TeamLibrary: Send + Sync {
@@ -154,6 +116,3 @@ fn team_runbook_query(anomalies: &[Anomaly], root: &ServiceId) -> String {
     words.dedup();
     format!("{}. {}", root.name, words.join(". "))
 }
-
-#[cfg(test)]
-mod tests;

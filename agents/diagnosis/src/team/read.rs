@@ -3,6 +3,7 @@
 use super::TeamPassage;
 use super::markdown::to_plain_markdown;
 use super::supports::{mentioned_remedies, most_mentioned_cause};
+use crate::catalogue::Catalogue;
 use crate::document::DOCUMENT_MAX_BYTES;
 use crate::fence::Fences;
 use crate::passages::split_into_passages;
@@ -39,11 +40,15 @@ pub enum RunbookParseError {
 ///
 /// # Errors
 /// Returns an error if the text is empty or too long.
-pub fn parse_team_runbook(name: &str, text: &str) -> Result<ParsedRunbook, RunbookParseError> {
+pub fn parse_team_runbook(
+    catalogue: &Catalogue,
+    name: &str,
+    text: &str,
+) -> Result<ParsedRunbook, RunbookParseError> {
     if text.len() > DOCUMENT_MAX_BYTES {
         return Err(RunbookParseError::TooLong);
     }
-    let (front, body) = split_front_matter(text);
+    let (front, body) = split_front_matter(catalogue, text);
     let body = to_plain_markdown(body);
     let mut fences = Fences::default();
     let heading = body
@@ -75,8 +80,8 @@ pub fn parse_team_runbook(name: &str, text: &str) -> Result<ParsedRunbook, Runbo
     // cause in each section.
     let whole_cause = document
         .cause
-        .or_else(|| most_mentioned_cause(&document.title))
-        .or_else(|| most_mentioned_cause(&document.text));
+        .or_else(|| most_mentioned_cause(catalogue, &document.title))
+        .or_else(|| most_mentioned_cause(catalogue, &document.text));
     let whole_remedies = if document.remedies.is_empty() {
         mentioned_remedies(&document.text)
     } else {
@@ -85,9 +90,11 @@ pub fn parse_team_runbook(name: &str, text: &str) -> Result<ParsedRunbook, Runbo
     let passages = chunks.into_iter().map(|chunk| {
         let cause = document
             .cause
-            .or_else(|| most_mentioned_cause(&chunk.heading))
+            .or_else(|| most_mentioned_cause(catalogue, &chunk.heading))
             .or(whole_cause);
-        let of_cause = cause.map_or(&[][..], Cause::remedies);
+        let of_cause = cause
+            .and_then(|cause| catalogue.get(cause))
+            .map_or(&[][..], |known| known.remedies);
         let remedies = whole_remedies
             .iter()
             .copied()
@@ -129,7 +136,7 @@ struct FrontMatter {
 
 /// Returns the front matter and the text after it. Unknown keys are ignored, because other tools
 /// add their own. An opening `---` without a closing one is treated as a horizontal rule.
-fn split_front_matter(text: &str) -> (FrontMatter, &str) {
+fn split_front_matter<'a>(catalogue: &Catalogue, text: &'a str) -> (FrontMatter, &'a str) {
     let text = text.trim_start();
     let fence = text
         .lines()
@@ -154,9 +161,7 @@ fn split_front_matter(text: &str) -> (FrontMatter, &str) {
         match key {
             _ if value.is_empty() => {}
             "title" | "title " => front.title = Some(value.to_owned()),
-            "cause" | "cause " => {
-                front.cause = Cause::ALL.into_iter().find(|cause| cause.as_str() == value)
-            }
+            "cause" | "cause " => front.cause = catalogue.find_by_name(value),
             "remedies" | "remedies " => {
                 let names: Vec<_> = value
                     .trim_matches(['[', ']'])

@@ -1,133 +1,10 @@
 //! Infers the causes and remedies of a runbook from its text. An operator must confirm them before
 //! they can support an action.
 
+use crate::catalogue::Catalogue;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
-
-/// Phrases that name a cause, in lower case. The order decides between causes that are named
-/// equally often.
-const CAUSE_PHRASES: &[(Cause, &[&str])] = &[
-    (
-        Cause::MemoryLeak,
-        &["memory leak", "leaks memory", "leaking memory"],
-    ),
-    (
-        Cause::MemoryLimitTooLow,
-        &[
-            "oomkill",
-            "oom kill",
-            "oom-kill",
-            "out of memory",
-            "memory limit",
-        ],
-    ),
-    (
-        Cause::CertificateExpiring,
-        &[
-            "certificate expir",
-            "certificate will expire",
-            "expired certificate",
-            "expiring certificate",
-            "certificate is about to expire",
-        ],
-    ),
-    (
-        Cause::DiskFilling,
-        &[
-            "disk full",
-            "disk is full",
-            "disk space",
-            "fillingup",
-            "filling up",
-            "no space left",
-            "volume is full",
-            "nearfull",
-        ],
-    ),
-    (
-        Cause::CrashLoop,
-        &[
-            "crashloop",
-            "crash loop",
-            "crash-loop",
-            "crashlooping",
-            "keeps crashing",
-        ],
-    ),
-    (
-        Cause::BadDeployment,
-        &[
-            "bad deployment",
-            "bad release",
-            "faulty release",
-            "after a deployment",
-            "after a release",
-            "recent deployment",
-        ],
-    ),
-    (
-        Cause::StuckProcess,
-        &[
-            "deadlock",
-            "hangs",
-            "is stuck",
-            "not responding",
-            "unresponsive",
-        ],
-    ),
-    (
-        Cause::LoadSurge,
-        &[
-            "traffic spike",
-            "load surge",
-            "high load",
-            "overloaded",
-            "more traffic",
-            "maxedout",
-        ],
-    ),
-    (
-        Cause::SlowDependency,
-        &[
-            "slow dependency",
-            "slow upstream",
-            "upstream is slow",
-            "dependency is slow",
-        ],
-    ),
-    (
-        Cause::OverRequested,
-        &[
-            "over-requested",
-            "overprovisioned",
-            "over-provisioned",
-            "rightsiz",
-        ],
-    ),
-    (
-        Cause::IdleService,
-        &[
-            "idle service",
-            "idle workload",
-            "no longer used",
-            "unused service",
-        ],
-    ),
-    (
-        Cause::ScaledToZero,
-        &["scaled to zero", "zero replicas", "0 replicas"],
-    ),
-    (
-        Cause::SuspiciousWorkload,
-        &[
-            "cryptomin",
-            "crypto min",
-            "compromised",
-            "malware",
-            "intrusion",
-        ],
-    ),
-];
+use std::cmp::Reverse;
 
 /// Lower-case phrases that indicate that a runbook recommends each remedy.
 const REMEDY_PHRASES: &[(RemediationKind, &[&str])] = &[
@@ -220,7 +97,7 @@ const REMEDY_PHRASES: &[(RemediationKind, &[&str])] = &[
 ];
 
 /// Returns the cause that a text names most often.
-pub fn most_mentioned_cause(text: &str) -> Option<Cause> {
+pub fn most_mentioned_cause(catalogue: &Catalogue, text: &str) -> Option<Cause> {
     let text = text.to_lowercase();
     let count = |phrases: &[&str]| {
         phrases
@@ -228,14 +105,12 @@ pub fn most_mentioned_cause(text: &str) -> Option<Cause> {
             .map(|phrase| text.matches(phrase).count())
             .sum::<usize>()
     };
-    let named = CAUSE_PHRASES
-        .iter()
-        .map(|(cause, phrases)| (count(phrases), *cause))
-        .filter(|(count, _)| *count > 0);
-    // On a tie, keep the first cause; `max_by_key` would return the last.
-    named
-        .reduce(|best, next| if next.0 > best.0 { next } else { best })
-        .map(|(_, cause)| cause)
+    catalogue
+        .profiles()
+        .map(|profile| (count(profile.phrases), profile))
+        .filter(|(count, _)| *count > 0)
+        .min_by_key(|(count, profile)| (Reverse(*count), profile.phrase_rank))
+        .map(|(_, profile)| profile.cause)
 }
 
 /// Returns the remedies that a text describes.

@@ -73,6 +73,9 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
             findings: None,
             monthly_saving_usd: |_, _| None,
             patient: false,
+            causes: &[],
+            runbooks: &[],
+            rules: "",
         };
         let ports = AgentPorts {
             bus: bus.clone(),

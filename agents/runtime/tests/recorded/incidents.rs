@@ -1,6 +1,7 @@
 //! Replays recorded telemetry through detection and correlation, using the recorded timestamps.
 
 use super::{detector, parse_otlp_request, read_data_file, read_signals};
+use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::diagnosis::Verdict;
 use picket_core::graph::ServiceGraph;
@@ -9,7 +10,7 @@ use picket_core::severity::Severity;
 use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, Correlator, Detector, IncidentEvent};
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
@@ -19,6 +20,7 @@ const TICKS_PER_DIAGNOSIS: u64 = 3;
 
 static ENGINE: LazyLock<EvidenceEngine> = LazyLock::new(|| {
     EvidenceEngine::new(
+        built_in_catalogue(),
         Arc::new(Retriever::new(built_in_documents(), None).unwrap()),
         EngineSettings::default(),
     )

@@ -6,10 +6,11 @@ use super::read::{GroundTruth, Scenario, read_scenarios};
 use super::report::{ItBenchError, ItBenchReport, ScenarioOutcome, ScenarioResult};
 use crate::Dataset;
 use crate::live_ranking::{NOW, build_and_rank_incident, graph_only_context};
+use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_core::anomaly::Anomaly;
 use picket_core::diagnosis::Verdict;
 use picket_core::ports::DiagnosisContext;
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -85,6 +86,7 @@ pub fn evaluate(
     let scenarios = read_scenarios(set)?;
     let total = scenarios.len();
     let engine = EvidenceEngine::new(
+        built_in_catalogue(),
         Arc::new(Retriever::new(built_in_documents(), None)?),
         EngineSettings::default(),
     );

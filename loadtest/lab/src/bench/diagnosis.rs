@@ -1,6 +1,7 @@
 //! `picket bench diagnosis`: measures how long the built-in reasoner takes for one incident, with
 //! many runbooks and a large service graph.
 
+use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::diagnosis::Verdict;
 use picket_core::graph::ServiceGraph;
@@ -10,7 +11,7 @@ use picket_core::knowledge::Document;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_embedding::{MiniLm, model};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -71,7 +72,7 @@ pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
         Some(embedder),
     )?);
     let index_s = begun.elapsed().as_secs_f64();
-    let engine = EvidenceEngine::new(retriever, EngineSettings::default());
+    let engine = EvidenceEngine::new(built_in_catalogue(), retriever, EngineSettings::default());
     let mut rng = ChaCha8Rng::seed_from_u64(options.seed);
     let services: Vec<_> = (0..options.services)
         .map(|n| ServiceId::new("bench", &format!("ns-{}", n % 20), &format!("service-{n}")))

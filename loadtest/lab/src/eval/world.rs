@@ -16,6 +16,7 @@ use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLoc
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
+use picket_built_in_agents::built_in_catalogue;
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::Digest;
@@ -289,6 +290,7 @@ impl SimulatedWorld {
                 bus: bus.clone(),
                 coordinator: coordinator.handle_for(Principal::Agent(kind)),
                 engine: EvidenceEngine::new(
+                    built_in_catalogue(),
                     retriever.clone(),
                     EngineSettings {
                         top_k: 5,

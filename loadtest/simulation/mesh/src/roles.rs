@@ -10,6 +10,7 @@ use picket_adapters::in_memory::InMemoryOuterLock;
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
+use picket_built_in_agents::built_in_catalogue;
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_coordinator_simulation::client::Client;
@@ -139,6 +140,7 @@ impl RoleContext {
     fn build_diagnosis_engine(&self, fabricates: bool, seed: u64) -> FaultyEngine {
         let honest = || {
             EvidenceEngine::new(
+                built_in_catalogue(),
                 self.retriever.clone(),
                 EngineSettings {
                     top_k: 5,

@@ -3,12 +3,13 @@
 use crate::roles::{RoleContext, supervise};
 use crate::site::SimClusterEnvironment;
 use crate::{checks, foreign, rogue, telemetry};
+use picket_built_in_agents::built_in_documents;
 use picket_coordinator_simulation::actors::{leaseholder, operator};
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::history::History;
 use picket_coordinator_simulation::{FindingKind, SimEvent, Workload, World};
 use picket_core::ids::{AgentKind, Principal};
-use picket_diagnosis::{Retriever, built_in_documents};
+use picket_diagnosis::Retriever;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// Machines that run an actuator. The second actuator is a configuration error

@@ -1,12 +1,60 @@
-//! A model server for tests. It records requests and responds according to a script.
+//! A model server for tests. It records requests and responds according to a script. The tests of
+//! the built-in agents include this file too.
 
+use super::{ApiKey, HttpModel, ModelSettings};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, Response, Uri};
 use axum::routing::post;
+use picket_core::config::ReasonerProvider;
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::watch;
+
+/// A timeout that only a stalled test server reaches.
+pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const LONG_WAIT_MS: u64 = 40_000;
+pub(super) const CLAUDE_MODEL: &str = "claude-sonnet-4-5";
+
+pub(super) fn model_settings(
+    provider: ReasonerProvider,
+    address: &str,
+    model: &str,
+    deadline: Duration,
+) -> ModelSettings {
+    let key = ApiKey::from_text("sk-planted-key");
+    ModelSettings {
+        provider,
+        address: address.to_owned(),
+        model: model.to_owned(),
+        key,
+        ca_pem: None,
+        own: false,
+        deadline,
+        draw: || 0.0,
+    }
+}
+
+pub(super) fn claude_client(server: &ScriptedServer, deadline: Duration) -> HttpModel {
+    HttpModel::new(model_settings(
+        ReasonerProvider::Anthropic,
+        &server.address,
+        CLAUDE_MODEL,
+        deadline,
+    ))
+    .unwrap()
+}
+
+pub(super) fn gpt_client(server: &ScriptedServer, deadline: Duration) -> HttpModel {
+    HttpModel::new(model_settings(
+        ReasonerProvider::Openai,
+        &server.address,
+        "gpt-4o",
+        deadline,
+    ))
+    .unwrap()
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct RecordedRequest {
@@ -129,43 +177,4 @@ pub(super) fn openai_response(text: &str, finish_reason: &str) -> Value {
         "choices": [{ "message": { "role": "assistant", "content": text, "refusal": null }, "finish_reason": finish_reason }],
         "usage": { "prompt_tokens": 1000, "completion_tokens": 50, "total_tokens": 1050 },
     })
-}
-
-/// Parses the last message of the prompt as JSON. Works for both Anthropic and OpenAI requests.
-pub(super) fn prompt_data(seen: &RecordedRequest) -> Value {
-    let messages = seen.body["messages"]
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
-    let text = messages
-        .last()
-        .and_then(|m| m["content"].as_str())
-        .unwrap_or_default();
-    serde_json::from_str(text).unwrap_or(Value::Null)
-}
-
-/// Returns an answer that cites all evidence and runbooks in the request.
-pub(super) fn answer_citing_all_evidence(
-    seen: &RecordedRequest,
-    cause: &str,
-    service: &str,
-    action: &str,
-) -> String {
-    let data = prompt_data(seen);
-    let list = |name: &str| data[name].as_array().cloned().unwrap_or_default();
-    let named = |one: &&Value| {
-        one["name"]
-            .as_str()
-            .is_some_and(|name| name.ends_with(service))
-    };
-    let place = list("services")
-        .iter()
-        .find(named)
-        .map_or(Value::Null, |one| one["id"].clone());
-    let cited: Vec<_> = list("evidence")
-        .iter()
-        .chain(&list("runbooks"))
-        .map(|one| one["id"].clone())
-        .collect();
-    json!({ "cause": cause, "service": place, "probability": 0.9, "citations": cited, "action": action }).to_string()
 }

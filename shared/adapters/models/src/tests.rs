@@ -1,74 +1,16 @@
 //! Tests the client against an in-process server.
 
-mod diagnosis;
-
 use super::scripted::{
-    RecordedRequest, ScriptedResponse, ScriptedServer, answer_citing_all_evidence,
-    anthropic_response, ok_response, openai_response, prompt_data,
+    CLAUDE_MODEL, LONG_TIMEOUT, LONG_WAIT_MS, RecordedRequest, ScriptedResponse, ScriptedServer,
+    anthropic_response, claude_client, gpt_client, model_settings, ok_response, openai_response,
 };
 use super::{ApiKey, HttpModel, ModelSettings, anthropic, openai};
-use picket_core::action::{Digest, Remediation};
-use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
+use picket_core::action::Digest;
 use picket_core::config::{ModelServer, ReasonerProvider};
-use picket_core::diagnosis::{Diagnosis, Verdict};
-use picket_core::graph::ServiceGraph;
-use picket_core::ids::{AgentKind, ServiceId};
-use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
-use picket_core::opinion::{ModelAgreement, ModelReply, ModelRequest, TokenUsage, UnusableReason};
-use picket_core::ports::{
-    DiagnosisContext, DiagnosticEngine as _, ModelClient as _, PeakRatios, Readings,
-};
-use picket_core::severity::Severity;
-use picket_core::time::Timestamp;
-use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel, ModelPrice, SpendingLimits};
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever, built_in_documents};
+use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, UnusableReason};
+use picket_core::ports::ModelClient as _;
 use serde_json::{Value, json};
-use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
-
-/// A timeout that only a stalled test server reaches.
-const LONG_TIMEOUT: Duration = Duration::from_secs(30);
-const LONG_WAIT_MS: u64 = 40_000;
-const CLAUDE_MODEL: &str = "claude-sonnet-4-5";
-
-fn model_settings(
-    provider: ReasonerProvider,
-    address: &str,
-    model: &str,
-    deadline: Duration,
-) -> ModelSettings {
-    let key = ApiKey::from_text("sk-planted-key");
-    ModelSettings {
-        provider,
-        address: address.to_owned(),
-        model: model.to_owned(),
-        key,
-        ca_pem: None,
-        own: false,
-        deadline,
-        draw: || 0.0,
-    }
-}
-
-fn claude_client(server: &ScriptedServer, deadline: Duration) -> HttpModel {
-    HttpModel::new(model_settings(
-        ReasonerProvider::Anthropic,
-        &server.address,
-        CLAUDE_MODEL,
-        deadline,
-    ))
-    .unwrap()
-}
-
-fn gpt_client(server: &ScriptedServer, deadline: Duration) -> HttpModel {
-    HttpModel::new(model_settings(
-        ReasonerProvider::Openai,
-        &server.address,
-        "gpt-4o",
-        deadline,
-    ))
-    .unwrap()
-}
+use std::time::{Duration, SystemTime};
 
 fn sample_request() -> ModelRequest {
     let schema = json!({ "type": "object" });

@@ -13,7 +13,7 @@ use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::TeamPassage;
+use picket_knowledge::team::TeamPassage;
 
 /// Maximum number of records per answer.
 const RECORDS_PER_PAGE_MAX: u32 = 200;

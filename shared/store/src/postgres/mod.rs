@@ -24,7 +24,7 @@ use cells::{row_to_cells, to_parameters};
 use futures::future::try_join_all;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Clock;
-use picket_diagnosis::team::QuantisedVector;
+use picket_knowledge::team::QuantisedVector;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;

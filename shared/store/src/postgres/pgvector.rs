@@ -2,7 +2,7 @@
 //! has it.
 
 use crate::documents::PassageKey;
-use picket_diagnosis::team::QuantisedVector;
+use picket_knowledge::team::QuantisedVector;
 use tokio_postgres::{Client, Error};
 
 /// Dimension of the embeddings of the model that Picket uses. Others are compared without an index.

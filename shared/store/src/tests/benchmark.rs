@@ -13,7 +13,7 @@ use crate::{
 use picket_core::ids::ServiceId;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{QuantisedVector, TeamPassage};
+use picket_knowledge::team::{QuantisedVector, TeamPassage};
 use std::path::Path;
 use std::time::{Duration, Instant};
 

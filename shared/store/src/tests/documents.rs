@@ -6,9 +6,11 @@ use crate::{
     BatchJournal, NEWEST_SCHEMA_VERSION, RunbookConfirmation, RunbookMetadata, Store, StoreRequest,
     StoreResponse, StoreService, remedies_by_cause,
 };
+use picket_core::action::RemediationKind;
+use picket_core::cause::Cause;
 use picket_core::ids::{DocumentId, Principal};
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::{FoundPassage, QuantisedVector, TeamPassage, parse_team_runbook};
+use picket_knowledge::team::{FoundPassage, QuantisedVector, TeamPassage};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -23,6 +25,26 @@ fn unit_vector(number: usize) -> QuantisedVector {
     QuantisedVector::quantise(&vector)
 }
 
+/// Returns one passage for each heading that has a text.
+fn passages_of(text: &str) -> Vec<TeamPassage> {
+    let sections = text.split('#').filter_map(|s| s.trim().split_once('\n'));
+    let passage = |(heading, text): (&str, &str)| {
+        let supports = match heading {
+            "OrdersCrashLooping" => Some((Cause::CrashLoop, RemediationKind::Rollback)),
+            "OrdersOOMKilled" => Some((Cause::MemoryLimitTooLow, RemediationKind::SetMemoryLimit)),
+            _ => None,
+        };
+        TeamPassage {
+            heading: heading.to_owned(),
+            text: text.to_owned(),
+            cause: supports.map(|(cause, _)| cause),
+            remedies: supports.into_iter().map(|(_, remedy)| remedy).collect(),
+            embedding: None,
+        }
+    };
+    sections.map(passage).collect()
+}
+
 /// Returns a document and its passages, whose embeddings point along consecutive axes starting at
 /// `axis_from`.
 pub fn sample_document(
@@ -30,23 +52,23 @@ pub fn sample_document(
     text: &str,
     axis_from: Option<usize>,
 ) -> (RunbookMetadata, Vec<TeamPassage>) {
-    let mut read = parse_team_runbook(id, text).unwrap();
+    let mut passages = passages_of(text);
     if let Some(from) = axis_from {
-        read.passages
+        passages
             .iter_mut()
             .zip(from..)
             .for_each(|(passage, number)| passage.embedding = Some(unit_vector(number)));
     }
     let document = RunbookMetadata {
         id: id.into(),
-        title: read.title,
+        title: text.lines().next().unwrap().replace("# ", ""),
         source: format!("/{id}.md"),
         added_at: Timestamp(FIRST_RECORD_MS),
-        supports: remedies_by_cause(&read.passages),
+        supports: remedies_by_cause(&passages),
         confirmed_by: None,
-        passages: read.passages.len() as u32,
+        passages: passages.len() as u32,
     };
-    (document, read.passages)
+    (document, passages)
 }
 
 fn headings(found: &[FoundPassage]) -> Vec<&str> {

@@ -6,6 +6,7 @@ use picket::roles::agent::agent_profile;
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::{AgentGroup, AgentPolicyCheck, AgentPorts, AgentSettings};
+use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::Digest;
@@ -18,7 +19,7 @@ use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _, Notifier, PortResult};
 use picket_core::time::Timestamp;
-use picket_diagnosis::{EvidenceEngine, Retriever, built_in_documents};
+use picket_diagnosis::{EvidenceEngine, Retriever};
 use picket_kubernetes::{
     ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
 };
@@ -345,7 +346,11 @@ fn build_agents(
         let ports = AgentPorts {
             bus: bus.clone(),
             coordinator: coordinator.handle_for(Principal::Agent(kind)),
-            engine: EvidenceEngine::new(retriever.clone(), Default::default()),
+            engine: EvidenceEngine::new(
+                built_in_catalogue(),
+                retriever.clone(),
+                Default::default(),
+            ),
             policy: AgentPolicyCheck { rules },
             notifier: pager.clone(),
         };

@@ -1,0 +1,136 @@
+//! Alerts and security findings as evidence.
+
+use super::*;
+
+/// Adds an alert of a user's own rule that began at `onset` seconds.
+fn add_user_alert(
+    scene: IncidentScene,
+    service: &str,
+    symptom: Symptom,
+    onset: i64,
+) -> IncidentScene {
+    scene
+        .with_symptom(service, symptom, onset)
+        .edit_last_anomaly(|a| {
+            (a.detector, a.last_seen, a.score) =
+                (DetectorKind::Alert, a.onset, Level::Critical.score());
+            (a.object, a.series) = (
+                Some("OrdersLost".into()),
+                "OrdersLost: orders are lost; rule: rate(lost[5m]) > 0".into(),
+            );
+        })
+}
+
+#[test]
+fn minor_security_finding_causes_no_quarantine() {
+    for level in [Level::Info, Level::Warning] {
+        let scene = IncidentScene::new(120)
+            .with_agent(AgentKind::SecOps)
+            .with_symptom("mail", Symptom::SecurityFinding, 110);
+        let scene = scene
+            .edit_last_anomaly(|a| (a.score, a.detector) = (level.score(), DetectorKind::Direct));
+        scene.expect_abstention();
+        // A second finding of the same level does not change the result.
+        let more = scene
+            .with_symptom("mail", Symptom::SecurityFinding, 112)
+            .edit_last_anomaly(|a| (a.score, a.object) = (level.score(), Some("other".into())));
+        more.expect_abstention();
+    }
+}
+
+#[test]
+fn alert_counts_as_evidence_until_it_is_resolved() {
+    let scene = add_user_alert(IncidentScene::new(4_000), "cart", Symptom::AlertFiring, 100);
+    assert_no_cause(&scene);
+    let diagnosis = scene.diagnose();
+    assert!(
+        diagnosis
+            .sentence
+            .starts_with("cart has a firing alert, OrdersLost;"),
+        "{}",
+        diagnosis.sentence
+    );
+    assert!(
+        diagnosis
+            .evidence
+            .iter()
+            .any(|e| e.text.contains("rate(lost[5m]) > 0")),
+        "{:?}",
+        diagnosis.evidence
+    );
+    assert_no_cause(&add_user_alert(
+        IncidentScene::new(4_000),
+        "cart",
+        Symptom::ReplicasUnavailable,
+        100,
+    ));
+}
+
+#[test]
+fn alert_does_not_weaken_known_cause() {
+    let plain = crate::structure::bad_deployment_scene();
+    let with_alert = add_user_alert(
+        crate::structure::bad_deployment_scene(),
+        "pricing",
+        Symptom::AlertFiring,
+        100,
+    );
+    let (plain, with_alert) = (plain.diagnose(), with_alert.diagnose());
+    assert!(
+        matches!(
+            &with_alert.verdict,
+            Verdict::Cause {
+                action: Some(_),
+                ..
+            }
+        ),
+        "{with_alert:?}"
+    );
+    assert_eq!(plain.verdict, with_alert.verdict);
+    assert!(with_alert.confidence >= plain.confidence - 1e-9);
+}
+
+#[test]
+fn abstains_for_workload_on_failed_node() {
+    let looping = || {
+        IncidentScene::new(150)
+            .with_rollout("cart", 50)
+            .with_symptom("cart", Symptom::CrashLoop, 70)
+            .with_symptom("cart", Symptom::ReplicasUnavailable, 70)
+    };
+    assert!(matches!(
+        looping().diagnose().verdict,
+        Verdict::Cause {
+            action: Some(_),
+            ..
+        }
+    ));
+    let node = ServiceId::of_workload("east", "", "Node", "worker-3");
+    let failed = add_user_alert(looping(), "cart", Symptom::AlertFiring, 72)
+        .edit_last_anomaly(|a| a.peer = Some(node.clone()));
+    let failed = add_user_alert(failed, "cart", Symptom::NodeUnavailable, 60)
+        .edit_last_anomaly(|a| a.service = node);
+    failed.expect_abstention();
+}
+
+#[test]
+fn certificate_alert_leads_to_renewal_only_for_known_certificate() {
+    let scene = || {
+        add_user_alert(
+            IncidentScene::new(120).with_agent(AgentKind::SecOps),
+            "web",
+            Symptom::CertificateExpiring,
+            100,
+        )
+    };
+    let renewed = |scene: IncidentScene| match scene.diagnose().verdict {
+        Verdict::Cause { action, .. } => action.is_some(),
+        Verdict::Abstained { .. } => false,
+    };
+    assert!(
+        !renewed(scene()),
+        "an unknown certificate must not be renewed"
+    );
+    assert!(renewed(scene().edit_readings("web", |r| r.certificates =
+        vec![("OrdersLost".into(), 60.0)])));
+}

@@ -1,0 +1,263 @@
+//! Tests diagnosis with the built-in causes: it names the right ones, abstains if the cause is not
+//! in the catalogue or the symptoms are misleading, and supports every claim with evidence.
+
+mod abstain;
+mod attacks;
+mod causes;
+mod circumstances;
+mod injection;
+mod knowledge;
+mod models;
+mod real_pods;
+mod reranking;
+mod sizes;
+mod structure;
+mod team;
+mod team_runbooks;
+
+use picket_built_in_agents::{built_in_catalogue, built_in_documents};
+use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
+use picket_core::calibration::Reliability;
+use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::graph::ServiceGraph;
+use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
+use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, PeakRatios, Readings};
+use picket_core::severity::Severity;
+use picket_core::time::Timestamp;
+use picket_diagnosis::team::{ParsedRunbook, RunbookParseError};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Arc, LazyLock};
+use std::task::{Context, Poll, Waker};
+
+const MIB: f64 = 1_048_576.0;
+
+static RETRIEVER: LazyLock<Arc<Retriever>> =
+    LazyLock::new(|| Arc::new(Retriever::new(built_in_documents(), None).unwrap()));
+
+/// Polls a future once and returns its output. Panics if the future is not ready.
+fn poll_ready_future<T>(future: impl Future<Output = T>) -> T {
+    match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(value) => value,
+        Poll::Pending => panic!("the future must be ready at the first poll"),
+    }
+}
+
+fn parse_team_runbook(name: &str, text: &str) -> Result<ParsedRunbook, RunbookParseError> {
+    picket_diagnosis::team::parse_team_runbook(&built_in_catalogue(), name, text)
+}
+
+fn service_id(name: &str) -> ServiceId {
+    ServiceId::new("east", "shop", name)
+}
+
+/// Converts seconds into event time.
+fn timestamp_at_second(seconds: i64) -> Timestamp {
+    Timestamp(1_700_000_000_000 + seconds * 1000)
+}
+
+/// A test incident. Web calls cart and search, cart calls pricing, pricing calls db, and search
+/// calls index; mail and billing have no calls.
+struct IncidentScene {
+    anomalies: Vec<Anomaly>,
+    context: DiagnosisContext,
+    agent: AgentKind,
+}
+
+impl IncidentScene {
+    /// Creates a scene at `now` seconds. Every service is healthy and none is marked as recovering.
+    fn new(now: i64) -> Self {
+        let mut graph = ServiceGraph::default();
+        for (caller, callee) in [
+            ("web", "cart"),
+            ("web", "search"),
+            ("cart", "pricing"),
+            ("pricing", "db"),
+            ("search", "index"),
+        ] {
+            graph.observe_call(
+                &service_id(caller),
+                &service_id(callee),
+                timestamp_at_second(0),
+                10,
+            );
+        }
+        let names = [
+            "web", "cart", "search", "pricing", "db", "index", "mail", "billing",
+        ];
+        for name in names {
+            graph.observe_service(&service_id(name));
+        }
+        let readings = names
+            .iter()
+            .map(|name| (service_id(name), healthy_readings()))
+            .collect();
+        let context = DiagnosisContext {
+            graph: Arc::new(graph),
+            facts: None,
+            changes: Vec::new(),
+            readings,
+            now: timestamp_at_second(now),
+            reliability: Reliability::default(),
+            post_mortems: Arc::default(),
+        };
+        Self {
+            anomalies: Vec::new(),
+            context,
+            agent: AgentKind::Sre,
+        }
+    }
+
+    /// Adds a symptom that lasts from `onset` until now.
+    fn with_symptom(mut self, service: &str, symptom: Symptom, onset: i64) -> Self {
+        self.anomalies.push(Anomaly {
+            service: service_id(service),
+            pod: None,
+            symptom,
+            detector: DetectorKind::Baseline,
+            series: format!("{symptom:?}"),
+            score: 8.0,
+            direction: Direction::Up,
+            value: 9.0,
+            expected: 1.0,
+            onset: timestamp_at_second(onset),
+            last_seen: self.context.now,
+            peer: None,
+            object: None,
+            alert: None,
+        });
+        self
+    }
+
+    /// Adds an anomaly in which the service's memory usage is forecast to reach its limit.
+    fn with_rising_memory(self, service: &str, onset: i64) -> Self {
+        self.with_symptom(service, Symptom::MemoryHigh, onset)
+            .edit_last_anomaly(|a| a.detector = DetectorKind::Forecast)
+    }
+
+    fn edit_last_anomaly(mut self, change: impl FnOnce(&mut Anomaly)) -> Self {
+        change(self.anomalies.last_mut().unwrap());
+        self
+    }
+
+    fn with_slow_dependency(self, caller: &str, callee: &str, onset: i64) -> Self {
+        self.with_symptom(caller, Symptom::DependencyLatencyHigh, onset)
+            .edit_last_anomaly(|a| a.peer = Some(service_id(callee)))
+    }
+
+    fn edit_readings(mut self, service: &str, change: impl FnOnce(&mut Readings)) -> Self {
+        change(
+            self.context
+                .readings
+                .entry(service_id(service))
+                .or_default(),
+        );
+        self
+    }
+
+    fn with_rollout(mut self, service: &str, when: i64) -> Self {
+        self.context.changes.push(ChangeEvent {
+            service: service_id(service),
+            kind: ChangeKind::Deployment,
+            at: timestamp_at_second(when),
+            what: "revision 4 (v1.8.2) rolled out".into(),
+        });
+        self.edit_readings(service, |r| r.revision = Some((4, 3)))
+    }
+
+    fn with_agent(mut self, agent: AgentKind) -> Self {
+        self.agent = agent;
+        self
+    }
+
+    fn incident(&self) -> Incident {
+        let mut anomalies = self.anomalies.clone();
+        anomalies.sort_by_key(|a| a.onset);
+        let mut services: Vec<ServiceId> = Vec::new();
+        for anomaly in &anomalies {
+            if !services.contains(&anomaly.service) {
+                services.push(anomaly.service.clone());
+            }
+        }
+        Incident {
+            id: "inc-1".into(),
+            agent: self.agent,
+            fingerprint: "f".into(),
+            service: services[0].clone(),
+            merged_into: None,
+            subgraph: self.context.graph.calls_around(&services),
+            services,
+            severity: Severity::Three,
+            opened_at: anomalies[0].onset.plus_ms(15_000),
+            onset: anomalies[0].onset,
+            updated_at: self.context.now,
+            status: IncidentStatus::Open,
+            anomalies,
+        }
+    }
+
+    fn diagnose(&self) -> Diagnosis {
+        let engine = EvidenceEngine::new(
+            built_in_catalogue(),
+            RETRIEVER.clone(),
+            EngineSettings::default(),
+        );
+        let incident = self.incident();
+        let diagnosis = poll_ready_future(engine.diagnose(&incident, &self.context)).unwrap();
+        assert_eq!(
+            diagnosis,
+            engine.diagnose_sync(&incident, &self.context).unwrap(),
+            "the same evidence must give the same diagnosis"
+        );
+        assert!((0.0..=0.99).contains(&diagnosis.confidence));
+        assert!(diagnosis.ranking.len() <= 5);
+        let ids: std::collections::BTreeSet<_> = diagnosis.evidence.iter().map(|e| &e.id).collect();
+        assert_eq!(
+            ids.len(),
+            diagnosis.evidence.len(),
+            "evidence ids must be unique"
+        );
+        let texts: std::collections::BTreeSet<_> =
+            diagnosis.evidence.iter().map(|e| &e.text).collect();
+        assert_eq!(texts.len(), ids.len(), "{:#?}", diagnosis.evidence);
+        diagnosis
+    }
+
+    fn expect_abstention(&self) -> Abstention {
+        let diagnosis = self.diagnose();
+        match diagnosis.verdict {
+            Verdict::Abstained { why } => why,
+            verdict => panic!(
+                "expected an abstention, got {verdict:?}\n{}\n{:#?}",
+                diagnosis.sentence, diagnosis.evidence
+            ),
+        }
+    }
+}
+
+fn healthy_readings() -> Readings {
+    Readings {
+        memory_limit_bytes: Some(256.0 * MIB),
+        memory_working_set_max_bytes: Some(120.0 * MIB),
+        cpu_request_cores: Some(0.5),
+        cpu_p95_cores: Some(0.2),
+        cpu_utilization: Some(0.4),
+        memory_request_bytes: Some(256.0 * MIB),
+        replicas_desired: Some(3),
+        request_rate: Some(100.0),
+        request_rate_usual: Some(100.0),
+        revision: Some((3, 2)),
+        receding: PeakRatios {
+            errors: Some(1.0),
+            latency: Some(1.0),
+            request_rate: None,
+        },
+        ..Readings::default()
+    }
+}
+
+fn no_readings() -> BTreeMap<ServiceId, Readings> {
+    BTreeMap::new()
+}

@@ -1,0 +1,184 @@
+//! Services as they usually are: metrics once a minute, no connection pools, and the cluster's API
+//! in place of exporters.
+
+use super::*;
+use picket_core::action::Remediation;
+use picket_core::cause::Cause;
+use picket_core::pods::WorkloadPods;
+use picket_diagnosis::signs::DiagnosticSignEvaluator;
+
+/// Returns a scene in which `index` has answered nine times as slowly since second 60.
+fn slow_index(now: i64) -> IncidentScene {
+    IncidentScene::new(now)
+        .with_symptom("index", Symptom::LatencyHigh, 60)
+        .with_symptom("search", Symptom::LatencyHigh, 60)
+        .with_slow_dependency("search", "index", 60)
+        .edit_readings("index", |r| {
+            r.requests_reported = Some((timestamp_at_second(now - 1), 60_000));
+            r.degraded_since = Some(timestamp_at_second(60));
+        })
+}
+
+fn surge(now: i64, throttled: f64) -> IncidentScene {
+    slow_index(now)
+        .with_symptom("index", Symptom::TrafficHigh, 60)
+        .edit_readings("index", |r| {
+            (r.request_rate, r.cpu_throttled) = (Some(400.0), Some(throttled));
+        })
+}
+
+fn remedy(scene: &IncidentScene) -> Option<(Cause, Remediation)> {
+    let verdict = scene.diagnose().verdict;
+    let (cause, action) = verdict.remedy()?;
+    assert_eq!(action.service, service_id("index"));
+    Some((cause, action.remediation.clone()))
+}
+
+fn is_waiting(scene: &IncidentScene) -> bool {
+    matches!(scene.expect_abstention(), Abstention::SelfHealing { .. })
+}
+
+fn is_offered(scene: &IncidentScene) -> bool {
+    matches!(
+        scene.diagnose().verdict,
+        Verdict::Abstained {
+            why: Abstention::Offered { .. }
+        }
+    )
+}
+
+#[test]
+fn no_sign_has_a_value_without_data() {
+    let mut scene = IncidentScene::new(120).with_symptom("mail", Symptom::LatencyHigh, 60);
+    scene.context.readings = no_readings();
+    let (incident, service) = (scene.incident(), service_id("unmeasured"));
+    let signs = DiagnosticSignEvaluator::new(&service, &incident, &scene.context);
+    for row in built_in_catalogue().profiles().flat_map(|c| c.rows) {
+        assert_eq!(signs.observe(row.sign).present, None, "{:?}", row.sign);
+    }
+}
+
+#[test]
+fn lasting_slowness_gets_an_offer_to_restart() {
+    assert!(is_waiting(&slow_index(200)));
+    let scene = slow_index(250);
+    assert!(is_offered(&scene));
+    assert_eq!(
+        remedy(&scene),
+        Some((Cause::StuckProcess, Remediation::RolloutRestart))
+    );
+    let with_free_pools =
+        slow_index(250).edit_readings("index", |r| r.pools_full = Some((0, 2, None)));
+    assert_eq!(remedy(&with_free_pools), None);
+    let after_peak = scene.edit_readings("index", |r| r.receding.request_rate = Some(0.3));
+    assert!(is_waiting(&after_peak));
+}
+
+#[test]
+fn throttling_shows_and_sizes_a_surge() {
+    let scale = |replicas| Some((Cause::LoadSurge, Remediation::Scale { replicas, from: 3 }));
+    assert!(is_waiting(&surge(250, 0.8)) && !is_offered(&surge(270, 0.8)));
+    assert_eq!(remedy(&surge(270, 0.8)), scale(12));
+    assert_eq!(remedy(&surge(270, 0.2)), scale(6));
+    let mut scaled_before = surge(270, 0.2);
+    scaled_before.context.changes.push(ChangeEvent {
+        service: service_id("index"),
+        kind: ChangeKind::Picket,
+        at: timestamp_at_second(200),
+        what: "scale".into(),
+    });
+    assert_eq!(remedy(&scaled_before), scale(5));
+    let unmeasured = surge(270, 0.0).edit_readings("index", |r| {
+        (r.cpu_utilization, r.cpu_throttled) = (None, None)
+    });
+    assert!(is_offered(&unmeasured));
+    assert_eq!(remedy(&unmeasured), scale(6));
+}
+
+#[test]
+fn load_in_spans_must_outlast_a_peak_of_two_minutes() {
+    let traced = |now| {
+        surge(now, 0.8)
+            .edit_readings("index", |r| r.metrics_interval_ms = Some(60_000))
+            .edit_readings("index", |r| {
+                r.requests_reported = Some((timestamp_at_second(now), 5_000))
+            })
+    };
+    assert!(is_waiting(&traced(190)));
+    assert!(matches!(remedy(&traced(200)), Some((Cause::LoadSurge, _))));
+}
+
+#[test]
+fn release_with_severe_harm_needs_no_minutes() {
+    let release = |now| {
+        slow_index(now)
+            .with_rollout("index", 45)
+            .edit_readings("index", |r| r.receding = PeakRatios::default())
+    };
+    assert!(is_waiting(&release(100)));
+    let rollback = Remediation::Rollback { to_revision: 3 };
+    assert_eq!(
+        remedy(&release(110)),
+        Some((Cause::BadDeployment, rollback))
+    );
+    let mut after_hiccup = release(110);
+    for of_caller in &mut after_hiccup.anomalies[1..] {
+        of_caller.onset = timestamp_at_second(-60);
+    }
+    assert_eq!(remedy(&after_hiccup).unwrap().0, Cause::BadDeployment);
+    let mut mild = release(110);
+    mild.anomalies[0].value = 1.6;
+    assert!(is_waiting(&mild));
+}
+
+#[test]
+fn zero_replicas_explain_more_than_slow_calls() {
+    let scene = slow_index(90).edit_readings("index", |r| {
+        (r.replicas_desired, r.replicas_last_seen, r.request_rate) = (Some(0), Some(6), None);
+    });
+    let scale = Remediation::Scale {
+        replicas: 6,
+        from: 0,
+    };
+    assert_eq!(remedy(&scene), Some((Cause::ScaledToZero, scale)));
+    assert!(scene.diagnose().sentence.contains("needs approval"));
+}
+
+#[test]
+fn limit_is_raised_only_for_kills_of_current_pods() {
+    let killed = |edit: fn(&mut WorkloadPods)| {
+        let scene = IncidentScene::new(70).with_symptom("index", Symptom::OomKilled, 60);
+        remedy(&scene.edit_readings("index", |r| edit(r.pods.insert(WorkloadPods::default()))))
+    };
+    let current = killed(|pods| pods.current.oom_killed_at = Some(Timestamp(1)));
+    assert!(matches!(current, Some((Cause::MemoryLimitTooLow, _))));
+    assert_eq!(
+        killed(|pods| pods.old.oom_killed_at = Some(Timestamp(1))),
+        None
+    );
+}
+
+#[test]
+fn crashes_explain_a_silent_service_whose_callers_time_out() {
+    let silent = || {
+        IncidentScene::new(100)
+            .with_symptom("search", Symptom::LatencyHigh, 65)
+            .with_symptom("search", Symptom::ErrorRateHigh, 65)
+            .with_slow_dependency("search", "index", 65)
+            .with_symptom("search", Symptom::DependencyErrorsHigh, 65)
+            .edit_last_anomaly(|a| a.peer = Some(service_id("index")))
+            .with_symptom("index", Symptom::Restarts, 60)
+            .edit_readings("index", |r| {
+                (r.request_rate, r.receding) = (None, PeakRatios::default());
+                let pods = &mut r.pods.insert(WorkloadPods::default()).current;
+                (pods.crashed_at, pods.oom_killed_at) = (Some(Timestamp(1)), Some(Timestamp(1)));
+            })
+    };
+    let cause = |scene: IncidentScene| remedy(&scene).map(|(cause, _)| cause);
+    let killed = silent().with_symptom("index", Symptom::OomKilled, 60);
+    assert_eq!(cause(killed), Some(Cause::MemoryLimitTooLow));
+    let release = || silent().with_rollout("index", 40);
+    assert_eq!(cause(release()), Some(Cause::BadDeployment));
+    let looping = release().with_symptom("index", Symptom::CrashLoop, 80);
+    assert_eq!(cause(looping), Some(Cause::CrashLoop));
+}

@@ -1,0 +1,20 @@
+//! What the author of a cause needs: its profile, signs and weights, reasons to wait, and help with
+//! the size of its remedy.
+
+pub use picket_diagnosis::catalogue::CauseProfile;
+pub use picket_diagnosis::self_healing::{
+    WaitInputs, error_and_latency_flags, has_lasting_severe_harm,
+    impact_shares_and_recovery_thresholds, reason_to_wait_for_load_to_fall,
+    reason_to_wait_for_recent_rollout, reason_to_wait_for_recovery,
+};
+pub use picket_diagnosis::signs::{
+    CPU_THROTTLED_SHARE, CPU_THROTTLED_SHARE_HEAVY, DiagnosticSign, DiagnosticSignEvaluator,
+    IDLE_REQUESTS_PER_SECOND, Observation,
+};
+pub use picket_diagnosis::size::{
+    MIB, RemedyTarget, container_name, filter_finite_positive, round_up,
+};
+pub use picket_diagnosis::weights::{
+    CONFUSABLE_PRIOR_LOG_ODDS, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT,
+    ZERO_WEIGHT, sign_weights, symptom_weights,
+};

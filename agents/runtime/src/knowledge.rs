@@ -1,0 +1,66 @@
+//! Collects the causes and runbooks of agents for the engine that diagnoses their incidents.
+
+use crate::AgentProfile;
+use picket_core::knowledge::Document;
+use picket_core::ports::{PortError, PortResult};
+use picket_diagnosis::{Catalogue, EngineSettings, EvidenceEngine, Retriever, parse_document};
+use std::sync::Arc;
+
+/// A runbook or post-mortem that is embedded in the program. [`runbooks!`](crate::runbooks) lists
+/// them.
+#[derive(Copy, Clone, Debug)]
+pub struct Runbook {
+    pub id: &'static str,
+    /// The front matter and the Markdown.
+    pub text: &'static str,
+}
+
+/// Embeds the file `runbooks/ID.md` of the calling crate for each id.
+#[macro_export]
+macro_rules! runbooks {
+    ($($id:literal),* $(,)?) => {
+        &[$($crate::Runbook {
+            id: $id,
+            text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/runbooks/", $id, ".md")),
+        }),*]
+    };
+}
+
+/// Returns the causes of these agents.
+///
+/// # Errors
+/// Returns an error if two causes have the same name.
+pub fn catalogue_of(agents: &[AgentProfile]) -> PortResult<Catalogue> {
+    Catalogue::new(agents.iter().map(|agent| (agent.kind, agent.causes)))
+}
+
+/// Returns the runbooks of these agents, parsed and sorted by id.
+///
+/// # Errors
+/// Returns an error if a runbook is invalid, or is about a cause that none of the agents has.
+pub fn documents_of(agents: &[AgentProfile]) -> PortResult<Vec<Document>> {
+    let catalogue = catalogue_of(agents)?;
+    let mut runbooks: Vec<_> = agents.iter().flat_map(|agent| agent.runbooks).collect();
+    runbooks.sort_by_key(|runbook| runbook.id);
+    runbooks
+        .into_iter()
+        .map(|runbook| parse_document(&catalogue, runbook.id, runbook.text))
+        .collect::<Result<_, _>>()
+        .map_err(|error| PortError::refused("knowledge base", error.to_string()))
+}
+
+impl AgentProfile {
+    /// Returns an engine that weighs this agent's causes, and searches its runbooks by keywords.
+    ///
+    /// # Errors
+    /// Returns an error if a runbook is invalid, or two causes or runbooks have the same name.
+    pub fn engine(&self, settings: EngineSettings) -> PortResult<EvidenceEngine> {
+        let agents = std::slice::from_ref(self);
+        let retriever = Arc::new(Retriever::new(documents_of(agents)?, None)?);
+        Ok(EvidenceEngine::new(
+            catalogue_of(agents)?,
+            retriever,
+            settings,
+        ))
+    }
+}

@@ -1,0 +1,151 @@
+//! A new revision made errors or latency worse.
+
+use picket_agent_runtime::causes::DiagnosticSign::{
+    CalleeUnhealthy, CallersComplain, CpuThrottled, Degraded, FirstToShow, RolloutJustBefore,
+    RolloutRecent, SpreadUnrelated, TrafficAbove,
+};
+use picket_agent_runtime::causes::{
+    CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT, WaitInputs,
+    ZERO_WEIGHT, error_and_latency_flags, has_lasting_severe_harm,
+    impact_shares_and_recovery_thresholds, reason_to_wait_for_recent_rollout,
+    reason_to_wait_for_recovery, sign_weights, symptom_weights,
+};
+use picket_core::action::{Remediation, RemediationKind};
+use picket_core::anomaly::Symptom;
+use picket_core::cause::Cause;
+use picket_core::ids::ServiceId;
+use picket_core::incident::Incident;
+use picket_core::ports::{DiagnosisContext, Readings};
+use picket_core::severity::{Severity, has_impact};
+
+/// New pods may be slow or fail for this long while they warm up, however late they start.
+const WARM_UP_MS: i64 = 30_000;
+
+pub(super) const CAUSE: CauseProfile = CauseProfile {
+    clause: |name| format!("the new revision of {name} is bad"),
+    rows: &[
+        // A bad deployment requires a rollout. A rollout that ran well for several minutes is only
+        // weak evidence, because the other conditions here (failing requests, no other explanation)
+        // also occur with causes outside the catalogue.
+        sign_weights(RolloutRecent, STRONG_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(RolloutJustBefore, STRONG_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(Degraded, MODERATE_WEIGHT, -DECISIVE_WEIGHT),
+        symptom_weights(Symptom::ErrorRateHigh, MODERATE_WEIGHT, -WEAK_WEIGHT),
+        symptom_weights(Symptom::LatencyHigh, WEAK_WEIGHT, ZERO_WEIGHT),
+        sign_weights(CallersComplain, WEAK_WEIGHT, ZERO_WEIGHT),
+        // The release lowered the CPU limit, or needs more CPU.
+        sign_weights(CpuThrottled, MODERATE_WEIGHT, ZERO_WEIGHT),
+        // Pods of a bad deployment run; if they do not start, it is a crash loop.
+        symptom_weights(Symptom::CrashLoop, -DECISIVE_WEIGHT, WEAK_WEIGHT),
+        symptom_weights(Symptom::OomKilled, -MODERATE_WEIGHT, ZERO_WEIGHT),
+        sign_weights(TrafficAbove, -MODERATE_WEIGHT, WEAK_WEIGHT),
+        sign_weights(CalleeUnhealthy, -MODERATE_WEIGHT, WEAK_WEIGHT),
+        // A new revision does not slow down services that never call it.
+        sign_weights(SpreadUnrelated, -STRONG_WEIGHT, ZERO_WEIGHT),
+        sign_weights(FirstToShow, WEAK_WEIGHT, -MODERATE_WEIGHT),
+    ],
+    key: &[&[RolloutRecent], &[Degraded]],
+    explains: &[
+        Symptom::CpuHigh,
+        Symptom::CpuLow,
+        Symptom::Restarts,
+        Symptom::ReplicasUnavailable,
+        Symptom::MemoryHigh,
+        Symptom::ConnectionsSaturated,
+        Symptom::DependencyErrorsHigh,
+        Symptom::DependencyLatencyHigh,
+    ],
+    standalone: false,
+    remedies: &[RemediationKind::Rollback],
+    size: |target| rollback_remediation(target.readings?),
+    left_to_person: manual_rollback_reason,
+    waits: &[
+        reason_to_wait_for_recent_rollout,
+        reason_to_wait_for_recovery,
+        reason_to_wait_for_warm_up,
+    ],
+    proposal_severity,
+    phrases: &[
+        "bad deployment",
+        "bad release",
+        "faulty release",
+        "after a deployment",
+        "after a release",
+        "recent deployment",
+    ],
+    phrase_rank: 6,
+    ..CauseProfile::new(Cause::BadDeployment, "a bad deployment")
+};
+
+/// Returns a rollback to the newest healthy revision. If none is recorded, the target is the
+/// previous revision, and the rollback needs approval.
+pub(super) fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
+    let previous = || {
+        let (now, before) = readings.revision?;
+        (before > 0 && before != now).then_some(before)
+    };
+    let healthy = readings.circumstances.history.rollback_target();
+    let to_revision = healthy.or_else(previous)?;
+    Some(Remediation::Rollback { to_revision })
+}
+
+fn reason_to_wait_for_warm_up(inputs: WaitInputs<'_>) -> Option<String> {
+    let WaitInputs {
+        incident, context, ..
+    } = inputs;
+    let since = context.readings.get(&incident.service)?.degraded_since?;
+    (context.now.since_ms(since) < WARM_UP_MS).then(|| {
+        format!(
+            "the new pods of {} may still be warming up",
+            incident.service.name
+        )
+    })
+}
+
+/// Returns why an operator must decide about a rollback: no metric shows that the impact persists,
+/// and at least one metric is missing.
+fn manual_rollback_reason(
+    service: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Option<String> {
+    // A pod that crashes may never live to report its requests.
+    let pods = context.readings.get(service).and_then(|r| r.pods);
+    let has_crashed = pods.is_some_and(|pods| pods.current.crashed_at.is_some());
+    if has_crashed || has_lasting_severe_harm(service, incident, context) {
+        return None;
+    }
+    let complaint = |symptom| {
+        incident
+            .anomalies
+            .iter()
+            .any(|a| a.peer.as_ref() == Some(service) && a.symptom == symptom)
+    };
+    let harm = match error_and_latency_flags(service, incident) {
+        (false, false) => (
+            complaint(Symptom::DependencyErrorsHigh),
+            complaint(Symptom::DependencyLatencyHigh),
+        ),
+        own => own,
+    };
+    let shares = impact_shares_and_recovery_thresholds(service, harm, context);
+    let lasts = shares
+        .iter()
+        .any(|(share, receded)| share.is_some_and(|share| share >= *receded));
+    let is_missing = shares.iter().any(|(share, _)| share.is_none());
+    (is_missing && !lasts).then(|| {
+        "no metric shows whether it is recovering, and an operator should decide about a rollback"
+            .to_owned()
+    })
+}
+
+/// A release whose only harm is unavailable pods may just start slowly, so its rollback gets
+/// severity 2, which always needs approval (I7).
+fn proposal_severity(incident: &Incident) -> Severity {
+    let mut harm = incident.anomalies.iter().filter(|a| has_impact(a.symptom));
+    if harm.all(|a| a.symptom == Symptom::ReplicasUnavailable) {
+        incident.severity.more_severe(Severity::Two)
+    } else {
+        incident.severity
+    }
+}
