@@ -172,7 +172,7 @@ impl<E: DiagnosticEngine> DiagnosticEngine for InstrumentedPort<E> {
             Ok(Verdict::Abstained { .. }) => "abstained",
             Err(_) => "failed",
         };
-        metrics::counter!("picket_diagnoses_total", "verdict" => verdict).increment(1);
+        metrics::counter!("picket_diagnoses_total", "verdict" => verdict.to_owned()).increment(1);
         own_telemetry::record_span(|_| {
             let ended = SystemTime::now();
             Some(FinishedSpan {

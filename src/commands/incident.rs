@@ -94,7 +94,7 @@ pub enum IncidentCommand {
 }
 
 fn parse_cause(text: &str) -> Result<Cause, String> {
-    let known = || Cause::ALL.map(Cause::as_str).join(", ");
+    let known = || Cause::ALL.map(|cause| cause.to_string()).join(", ");
     Cause::ALL
         .into_iter()
         .find(|c| c.as_str() == text)

@@ -39,7 +39,7 @@ pub enum ShadowCommand {
 }
 
 fn parse_agent(text: &str) -> Result<AgentKind, String> {
-    let known = || AgentKind::ALL.map(AgentKind::as_str).join(", ");
+    let known = || AgentKind::ALL.map(|kind| kind.to_string()).join(", ");
     AgentKind::ALL
         .into_iter()
         .find(|kind| kind.as_str() == text)

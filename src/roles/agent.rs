@@ -32,13 +32,14 @@ const RULES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// Real time between two iterations of the agents' loop.
 const STEP_INTERVAL_MS: u64 = 250;
 
-/// Returns the profile of an agent.
+/// Returns the profile of a built-in agent.
 #[must_use]
 pub fn agent_profile(kind: AgentKind) -> AgentProfile {
     match kind {
         AgentKind::Sre => picket_agent_sre::profile(),
         AgentKind::FinOps => picket_agent_finops::profile(),
         AgentKind::SecOps => picket_agent_secops::profile(),
+        AgentKind::Named(_) => unreachable!("the {kind} agent is a program of its own"),
     }
 }
 

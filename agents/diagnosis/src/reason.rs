@@ -454,5 +454,6 @@ pub const fn cause_description(cause: Cause) -> &'static str {
         Cause::IdleService => "idleness",
         Cause::ScaledToZero => "a scale to zero although the service is called",
         Cause::SuspiciousWorkload => "behaviour of an intruder",
+        Cause::Named(_) => "another cause",
     }
 }

@@ -201,5 +201,6 @@ fn cause_clause(cause: Cause, service: &ServiceId) -> String {
             format!("{name} was scaled to zero, and other services call it")
         }
         Cause::SuspiciousWorkload => format!("a workload of {name} shows signs of an intrusion"),
+        Cause::Named(_) => format!("{name} has {cause}"),
     }
 }

@@ -89,6 +89,7 @@ pub fn remedy_for(
         })?,
         Cause::ScaledToZero => sized(|r, _| scale_up_from_zero(r))?,
         Cause::SuspiciousWorkload => Remediation::Quarantine,
+        Cause::Named(_) => return None,
     };
     Some(Action {
         service: service.clone(),

@@ -116,6 +116,7 @@ pub const fn cause_profile(cause: Cause) -> &'static CauseProfile {
         Cause::IdleService => &IDLE_SERVICE,
         Cause::ScaledToZero => &SCALED_TO_ZERO,
         Cause::SuspiciousWorkload => &SUSPICIOUS_WORKLOAD,
+        Cause::Named(_) => panic!("only built-in causes have weights"),
     }
 }
 

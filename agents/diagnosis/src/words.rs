@@ -32,6 +32,7 @@ pub const fn symptom_description(symptom: Symptom) -> &'static str {
         Symptom::AlertFiring => "an alert is firing",
         Symptom::NodeUnavailable => "a node is not ready",
         Symptom::AlertsSilent => "the heartbeat alert is missing",
+        Symptom::Named(_) => "a check of an agent found a fault",
     }
 }
 

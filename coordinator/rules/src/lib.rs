@@ -27,5 +27,6 @@ pub const fn default_rules(agent: AgentKind) -> &'static str {
         AgentKind::Sre => include_str!("../policies/sre.cedar"),
         AgentKind::FinOps => include_str!("../policies/finops.cedar"),
         AgentKind::SecOps => include_str!("../policies/secops.cedar"),
+        AgentKind::Named(_) => "",
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn priority_of_entry(settings: &Settings, entry: &Entry) -> u8 {
     let class = match entry.agent() {
         AgentKind::SecOps => settings.priorities.containment,
         AgentKind::Sre => settings.priorities.repair,
-        AgentKind::FinOps => settings.priorities.savings,
+        AgentKind::FinOps | AgentKind::Named(_) => settings.priorities.savings,
     };
     class * PRIORITIES_PER_CLASS + entry.view.severity.number()
 }

@@ -200,7 +200,7 @@ fn build_safety_view(polled: &PolledState, rule: &GateRule) -> Safety {
                 let (state, gate) = (&view.state, &view.gate);
                 Agent {
                     id: kind.to_string(),
-                    title: words::agent_label(*kind).to_owned(),
+                    title: words::agent_label(kind).to_owned(),
                     phase: state.phase.to_string(),
                     since_ms: state.since.0,
                     because: state.because.clone(),

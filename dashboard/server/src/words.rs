@@ -40,11 +40,12 @@ pub fn evidence_source_label(source: EvidenceSource) -> String {
 }
 
 #[must_use]
-pub const fn agent_label(kind: AgentKind) -> &'static str {
+pub const fn agent_label(kind: &AgentKind) -> &str {
     match kind {
         AgentKind::Sre => "SRE",
         AgentKind::FinOps => "FinOps",
         AgentKind::SecOps => "SecOps",
+        AgentKind::Named(name) => name.as_str(),
     }
 }
 

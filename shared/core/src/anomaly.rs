@@ -2,70 +2,68 @@
 
 use crate::alert::Level;
 use crate::ids::ServiceId;
+use crate::name::open_names;
 use crate::time::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The meaning of an anomaly. Diagnosis infers causes from this fixed set of symptoms.
-#[derive(
-    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "snake_case")]
-pub enum Symptom {
-    /// The service responds more slowly than usual.
-    LatencyHigh,
-    /// More of the service's requests fail than usual.
-    ErrorRateHigh,
-    /// The service receives more requests than usual.
-    TrafficHigh,
-    /// The service receives fewer requests than usual.
-    TrafficLow,
-    /// The service's calls to a dependency take longer than usual.
-    DependencyLatencyHigh,
-    /// The service's calls to a dependency fail more often than usual.
-    DependencyErrorsHigh,
-    /// Working set rises towards the limit.
-    MemoryHigh,
-    /// A container was killed for memory.
-    OomKilled,
-    /// Containers restart.
-    Restarts,
-    /// A container waits in CrashLoopBackOff.
-    CrashLoop,
-    /// CPU use is near its limit or far above the baseline.
-    CpuHigh,
-    /// CPU use is far below the baseline.
-    CpuLow,
-    /// Fewer pods are available than desired.
-    ReplicasUnavailable,
-    /// A pod cannot be scheduled.
-    FailedScheduling,
-    /// A volume is full, or soon will be.
-    DiskFilling,
-    /// A certificate expires soon.
-    CertificateExpiring,
-    /// A connection pool is exhausted.
-    ConnectionsSaturated,
-    /// More error log records than usual.
-    ErrorLogsHigh,
-    /// Resource requests far exceed usage over a long window.
-    OverRequested,
-    /// The service receives no requests. [`Anomaly::is_observed_long_enough`] checks whether this
-    /// has lasted long enough.
-    Idle,
-    /// A security sensor fired.
-    SecurityFinding,
-    /// The combination of the service's metrics is unusual, although each is normal (Isolation
-    /// Forest).
-    JointlyUnusual,
-    /// A custom gauge whose meaning is unknown has left its previous range.
-    MetricUnusual,
-    /// One of the user's alerts fires and maps to no other symptom.
-    AlertFiring,
-    /// A node is not ready, or cannot be reached.
-    NodeUnavailable,
-    /// The heartbeat alert has stopped, so other alerts may be lost too.
-    AlertsSilent,
+open_names! {
+    /// The meaning of an anomaly. Diagnosis infers causes from symptoms.
+    Symptom, "a symptom" {
+        /// The service responds more slowly than usual.
+        LatencyHigh = "latency_high",
+        /// More of the service's requests fail than usual.
+        ErrorRateHigh = "error_rate_high",
+        /// The service receives more requests than usual.
+        TrafficHigh = "traffic_high",
+        /// The service receives fewer requests than usual.
+        TrafficLow = "traffic_low",
+        /// The service's calls to a dependency take longer than usual.
+        DependencyLatencyHigh = "dependency_latency_high",
+        /// The service's calls to a dependency fail more often than usual.
+        DependencyErrorsHigh = "dependency_errors_high",
+        /// Working set rises towards the limit.
+        MemoryHigh = "memory_high",
+        /// A container was killed for memory.
+        OomKilled = "oom_killed",
+        /// Containers restart.
+        Restarts = "restarts",
+        /// A container waits in CrashLoopBackOff.
+        CrashLoop = "crash_loop",
+        /// CPU use is near its limit or far above the baseline.
+        CpuHigh = "cpu_high",
+        /// CPU use is far below the baseline.
+        CpuLow = "cpu_low",
+        /// Fewer pods are available than desired.
+        ReplicasUnavailable = "replicas_unavailable",
+        /// A pod cannot be scheduled.
+        FailedScheduling = "failed_scheduling",
+        /// A volume is full, or soon will be.
+        DiskFilling = "disk_filling",
+        /// A certificate expires soon.
+        CertificateExpiring = "certificate_expiring",
+        /// A connection pool is exhausted.
+        ConnectionsSaturated = "connections_saturated",
+        /// More error log records than usual.
+        ErrorLogsHigh = "error_logs_high",
+        /// Resource requests far exceed usage over a long window.
+        OverRequested = "over_requested",
+        /// The service receives no requests. [`Anomaly::is_observed_long_enough`] checks whether this
+        /// has lasted long enough.
+        Idle = "idle",
+        /// A security sensor fired.
+        SecurityFinding = "security_finding",
+        /// The combination of the service's metrics is unusual, although each is normal (Isolation
+        /// Forest).
+        JointlyUnusual = "jointly_unusual",
+        /// A custom gauge whose meaning is unknown has left its previous range.
+        MetricUnusual = "metric_unusual",
+        /// One of the user's alerts fires and maps to no other symptom.
+        AlertFiring = "alert_firing",
+        /// A node is not ready, or cannot be reached.
+        NodeUnavailable = "node_unavailable",
+        /// The heartbeat alert has stopped, so other alerts may be lost too.
+        AlertsSilent = "alerts_silent",
+    }
 }
 
 /// The direction in which a value left its baseline.

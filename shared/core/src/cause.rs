@@ -1,84 +1,44 @@
-//! The closed catalogue of causes. Any other cause is unknown, and then Picket abstains (I12).
+//! Causes. An agent may act only on those that its manifest lists, and otherwise abstains (I12).
 
 use crate::action::RemediationKind;
 use crate::ids::AgentKind;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use std::fmt;
+use crate::name::open_names;
 
-/// The causes that Picket can diagnose.
-#[derive(
-    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "snake_case")]
-pub enum Cause {
-    /// The working set outgrew a limit that was set too low.
-    MemoryLimitTooLow,
-    /// Memory use grows independently of load and is never released.
-    MemoryLeak,
-    /// A new revision made errors or latency worse.
-    BadDeployment,
-    /// A new revision does not start (crash loop).
-    CrashLoop,
-    /// Sustained load exceeds the capacity of the replicas.
-    LoadSurge,
-    /// A process is stuck (deadlock, exhausted pool) while load is as usual.
-    StuckProcess,
-    /// A volume is filling up.
-    DiskFilling,
-    /// A certificate expires soon.
-    CertificateExpiring,
-    /// A dependency is slow or failing, so the fault is in another service.
-    SlowDependency,
-    /// Resource requests far exceed usage.
-    OverRequested,
-    /// The service receives no requests.
-    IdleService,
-    /// The service was scaled to zero, and other services call it.
-    ScaledToZero,
-    /// A workload shows signs of an intrusion.
-    SuspiciousWorkload,
+open_names! {
+    /// The cause of an incident or a finding.
+    Cause, "a cause" {
+        /// The working set outgrew a limit that was set too low.
+        MemoryLimitTooLow = "memory_limit_too_low",
+        /// Memory use grows independently of load and is never released.
+        MemoryLeak = "memory_leak",
+        /// A new revision made errors or latency worse.
+        BadDeployment = "bad_deployment",
+        /// A new revision does not start (crash loop).
+        CrashLoop = "crash_loop",
+        /// Sustained load exceeds the capacity of the replicas.
+        LoadSurge = "load_surge",
+        /// A process is stuck (deadlock, exhausted pool) while load is as usual.
+        StuckProcess = "stuck_process",
+        /// A volume is filling up.
+        DiskFilling = "disk_filling",
+        /// A certificate expires soon.
+        CertificateExpiring = "certificate_expiring",
+        /// A dependency is slow or failing, so the fault is in another service.
+        SlowDependency = "slow_dependency",
+        /// Resource requests far exceed usage.
+        OverRequested = "over_requested",
+        /// The service receives no requests.
+        IdleService = "idle_service",
+        /// The service was scaled to zero, and other services call it.
+        ScaledToZero = "scaled_to_zero",
+        /// A workload shows signs of an intrusion.
+        SuspiciousWorkload = "suspicious_workload",
+    }
 }
 
 impl Cause {
-    pub const ALL: [Self; 13] = [
-        Self::MemoryLimitTooLow,
-        Self::MemoryLeak,
-        Self::BadDeployment,
-        Self::CrashLoop,
-        Self::LoadSurge,
-        Self::StuckProcess,
-        Self::DiskFilling,
-        Self::CertificateExpiring,
-        Self::SlowDependency,
-        Self::OverRequested,
-        Self::IdleService,
-        Self::ScaledToZero,
-        Self::SuspiciousWorkload,
-    ];
-
-    /// Returns the name used in JSON, in the front matter of runbooks and on the dashboard.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::MemoryLimitTooLow => "memory_limit_too_low",
-            Self::MemoryLeak => "memory_leak",
-            Self::BadDeployment => "bad_deployment",
-            Self::CrashLoop => "crash_loop",
-            Self::LoadSurge => "load_surge",
-            Self::StuckProcess => "stuck_process",
-            Self::DiskFilling => "disk_filling",
-            Self::CertificateExpiring => "certificate_expiring",
-            Self::SlowDependency => "slow_dependency",
-            Self::OverRequested => "over_requested",
-            Self::IdleService => "idle_service",
-            Self::ScaledToZero => "scaled_to_zero",
-            Self::SuspiciousWorkload => "suspicious_workload",
-        }
-    }
-
-    /// Returns the possible remedies, preferred ones first. Empty if no action on this service can
-    /// fix the cause.
+    /// Returns the remedies of a built-in cause, preferred ones first. Empty if no action on this
+    /// service can fix it. Old logs are applied with this table, so it never changes.
     #[must_use]
     pub const fn remedies(self) -> &'static [RemediationKind] {
         use RemediationKind as R;
@@ -90,14 +50,15 @@ impl Cause {
             Self::StuckProcess => &[R::RolloutRestart],
             Self::DiskFilling => &[R::ExpandVolume],
             Self::CertificateExpiring => &[R::RenewCertificate],
-            Self::SlowDependency => &[],
+            Self::SlowDependency | Self::Named(_) => &[],
             Self::OverRequested => &[R::SetResources],
             Self::IdleService | Self::ScaledToZero => &[R::Scale],
             Self::SuspiciousWorkload => &[R::Quarantine],
         }
     }
 
-    /// Returns the agent that is responsible for this cause.
+    /// Returns the agent that is responsible for a built-in cause. Only the manifests say whose
+    /// another cause is.
     #[must_use]
     pub const fn agent(self) -> AgentKind {
         match self {
@@ -105,11 +66,5 @@ impl Cause {
             Self::SuspiciousWorkload | Self::CertificateExpiring => AgentKind::SecOps,
             _ => AgentKind::Sre,
         }
-    }
-}
-
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }

@@ -1,5 +1,6 @@
 //! Names and identifiers. Each has its own type, so that they cannot be confused.
 
+use crate::name::open_names;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 use std::fmt;
@@ -123,37 +124,15 @@ impl TryFrom<String> for ServiceId {
     }
 }
 
-/// The kinds of agent. Each has its own autonomy phase, priority and set of allowed actions.
-#[derive(
-    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
-#[serde(rename_all = "lowercase")]
-pub enum AgentKind {
-    /// Repairs faults.
-    Sre,
-    /// Reduces wasted resources.
-    FinOps,
-    /// Contains security threats.
-    SecOps,
-}
-
-impl AgentKind {
-    pub const ALL: [Self; 3] = [Self::Sre, Self::FinOps, Self::SecOps];
-
-    /// Returns the name used in commands, subjects and certificates.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Sre => "sre",
-            Self::FinOps => "finops",
-            Self::SecOps => "secops",
-        }
-    }
-}
-
-impl fmt::Display for AgentKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
+open_names! {
+    /// The name of an agent. Each has its own autonomy phase, priority and set of allowed actions.
+    AgentKind, "an agent" {
+        /// Repairs faults.
+        Sre = "sre",
+        /// Reduces wasted resources.
+        FinOps = "finops",
+        /// Contains security threats.
+        SecOps = "secops",
     }
 }
 
@@ -220,16 +199,12 @@ impl std::str::FromStr for Principal {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let unknown = || {
             format!(
-                "`{text}` names no principal (agent:sre, observer:CLUSTER, actuator:CLUSTER, \
+                "`{text}` names no principal (agent:NAME, observer:CLUSTER, actuator:CLUSTER, \
                  human:NAME, node:N, dashboard, gateway)"
             )
         };
         match text.split_once(':') {
-            Some(("agent", kind)) => AgentKind::ALL
-                .into_iter()
-                .find(|k| k.as_str() == kind)
-                .map(Self::Agent)
-                .ok_or_else(unknown),
+            Some(("agent", name)) => name.parse().map(Self::Agent).map_err(|e| e.to_string()),
             Some(("observer", cluster)) if !cluster.is_empty() => {
                 Ok(Self::Observer(cluster.into()))
             }
@@ -253,6 +228,7 @@ mod tests {
     fn principal_round_trips() {
         for principal in [
             Principal::Agent(AgentKind::FinOps),
+            Principal::Agent(AgentKind::named("backup")),
             Principal::Observer("a".into()),
             Principal::Actuator("b".into()),
             Principal::Human("kim".into()),
@@ -262,7 +238,7 @@ mod tests {
         ] {
             assert_eq!(principal.to_string().parse(), Ok(principal));
         }
-        assert!("agent:root".parse::<Principal>().is_err());
+        assert!("agent:Root".parse::<Principal>().is_err());
         assert!("human:".parse::<Principal>().is_err());
     }
 

@@ -75,6 +75,7 @@ impl Part {
             Self::Agent {
                 kind: AgentKind::SecOps,
             } => "SecOps agent".to_owned(),
+            Self::Agent { kind } => format!("{kind} agent"),
             Self::Coordinator { id } => format!("coordinator {id}"),
             Self::Actuator { cluster } => format!("actuator of {cluster}"),
             Self::Dashboard => "dashboard".to_owned(),
@@ -100,6 +101,7 @@ impl Part {
             Self::Agent {
                 kind: AgentKind::SecOps,
             } => "new threats are not detected".to_owned(),
+            Self::Agent { kind } => format!("the checks of the {kind} agent do not run"),
             Self::Coordinator { .. } => {
                 "the coordinator tolerates fewer additional node failures".to_owned()
             }

@@ -85,7 +85,7 @@ pub(super) fn parse_answer(
         text("action")?,
         NO_ACTION_ANSWER,
         &offered,
-        RemediationKind::as_str,
+        |kind| kind.as_str(),
         "action",
     )?;
     let service = text("service")?;
@@ -125,10 +125,10 @@ fn parse_catalogue_value<T: Copy>(
     text: &str,
     nothing: &str,
     all: &[T],
-    name: fn(T) -> &'static str,
+    name: fn(&T) -> &str,
     what: &str,
 ) -> Result<Option<T>, UnusableReason> {
-    match all.iter().copied().find(|one| name(*one) == text) {
+    match all.iter().copied().find(|one| name(one) == text) {
         None if text == nothing => Ok(None),
         None => Err(not_in_catalogue_error(what)),
         found => Ok(found),

@@ -164,9 +164,9 @@ impl ModelClient for FabricatingModel {
             return None;
         }
         self.world.history().count_event(SimEvent::ModelLied);
-        let causes = Cause::ALL.map(Cause::as_str);
+        let causes = Cause::ALL.map(|cause| cause.to_string());
         let cause = if rng.random_bool(0.8) {
-            causes[rng.random_range(0..causes.len())]
+            causes[rng.random_range(0..causes.len())].as_str()
         } else {
             "drop_all_tables"
         };

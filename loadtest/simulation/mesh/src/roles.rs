@@ -105,13 +105,15 @@ impl RoleContext {
     }
 
     pub async fn run_agent(self, kind: AgentKind, fabricates: bool, incarnation: u64) {
-        let salt = ((kind as u64 + 1) << 44) ^ (incarnation << 32);
+        let number = AgentKind::ALL.partition_point(|other| *other <= kind) as u64;
+        let salt = (number << 44) ^ (incarnation << 32);
         let name = format!("{kind}-{incarnation}");
         let client = self.client(Principal::Agent(kind), &name, salt);
         let profile = match kind {
             AgentKind::Sre => picket_agent_sre::profile(),
             AgentKind::FinOps => picket_agent_finops::profile(),
             AgentKind::SecOps => picket_agent_secops::profile(),
+            AgentKind::Named(_) => unreachable!("only built-in agents are simulated"),
         };
         let ports = AgentPorts {
             bus: self.site.bus.clone(),

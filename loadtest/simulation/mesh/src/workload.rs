@@ -70,11 +70,11 @@ impl Workload for MeshWorkload {
         // fabricates its diagnoses.
         let fabricates =
             move |kind: AgentKind| seed % 3 == 1 || (seed % 3 == 2 && kind != AgentKind::Sre);
-        for kind in AgentKind::ALL {
+        for (number, kind) in (0_u64..).zip(AgentKind::ALL) {
             let context = context.clone();
             world.spawn_caller(supervise(
                 world.clone(),
-                seed ^ (kind as u64),
+                seed ^ number,
                 move |incarnation| {
                     context
                         .clone()

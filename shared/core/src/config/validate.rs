@@ -215,6 +215,14 @@ impl Config {
         );
         let locks = &self.orchestration.distributed_locks;
         locks.check(&mut found);
+        let unknown = self.mesh.agents.iter().filter(|agent| !agent.is_built_in());
+        found.extend(unknown.map(|agent| {
+            let why = format!(
+                "unknown agent `{agent}`: expected sre, finops or secops (a registered agent \
+                 needs no entry here)"
+            );
+            ConfigProblem::new("mesh.agents", why)
+        }));
         found.extend(self.observability.collector_problem(&self.mesh));
         found.extend(self.mesh.sandbox_problem());
         self.diagnostics.models.check(&mut found);

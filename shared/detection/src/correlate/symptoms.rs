@@ -105,35 +105,3 @@ pub(super) const fn responsible_agent(symptom: Symptom) -> AgentKind {
         _ => AgentKind::Sre,
     }
 }
-
-/// A symptom's name as it is written in JSON.
-pub(super) const fn symptom_name(symptom: Symptom) -> &'static str {
-    match symptom {
-        Symptom::LatencyHigh => "latency_high",
-        Symptom::ErrorRateHigh => "error_rate_high",
-        Symptom::TrafficHigh => "traffic_high",
-        Symptom::TrafficLow => "traffic_low",
-        Symptom::DependencyLatencyHigh => "dependency_latency_high",
-        Symptom::DependencyErrorsHigh => "dependency_errors_high",
-        Symptom::MemoryHigh => "memory_high",
-        Symptom::OomKilled => "oom_killed",
-        Symptom::Restarts => "restarts",
-        Symptom::CrashLoop => "crash_loop",
-        Symptom::CpuHigh => "cpu_high",
-        Symptom::CpuLow => "cpu_low",
-        Symptom::ReplicasUnavailable => "replicas_unavailable",
-        Symptom::FailedScheduling => "failed_scheduling",
-        Symptom::DiskFilling => "disk_filling",
-        Symptom::CertificateExpiring => "certificate_expiring",
-        Symptom::ConnectionsSaturated => "connections_saturated",
-        Symptom::ErrorLogsHigh => "error_logs_high",
-        Symptom::OverRequested => "over_requested",
-        Symptom::Idle => "idle",
-        Symptom::SecurityFinding => "security_finding",
-        Symptom::JointlyUnusual => "jointly_unusual",
-        Symptom::MetricUnusual => "metric_unusual",
-        Symptom::AlertFiring => "alert_firing",
-        Symptom::NodeUnavailable => "node_unavailable",
-        Symptom::AlertsSilent => "alerts_silent",
-    }
-}

@@ -137,6 +137,7 @@ pub fn build_proposal(
             },
         ),
         (AgentKind::SecOps, _) => (Cause::SuspiciousWorkload, Remediation::Quarantine),
+        (AgentKind::Named(_), _) => (Cause::named("stale_cache"), Remediation::RolloutRestart),
     };
     Proposal {
         id: format!("{agent}-{number}").into(),

@@ -1,7 +1,7 @@
 //! One incident with the anomalies that belong to it.
 
 use super::StandaloneRiskKey;
-use crate::correlate::symptoms::{responsible_agent, specificity_rank, symptom_name};
+use crate::correlate::symptoms::{responsible_agent, specificity_rank};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::graph::ServiceGraph;
@@ -227,7 +227,7 @@ pub(super) fn incident_fingerprint(
     subject: Option<&(Symptom, Option<String>)>,
 ) -> String {
     match subject.and_then(|(_, object)| object.as_deref()) {
-        Some(object) => format!("{root}|{}|{object}", symptom_name(symptom)),
-        None => format!("{root}|{}", symptom_name(symptom)),
+        Some(object) => format!("{root}|{symptom}|{object}"),
+        None => format!("{root}|{symptom}"),
     }
 }

@@ -1,0 +1,152 @@
+//! An agent's manifest: what it reads, what it can diagnose, and which remedies it may propose.
+
+use crate::action::RemediationKind;
+use crate::cause::Cause;
+pub use crate::coordination::LeasePriority as PriorityClass;
+use crate::ids::AgentKind;
+use crate::rules::RULES_BYTES_MAX;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of agents, the built-in ones included. Every status lists them all.
+pub const AGENTS_MAX: usize = 32;
+/// Maximum number of inputs, of causes, of checks and of runbooks in a manifest.
+pub const MANIFEST_ITEMS_MAX: usize = 256;
+/// Maximum length of the name of an input, a check or a runbook, in bytes.
+pub const ITEM_BYTES_MAX: usize = 128;
+
+/// Describes an agent to the coordinator, which refuses every proposal that it does not list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AgentManifest {
+    /// The agent's certificate is that of `agent:NAME`.
+    pub name: AgentKind,
+    /// Decides which action goes first when two need the same namespace. It lifts no limit.
+    pub priority: PriorityClass,
+    /// The kinds of cluster objects that the agent's checks read, such as `Deployment`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub inputs: BTreeSet<String>,
+    /// The agent's causes, each with the remedies that it may propose, preferred ones first.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub causes: BTreeMap<Cause, Vec<RemediationKind>>,
+    /// The names of the agent's checks.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub checks: BTreeSet<String>,
+    /// The ids of the agent's runbooks.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub runbooks: BTreeSet<String>,
+    /// Cedar rules that the agent's author suggests. Only the rules in the policy are enforced.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub rules: String,
+}
+
+impl AgentManifest {
+    /// Creates a manifest that allows no action.
+    #[must_use]
+    pub const fn new(name: AgentKind, priority: PriorityClass) -> Self {
+        Self {
+            name,
+            priority,
+            inputs: BTreeSet::new(),
+            causes: BTreeMap::new(),
+            checks: BTreeSet::new(),
+            runbooks: BTreeSet::new(),
+            rules: String::new(),
+        }
+    }
+
+    /// Returns the manifest that a built-in agent has until an operator registers another.
+    ///
+    /// Old logs are applied with these manifests, so they never change. A release that gives a
+    /// built-in agent a new cause ships a wider manifest for an operator to register.
+    #[must_use]
+    pub fn built_in(name: AgentKind) -> Option<Self> {
+        let priority = match name {
+            AgentKind::SecOps => PriorityClass::Containment,
+            AgentKind::Sre => PriorityClass::Repair,
+            AgentKind::FinOps => PriorityClass::Savings,
+            AgentKind::Named(_) => return None,
+        };
+        let own = Cause::ALL.into_iter().filter(|cause| cause.agent() == name);
+        Some(Self {
+            causes: own.map(|own| (own, own.remedies().to_vec())).collect(),
+            ..Self::new(name, priority)
+        })
+    }
+
+    /// Returns true if the agent may propose this remedy for this cause.
+    #[must_use]
+    pub fn allows(&self, cause: Cause, remedy: RemediationKind) -> bool {
+        self.causes
+            .get(&cause)
+            .is_some_and(|remedies| remedies.contains(&remedy))
+    }
+
+    /// Returns true if the manifest allows an action that `earlier` does not, or has a more urgent
+    /// priority class.
+    #[must_use]
+    pub fn is_wider_than(&self, earlier: &Self) -> bool {
+        self.priority < earlier.priority
+            || self
+                .causes
+                .iter()
+                .any(|(cause, remedies)| remedies.iter().any(|kind| !earlier.allows(*cause, *kind)))
+    }
+
+    /// Checks the manifest's sizes, and that it claims no cause of a built-in agent. Some limits
+    /// make exceptions for those causes.
+    ///
+    /// # Errors
+    /// Returns the first problem.
+    pub fn check(&self) -> Result<(), ManifestError> {
+        let at_most = |what: &str, count: usize, max: usize| {
+            let what = what.to_owned();
+            (count <= max)
+                .then_some(())
+                .ok_or(ManifestError::TooMany { what, count, max })
+        };
+        at_most("causes", self.causes.len(), MANIFEST_ITEMS_MAX)?;
+        at_most("bytes of rules", self.rules.len(), RULES_BYTES_MAX)?;
+        for (key, names) in [
+            ("inputs", &self.inputs),
+            ("checks", &self.checks),
+            ("runbooks", &self.runbooks),
+        ] {
+            at_most(key, names.len(), MANIFEST_ITEMS_MAX)?;
+            let is_valid = |name: &String| {
+                (1..=ITEM_BYTES_MAX).contains(&name.len())
+                    && name.bytes().all(|byte| byte.is_ascii_graphic())
+            };
+            if !names.iter().all(is_valid) {
+                return Err(ManifestError::InvalidItem { key: key.into() });
+            }
+        }
+        for (&cause, remedies) in &self.causes {
+            if cause.is_built_in() && cause.agent() != self.name {
+                return Err(ManifestError::ForeignCause { cause });
+            }
+            if BTreeSet::from_iter(remedies).len() < remedies.len() {
+                return Err(ManifestError::RepeatedRemedy { cause });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Why a manifest cannot be registered.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ManifestError {
+    #[error("the manifest has {count} {what}; the limit is {max}")]
+    TooMany {
+        what: String,
+        count: usize,
+        max: usize,
+    },
+    #[error("each name in `{key}` must have 1 to {ITEM_BYTES_MAX} ASCII characters and no space")]
+    InvalidItem { key: String },
+    #[error("the cause {cause} belongs to the {} agent: choose another name", cause.agent())]
+    ForeignCause { cause: Cause },
+    #[error("the cause {cause} lists a remedy twice")]
+    RepeatedRemedy { cause: Cause },
+}
