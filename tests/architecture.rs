@@ -1,6 +1,11 @@
 //! Checks the rules of the architecture: which crates may depend on each other, how long a file may
 //! be, which names are forbidden, and that no file is unused.
 
+#[path = "architecture/agents.rs"]
+mod agents;
+#[path = "architecture/modules.rs"]
+mod modules;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -306,49 +311,6 @@ fn crates_depend_only_on_what_the_architecture_allows() {
     }
 }
 
-/// Their tests may not do so either.
-#[test]
-fn shared_crates_and_the_coordinator_import_nothing_from_agents() {
-    let metadata = cargo_metadata();
-    let is_in = |path: &serde_json::Value, folder: &str| {
-        Path::new(path.as_str().unwrap_or_default()).starts_with(workspace_root().join(folder))
-    };
-    let mut checked = 0;
-    for package in metadata["packages"].as_array().expect("a list") {
-        let manifest = &package["manifest_path"];
-        if is_in(manifest, "shared") || is_in(manifest, "coordinator") {
-            for dependency in package["dependencies"].as_array().expect("a list") {
-                let (user, used) = (&package["name"], &dependency["name"]);
-                assert!(
-                    !is_in(&dependency["path"], "agents"),
-                    "{user} may not depend on {used}"
-                );
-                checked += usize::from(is_in(&dependency["path"], "shared"));
-            }
-        }
-    }
-    assert!(checked > 10, "only {checked} dependencies have a path");
-}
-
-/// Each cause belongs to an agent. Tests may name one.
-#[test]
-fn diagnosis_names_no_cause() {
-    let folder = workspace_root().join("agents/diagnosis/src");
-    for path in rust_files() {
-        if path.starts_with(&folder) && !path.ends_with("tests.rs") {
-            let text = std::fs::read_to_string(&path).expect("UTF-8");
-            let code = text
-                .split("#[cfg(test)]\nmod tests {")
-                .next()
-                .unwrap_or_default();
-            let mut words = code.split(|c: char| !c.is_alphanumeric() && c != ':');
-            let named =
-                words.find(|word| word.starts_with("Cause::") || word.contains("::Cause::"));
-            assert_eq!(named, None, "{}", path.display());
-        }
-    }
-}
-
 /// The product must not contain code that simulates clusters or injects faults.
 #[test]
 fn product_links_no_test_crates() {
@@ -536,100 +498,6 @@ fn no_banned_names() {
             .find(|l| l.trim_start().starts_with("pub struct ") && l.contains("Manager"));
         assert!(manager.is_none(), "{}: {manager:?}", path.display());
     }
-}
-
-/// Returns the files that `file` declares as modules or includes. The modules of a crate's root and
-/// of `mod.rs` lie beside it, those of `a/b.rs` in `a/b`.
-fn modules_of(file: &Path, is_root: bool) -> Vec<PathBuf> {
-    let text = std::fs::read_to_string(file).expect("UTF-8");
-    let folder = file.parent().expect("a file has a folder");
-    let inside = if is_root || file.ends_with("mod.rs") {
-        folder.to_path_buf()
-    } else {
-        file.with_extension("")
-    };
-    let mut named = None;
-    let mut found = Vec::new();
-    for line in text.lines().map(str::trim) {
-        if let Some(path) = line
-            .split_once("#[path = \"")
-            .and_then(|(_, rest)| rest.split('"').next())
-        {
-            named = Some(folder.join(path));
-        }
-        if let Some(path) = line
-            .split_once("include!(\"")
-            .and_then(|(_, rest)| rest.split('"').next())
-        {
-            found.push(folder.join(path));
-        }
-        let declaration = line
-            .strip_prefix("pub ")
-            .or_else(|| line.strip_prefix("pub(crate) "))
-            .or_else(|| line.strip_prefix("pub(super) "));
-        let Some(name) = declaration
-            .unwrap_or(line)
-            .strip_prefix("mod ")
-            .and_then(|rest| rest.strip_suffix(';'))
-        else {
-            continue;
-        };
-        found.extend(named.take().map_or_else(
-            || {
-                vec![
-                    inside.join(format!("{name}.rs")),
-                    inside.join(name).join("mod.rs"),
-                ]
-            },
-            |path| vec![path],
-        ));
-    }
-    found
-}
-
-/// A file that no crate declares as a module is never compiled.
-#[test]
-fn every_file_belongs_to_a_module() {
-    let list = |value: &serde_json::Value| value.as_array().cloned().unwrap_or_default();
-    let mut open: Vec<(PathBuf, bool)> = list(&cargo_metadata()["packages"])
-        .iter()
-        .flat_map(|package| list(&package["targets"]))
-        .map(|target| {
-            (
-                PathBuf::from(target["src_path"].as_str().expect("a path")),
-                true,
-            )
-        })
-        .collect();
-    let mut reached = BTreeSet::new();
-    while let Some((file, is_root)) = open.pop() {
-        // A module is in one of two places, so some of these paths do not exist.
-        let Ok(file) = file.canonicalize() else {
-            continue;
-        };
-        if reached.insert(file.clone()) {
-            open.extend(
-                modules_of(&file, is_root)
-                    .into_iter()
-                    .map(|module| (module, false)),
-            );
-        }
-    }
-    let root = workspace_root()
-        .canonicalize()
-        .expect("the repository exists");
-    let dead: Vec<_> = rust_files()
-        .iter()
-        .filter_map(|f| f.canonicalize().ok())
-        .filter(|f| !reached.contains(f))
-        .collect();
-    assert!(
-        dead.is_empty(),
-        "no crate compiles these files: {:?}",
-        dead.iter()
-            .map(|f| f.strip_prefix(&root))
-            .collect::<Vec<_>>()
-    );
 }
 
 #[test]

@@ -568,7 +568,7 @@ pub(crate) fn knowledge_base_query(
         incident
             .symptoms_of(&chosen.service)
             .into_iter()
-            .map(|s| symptom_description(s).to_owned()),
+            .map(|s| symptom_description(s).into_owned()),
     );
     // The text of an alert contains the description of its rule and the name of its runbook.
     let alerts = incident

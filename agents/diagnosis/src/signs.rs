@@ -23,7 +23,7 @@ pub use traffic::{
 
 use crate::intervals::window_for_reports_ms;
 pub use crate::reach::{callees_of, callers_of};
-use crate::words::describe_expiry;
+use crate::words::summarise_anomaly;
 pub use crate::words::{describe_idle_time, describe_measured_and_usual, symptom_description};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::ids::ServiceId;
@@ -126,6 +126,7 @@ pub const fn is_independent_of_request_metrics(symptom: Symptom) -> bool {
             | Symptom::MetricUnusual
             | Symptom::AlertFiring
             | Symptom::AlertsSilent
+            | Symptom::Named(_)
     )
 }
 
@@ -259,7 +260,7 @@ impl<'a> DiagnosticSignEvaluator<'a> {
         let (name, words) = (&self.service.name, symptom_description(symptom));
         match self.earliest_anomaly_with_symptom(symptom) {
             Some(anomaly) => Observation {
-                summary: describe_expiry(anomaly).unwrap_or_else(|| words.to_owned()),
+                summary: summarise_anomaly(anomaly),
                 ..self.observation_from_anomaly(anomaly, format!("{name}: {words}"))
             },
             None => self.absent_observation(format!("{name} does not show: {words}")),

@@ -1,11 +1,12 @@
 //! Describes symptoms and measured values in words.
 
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
+use std::borrow::Cow;
 
 /// Returns the words that runbooks use for a symptom.
 #[must_use]
-pub const fn symptom_description(symptom: Symptom) -> &'static str {
-    match symptom {
+pub fn symptom_description(symptom: Symptom) -> Cow<'static, str> {
+    Cow::Borrowed(match symptom {
         Symptom::LatencyHigh => "latency higher than usual",
         Symptom::ErrorRateHigh => "more requests fail than usual",
         Symptom::TrafficHigh => "more requests than usual",
@@ -32,8 +33,8 @@ pub const fn symptom_description(symptom: Symptom) -> &'static str {
         Symptom::AlertFiring => "an alert is firing",
         Symptom::NodeUnavailable => "a node is not ready",
         Symptom::AlertsSilent => "the heartbeat alert is missing",
-        Symptom::Named(_) => "a check of an agent found a fault",
-    }
+        Symptom::Named(name) => return name.as_str().replace(['_', '-'], " ").into(),
+    })
 }
 
 /// Describes how many days a service has had no requests. If that is too few to act on, it also
@@ -48,8 +49,20 @@ pub fn describe_idle_time(idle: &Anomaly) -> String {
     }
 }
 
+/// Returns the short form of a symptom, for a sentence that already names the service.
+pub(crate) fn summarise_anomaly(anomaly: &Anomaly) -> String {
+    /// The coordinator limits the length of a sentence.
+    const SUMMARY_CHARS_MAX: usize = 120;
+    if anomaly.symptom.is_built_in() {
+        describe_expiry(anomaly).unwrap_or_else(|| symptom_description(anomaly.symptom).into())
+    } else {
+        // The check that found the symptom has described it.
+        anomaly.series.chars().take(SUMMARY_CHARS_MAX).collect()
+    }
+}
+
 /// Says which certificate expires and when. Returns `None` unless the anomaly measures that.
-pub(crate) fn describe_expiry(anomaly: &Anomaly) -> Option<String> {
+fn describe_expiry(anomaly: &Anomaly) -> Option<String> {
     /// The name comes from telemetry, and the coordinator limits the length of a sentence.
     const NAME_CHARS_MAX: usize = 120;
     if (anomaly.symptom, anomaly.detector) != (Symptom::CertificateExpiring, DetectorKind::Direct) {
@@ -70,7 +83,7 @@ pub fn describe_measured_and_usual(anomaly: &Anomaly) -> String {
     if anomaly.symptom == Symptom::Idle {
         return describe_idle_time(anomaly);
     }
-    if anomaly.detector == DetectorKind::Alert {
+    if anomaly.detector == DetectorKind::Alert || !anomaly.symptom.is_built_in() {
         return anomaly.series.clone();
     }
     let whose = if anomaly.object.is_some() {

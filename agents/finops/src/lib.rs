@@ -7,6 +7,7 @@ mod waste;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
+use picket_core::manifest::PriorityClass;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
@@ -16,7 +17,8 @@ pub fn profile() -> AgentProfile {
         findings: Some(waste::find_waste),
         monthly_saving_usd: price::monthly_saving_usd,
         patient: true,
-        causes: causes::CAUSES,
+        priority: PriorityClass::Savings,
+        causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),
     }

@@ -242,7 +242,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         case.next_at = now.plus_ms(self.settings.again_ms);
         let view = round.clusters.get(&case.incident.service.cluster);
         // Each new diagnosis may find another cause and therefore another remedy.
-        let step = match denied.map_or_else(|| case.next_step(&diagnosis), NextStep::Abstain) {
+        let next_step = || case.next_step(&diagnosis, self.profile.causes);
+        let step = match denied.map_or_else(next_step, NextStep::Abstain) {
             NextStep::Propose(action)
                 if case.has_taken(action.kind()) && !round.shows_fault_for(&action) =>
             {

@@ -2,6 +2,7 @@
 
 mod paging;
 
+use super::causes::CauseProfile;
 use super::denials::is_denied;
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
@@ -329,19 +330,27 @@ impl IncidentCase {
         u32::try_from(hit.len().max(1)).unwrap_or(u32::MAX)
     }
 
-    pub(super) fn next_step(&self, diagnosis: &Diagnosis) -> NextStep {
+    /// `causes` are those that the agent handles.
+    pub(super) fn next_step(&self, diagnosis: &Diagnosis, causes: &[CauseProfile]) -> NextStep {
+        let own = |cause| causes.iter().find(|own| own.cause == cause);
         let did_not_help = |kind| NextStep::Exhausted(format!("{kind} was tried and did not help"));
         let Some((cause, action)) = diagnosis.verdict.remedy() else {
             return match &diagnosis.verdict {
                 Verdict::Abstained { why } => NextStep::Abstain(describe_abstention(why)),
-                Verdict::Cause { cause, .. } => match cause.remedies() {
-                    [only] if self.tried.contains(only) => did_not_help(*only),
-                    _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
-                },
+                Verdict::Cause { cause, .. } => {
+                    match own(*cause).map_or(cause.remedies(), |own| own.remedies) {
+                        [only] if self.tried.contains(only) => did_not_help(*only),
+                        _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
+                    }
+                }
             };
         };
-        if cause.agent() != self.incident.agent {
-            return NextStep::Abstain(format!("{cause} is handled by the {} agent", cause.agent()));
+        if own(cause).is_none() {
+            return NextStep::Abstain(if cause.is_built_in() {
+                format!("{cause} is handled by the {} agent", cause.agent())
+            } else {
+                format!("{cause} is handled by another agent")
+            });
         }
         if self.tried.contains(&action.kind()) {
             return did_not_help(action.kind());

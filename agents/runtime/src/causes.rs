@@ -18,3 +18,13 @@ pub use picket_diagnosis::weights::{
     CONFUSABLE_PRIOR_LOG_ODDS, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT,
     ZERO_WEIGHT, sign_weights, symptom_weights,
 };
+
+/// Declares an agent's causes, with one line `mod NAME;` for each, and lists them as `ALL`. Each
+/// module has a constant `CAUSE`.
+#[macro_export]
+macro_rules! causes {
+    ($(mod $name:ident;)*) => {
+        $(mod $name;)*
+        pub const ALL: &[$crate::causes::CauseProfile] = &[$($name::CAUSE),*];
+    };
+}

@@ -1,7 +1,8 @@
-//! Collects the causes and runbooks of agents for the engine that diagnoses their incidents.
+//! Collects the causes and runbooks of agents for their engine and their manifests.
 
 use crate::AgentProfile;
 use picket_core::knowledge::Document;
+use picket_core::manifest::AgentManifest;
 use picket_core::ports::{PortError, PortResult};
 use picket_diagnosis::{Catalogue, EngineSettings, EvidenceEngine, Retriever, parse_document};
 use std::sync::Arc;
@@ -50,6 +51,21 @@ pub fn documents_of(agents: &[AgentProfile]) -> PortResult<Vec<Document>> {
 }
 
 impl AgentProfile {
+    /// Returns the manifest that an operator registers with the coordinator.
+    #[must_use]
+    pub fn manifest(&self) -> AgentManifest {
+        let kinds = self.checks.iter().flat_map(|check| check.kinds);
+        let causes = self.causes.iter();
+        AgentManifest {
+            inputs: kinds.map(|kind| kind.as_str().to_owned()).collect(),
+            causes: causes.map(|c| (c.cause, c.remedies.to_vec())).collect(),
+            checks: self.checks.iter().map(|c| c.name.to_owned()).collect(),
+            runbooks: self.runbooks.iter().map(|r| r.id.to_owned()).collect(),
+            rules: self.rules.to_owned(),
+            ..AgentManifest::new(self.kind, self.priority)
+        }
+    }
+
     /// Returns an engine that weighs this agent's causes, and searches its runbooks by keywords.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ use crate::knowledge::Runbook;
 use picket_core::action::Action;
 use picket_core::anomaly::Anomaly;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
+use picket_core::manifest::PriorityClass;
 use picket_core::ports::Readings;
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings, Detector};
@@ -22,6 +23,8 @@ pub struct AgentProfile {
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
     /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
+    /// Decides which action goes first when two need the same namespace.
+    pub priority: PriorityClass,
     /// The causes that the agent handles.
     pub causes: &'static [CauseProfile],
     /// The agent proposes only remedies that a runbook supports.

@@ -5,6 +5,7 @@ mod causes;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
+use picket_core::manifest::PriorityClass;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
@@ -14,7 +15,8 @@ pub fn profile() -> AgentProfile {
         findings: None,
         monthly_saving_usd: |_, _| None,
         patient: false,
-        causes: causes::CAUSES,
+        priority: PriorityClass::Containment,
+        causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),
     }

@@ -83,7 +83,7 @@ pub fn remedies_by_cause(passages: &[TeamPassage]) -> Vec<(Cause, Vec<Remediatio
                 .collect::<Vec<_>>(),
         )
     };
-    Cause::ALL
+    BTreeSet::from_iter(passages.iter().filter_map(|p| p.cause))
         .into_iter()
         .map(of)
         .filter(|(_, remedies)| !remedies.is_empty())

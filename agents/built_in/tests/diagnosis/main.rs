@@ -8,6 +8,7 @@ mod circumstances;
 mod injection;
 mod knowledge;
 mod models;
+mod other_agent;
 mod real_pods;
 mod reranking;
 mod sizes;

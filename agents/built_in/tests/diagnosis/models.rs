@@ -77,7 +77,7 @@ const PRICE: ModelPrice = ModelPrice {
     input: 3.0,
     output: 15.0,
 };
-const HIGH_SPENDING_LIMITS: SpendingLimits = SpendingLimits {
+pub(super) const HIGH_SPENDING_LIMITS: SpendingLimits = SpendingLimits {
     hour_micro_usd: 100_000_000,
     incident_micro_usd: 100_000_000,
 };
@@ -90,12 +90,21 @@ pub(super) fn engine_with_models(
     caps: SpendingLimits,
     settings: EngineSettings,
 ) -> ModelAssistedEngine<SharedModel> {
+    let engine = EvidenceEngine::new(built_in_catalogue(), retriever.clone(), settings);
+    with_models(engine, models, caps)
+}
+
+pub(super) fn with_models(
+    engine: EvidenceEngine,
+    models: &[&Arc<MockModel>],
+    caps: SpendingLimits,
+) -> ModelAssistedEngine<SharedModel> {
     let models = models
         .iter()
         .map(|m| (SharedModel((*m).clone()), PRICE))
         .collect();
     ModelAssistedEngine::new(
-        EvidenceEngine::new(built_in_catalogue(), retriever.clone(), settings),
+        engine,
         ModelPanel {
             models,
             output_tokens_max: 1000,
@@ -322,7 +331,7 @@ fn model_disagreement_lowers_confidence_and_agreement_never_raises_it() {
         )
         .diagnose_sync(&scene.incident(), &scene.context)
         .unwrap();
-        for cause in Cause::ALL {
+        for cause in &Cause::ALL {
             for service in ["pricing", "cart", "web", "db"] {
                 let one = model_with_fixed_answer("one", cause.as_str(), service, "none");
                 let two = model_with_fixed_answer("two", cause.as_str(), service, "none");
@@ -362,7 +371,7 @@ fn model_suggestion_causes_no_action() {
         faint.diagnose().verdict,
         Verdict::Abstained { .. }
     ));
-    for cause in Cause::ALL {
+    for cause in &Cause::ALL {
         for service in ["pricing", "cart"] {
             let (one, two) = (
                 model_with_fixed_answer("one", cause.as_str(), service, "none"),

@@ -8,6 +8,8 @@ use picket_core::limits::Violation;
 use picket_core::proposal::Work;
 use picket_core::severity::Severity;
 
+const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::LoadSurge, "a surge of load")];
+
 fn sample_case() -> IncidentCase {
     let incident = Incident {
         id: "i".into(),
@@ -152,12 +154,12 @@ fn reports_impossible_action_and_delays_retry() {
         4,
     );
     assert_eq!(
-        (case.decision.clone(), case.next_step(&found(2_000))),
+        (case.decision.clone(), case.next_step(&found(2_000), CAUSES)),
         (Some(why.clone()), NextStep::Abstain(why.clone()))
     );
     assert!(
         matches!(
-            case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS)),
+            case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS), CAUSES),
             NextStep::Propose(_)
         ),
         "a refused action must be proposed again after the retry delay"
@@ -168,7 +170,7 @@ fn reports_impossible_action_and_delays_retry() {
         4,
     );
     assert_eq!(
-        case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS)),
+        case.next_step(&found(1_000 + REFUSED_ACTION_RETRY_DELAY_MS), CAUSES),
         NextStep::Exhausted(why),
         "an action that was refused after approval must not be proposed again"
     );
@@ -186,12 +188,12 @@ fn gives_up_when_the_only_remedy_was_tried() {
     };
     let mut case = sample_case();
     assert!(matches!(
-        case.next_step(&without_remedy),
+        case.next_step(&without_remedy, CAUSES),
         NextStep::Abstain(_)
     ));
     case.tried.insert(RemediationKind::Rollback);
     assert!(matches!(
-        case.next_step(&without_remedy),
+        case.next_step(&without_remedy, CAUSES),
         NextStep::Exhausted(_)
     ));
 }
@@ -290,13 +292,13 @@ fn abstains_while_it_is_too_early() {
         why: "watched for 3 of 14 days".into(),
     });
     assert_eq!(
-        sample_case().next_step(&watched),
+        sample_case().next_step(&watched, CAUSES),
         NextStep::Abstain("watched for 3 of 14 days".into())
     );
 }
 
 fn diagnose(case: &mut IncidentCase, diagnosis: Diagnosis, second: i64) {
-    let step = case.next_step(&diagnosis);
+    let step = case.next_step(&diagnosis, CAUSES);
     case.record_diagnosis(diagnosis, &step, Timestamp(second * 1000));
 }
 
@@ -385,7 +387,10 @@ fn abstention_does_not_erase_the_cause() {
 fn takes_three_steps_while_they_help() {
     let proposes_after = |case: &mut IncidentCase, id: &str, why: &str| {
         settle(case, id, Outcome::NoEffect { why: why.into() });
-        matches!(case.next_step(&surge_diagnosis()), NextStep::Propose(_))
+        matches!(
+            case.next_step(&surge_diagnosis(), CAUSES),
+            NextStep::Propose(_)
+        )
     };
     let mut case = sample_case();
     let steps =

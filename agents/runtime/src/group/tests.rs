@@ -73,6 +73,7 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
             findings: None,
             monthly_saving_usd: |_, _| None,
             patient: false,
+            priority: picket_core::manifest::PriorityClass::Repair,
             causes: &[],
             runbooks: &[],
             rules: "",
