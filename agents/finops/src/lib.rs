@@ -1,11 +1,13 @@
 //! The FinOps agent, which reduces waste. It looks at resource use over long periods, while the
 //! other agents look for deviations from a baseline.
 
+mod causes;
 mod checks;
 mod price;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
+use picket_core::manifest::PriorityClass;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
@@ -16,5 +18,12 @@ pub fn profile() -> AgentProfile {
         usage_checks: checks::usage::ALL,
         monthly_saving_usd: price::monthly_saving_usd,
         patient: true,
+        priority: PriorityClass::Savings,
+        causes: causes::ALL,
+        runbooks: RUNBOOKS,
+        rules: include_str!("../rules.cedar"),
     }
 }
+
+const RUNBOOKS: &[picket_agent_runtime::Runbook] =
+    picket_agent_runtime::runbooks!["idle-service", "over-requested",];

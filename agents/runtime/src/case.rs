@@ -2,10 +2,10 @@
 
 mod paging;
 
+use super::causes::CauseProfile;
 use super::denials::is_denied;
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
-use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -16,7 +16,7 @@ use picket_core::limits::LimitRule;
 use picket_core::outcome::Outcome;
 use picket_core::ports::Readings;
 use picket_core::proposal::Proposal;
-use picket_core::severity::{Severity, has_impact};
+use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -317,19 +317,6 @@ impl IncidentCase {
         self.is_open() || now.since_ms(self.incident.updated_at) < kept_ms
     }
 
-    /// Returns the severity of a proposal. A release whose only harm is unavailable pods may just
-    /// start slowly, so its rollback gets severity 2, which always needs approval (I7).
-    pub(super) fn proposal_severity(&self, cause: Cause) -> Severity {
-        let anomalies = self.incident.anomalies.iter();
-        let mut harm = anomalies.filter(|a| has_impact(a.symptom));
-        if cause == Cause::BadDeployment && harm.all(|a| a.symptom == Symptom::ReplicasUnavailable)
-        {
-            self.incident.severity.more_severe(Severity::Two)
-        } else {
-            self.incident.severity
-        }
-    }
-
     pub(super) fn is_diagnosis_due(&self, now: Timestamp) -> bool {
         self.is_open() && self.stage == CaseStage::Diagnose && now >= self.next_at
     }
@@ -346,19 +333,27 @@ impl IncidentCase {
         u32::try_from(hit.len().max(1)).unwrap_or(u32::MAX)
     }
 
-    pub(super) fn next_step(&self, diagnosis: &Diagnosis) -> NextStep {
+    /// `causes` are those that the agent handles.
+    pub(super) fn next_step(&self, diagnosis: &Diagnosis, causes: &[CauseProfile]) -> NextStep {
+        let own = |cause| causes.iter().find(|own| own.cause == cause);
         let did_not_help = |kind| NextStep::Exhausted(format!("{kind} was tried and did not help"));
         let Some((cause, action)) = diagnosis.verdict.remedy() else {
             return match &diagnosis.verdict {
                 Verdict::Abstained { why } => NextStep::Abstain(describe_abstention(why)),
-                Verdict::Cause { cause, .. } => match cause.remedies() {
-                    [only] if self.tried.contains(only) => did_not_help(*only),
-                    _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
-                },
+                Verdict::Cause { cause, .. } => {
+                    match own(*cause).map_or(cause.remedies(), |own| own.remedies) {
+                        [only] if self.tried.contains(only) => did_not_help(*only),
+                        _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
+                    }
+                }
             };
         };
-        if cause.agent() != self.incident.agent {
-            return NextStep::Abstain(format!("{cause} is handled by the {} agent", cause.agent()));
+        if own(cause).is_none() {
+            return NextStep::Abstain(if cause.is_built_in() {
+                format!("{cause} is handled by the {} agent", cause.agent())
+            } else {
+                format!("{cause} is handled by another agent")
+            });
         }
         if self.tried.contains(&action.kind()) {
             return did_not_help(action.kind());

@@ -5,6 +5,7 @@
 
 mod agent;
 mod case;
+pub mod causes;
 mod check;
 mod cluster;
 mod crashes;
@@ -14,6 +15,7 @@ mod experience;
 mod facts_cache;
 mod findings;
 mod group;
+mod knowledge;
 mod ledger_symptoms;
 mod left_open;
 mod objects_mirror;
@@ -30,3 +32,5 @@ pub use objects_mirror::ObjectsMirror;
 pub use settings::{AgentPorts, AgentProfile, AgentSettings};
 pub use symptom::FoundSymptom;
 pub use usage_check::{UsageCheck, UsageResult, WorkloadUsage};
+pub use knowledge::{Runbook, catalogue_of, documents_of};
+pub use picket_diagnosis::{EngineSettings, EvidenceEngine};

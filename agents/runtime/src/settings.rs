@@ -3,6 +3,9 @@
 use crate::{Check, UsageCheck};
 use picket_core::action::Action;
 use picket_core::ids::{AgentKind, ClusterName};
+use crate::causes::CauseProfile;
+use crate::knowledge::Runbook;
+use picket_core::manifest::PriorityClass;
 use picket_core::ports::Readings;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_inventory::FindProblems;
@@ -22,6 +25,14 @@ pub struct AgentProfile {
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
     /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
+    /// Decides which action goes first when two need the same namespace.
+    pub priority: PriorityClass,
+    /// The causes that the agent handles.
+    pub causes: &'static [CauseProfile],
+    /// The agent proposes only remedies that a runbook supports.
+    pub runbooks: &'static [Runbook],
+    /// Cedar rules for the agent, as a starting point for the user's own.
+    pub rules: &'static str,
 }
 
 /// The settings of an agent.

@@ -1,11 +1,13 @@
 //! The SecOps agent, which handles security problems. It uses the security findings and certificate
 //! warnings of the common detection and adds none.
 
+mod causes;
 mod certificate;
 mod checks;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
+use picket_core::manifest::PriorityClass;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
@@ -18,5 +20,17 @@ pub fn profile() -> AgentProfile {
         usage_checks: &[],
         monthly_saving_usd: |_, _| None,
         patient: false,
+        priority: PriorityClass::Containment,
+        causes: causes::ALL,
+        runbooks: RUNBOOKS,
+        rules: include_str!("../rules.cedar"),
     }
 }
+
+const RUNBOOKS: &[picket_agent_runtime::Runbook] = picket_agent_runtime::runbooks![
+    "certificate-expiring",
+    "pm-gateway-certificate",
+    "pm-miner",
+    "shared-secret-certificate-rotation",
+    "suspicious-workload",
+];

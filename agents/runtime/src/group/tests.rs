@@ -74,6 +74,10 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
             usage_checks: &[],
             monthly_saving_usd: |_, _| None,
             patient: false,
+            priority: picket_core::manifest::PriorityClass::Repair,
+            causes: &[],
+            runbooks: &[],
+            rules: "",
         };
         let ports = AgentPorts {
             bus: bus.clone(),

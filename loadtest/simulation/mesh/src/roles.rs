@@ -10,6 +10,7 @@ use picket_adapters::in_memory::InMemoryOuterLock;
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
+use picket_built_in_agents::built_in_catalogue;
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_coordinator_simulation::client::Client;
@@ -105,13 +106,15 @@ impl RoleContext {
     }
 
     pub async fn run_agent(self, kind: AgentKind, fabricates: bool, incarnation: u64) {
-        let salt = ((kind as u64 + 1) << 44) ^ (incarnation << 32);
+        let number = AgentKind::ALL.partition_point(|other| *other <= kind) as u64;
+        let salt = (number << 44) ^ (incarnation << 32);
         let name = format!("{kind}-{incarnation}");
         let client = self.client(Principal::Agent(kind), &name, salt);
         let profile = match kind {
             AgentKind::Sre => picket_agent_sre::profile(),
             AgentKind::FinOps => picket_agent_finops::profile(),
             AgentKind::SecOps => picket_agent_secops::profile(),
+            AgentKind::Named(_) => unreachable!("only built-in agents are simulated"),
         };
         let ports = AgentPorts {
             bus: self.site.bus.clone(),
@@ -139,6 +142,7 @@ impl RoleContext {
     fn build_diagnosis_engine(&self, fabricates: bool, seed: u64) -> FaultyEngine {
         let honest = || {
             EvidenceEngine::new(
+                built_in_catalogue(),
                 self.retriever.clone(),
                 EngineSettings {
                     top_k: 5,

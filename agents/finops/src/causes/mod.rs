@@ -1,0 +1,6 @@
+//! The causes that the FinOps agent handles.
+
+picket_agent_runtime::causes! {
+    mod idle_service;
+    mod over_requested;
+}

@@ -1,0 +1,6 @@
+//! The causes that the SecOps agent handles.
+
+picket_agent_runtime::causes! {
+    mod certificate_expiring;
+    mod suspicious_workload;
+}
