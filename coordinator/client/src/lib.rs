@@ -1,6 +1,7 @@
 //! Client library for the coordinator, over mutual TLS. Commands are sent as JSON in frames; all
 //! other calls use HTTP. The certificate identifies the caller.
 
+mod agents;
 mod backup;
 mod client;
 mod connection;

@@ -12,6 +12,7 @@ use axum::{Json, Router};
 use bytes::Bytes;
 use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry, Request, WatchPage};
 use picket_core::ids::{EntryId, Principal};
+use picket_core::manifest::AgentManifest;
 use picket_core::permit::Permit;
 use picket_core::policy::Policy;
 use schemars::JsonSchema;
@@ -55,6 +56,15 @@ fn documented_routes() -> Vec<DocumentedRoute> {
             OperationDoc::get::<Policy>(
                 "Returns the current policy: action limits, approval requirements and limits on \
                  autonomy phases. The read is linearizable.",
+            )
+            .with_error_statuses(&[429, 503]),
+        ),
+        route(
+            "/v1/agents",
+            get(list_agents),
+            OperationDoc::get::<Vec<AgentManifest>>(
+                "Lists the manifests of all agents, the built-in ones first. The read is \
+                 linearizable.",
             )
             .with_error_statuses(&[429, 503]),
         ),
@@ -172,6 +182,18 @@ async fn get_policy(
         .map_err(|_| Problem::too_many_calls("policy"))?;
     reads::wait_for_read_index(&node, "policy").await?;
     Ok(Json(node.machine.read(|state| state.policy())))
+}
+
+async fn list_agents(
+    State(node): State<Arc<Node>>,
+    Caller(_): Caller,
+) -> Result<Json<Vec<AgentManifest>>, Problem> {
+    let _slot = node
+        .calls
+        .try_acquire()
+        .map_err(|_| Problem::too_many_calls("agents"))?;
+    reads::wait_for_read_index(&node, "agents").await?;
+    Ok(Json(node.machine.read(|state| state.manifests())))
 }
 
 #[derive(Deserialize, JsonSchema)]

@@ -34,7 +34,7 @@ impl RuleCache {
     /// command unchanged.
     ///
     /// # Errors
-    /// Returns an error if the rules of a new policy cannot be parsed, or if a client sends
+    /// Returns an error if the rules of a policy or manifest cannot be parsed, or if a client sends
     /// `ProposeRuled`, which only the leader may write.
     pub(super) fn prepare_command<C: NodeEnvironment>(
         &self,
@@ -51,6 +51,9 @@ impl RuleCache {
                 "only the leader may record the result of the rules; send `propose` instead",
             )),
             Command::SetPolicy { policy } => check_rules_parse(machine, policy).map(|()| encoded),
+            Command::RegisterAgent { manifest } => RuleSet::parse(&manifest.rules, 0)
+                .map(|_| encoded.clone())
+                .map_err(|e| Problem::bad_request("manifest", format!("`rules`: {e}"))),
             Command::Propose { proposal } => {
                 let command = Command::ProposeRuled {
                     proposal: proposal.clone(),

@@ -114,12 +114,12 @@ pub async fn propose<C: NodeEnvironment>(
     principal: Principal,
     encoded: EncodedRequest,
 ) -> Result<Answer, Problem> {
-    if RuleLevel::required_for(&encoded.request().command)
+    if RuleLevel::required_for(&principal, &encoded.request().command)
         > node.machine.read(|state| state.rule_level())
     {
         return Err(Problem::bad_request(
             CALL_NAME,
-            "a node of this group does not support this command yet",
+            "a node of this group does not support this command, or a name in it, yet",
         ));
     }
     let encoded = node.rules.prepare_command(&node.machine, encoded)?;

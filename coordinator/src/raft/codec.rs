@@ -256,6 +256,7 @@ mod tests {
         let text = hex::encode(r#"{"request_id":"r","command":{"command":"tick"}}"#);
         for (principal, encoded) in [
             (Principal::Agent(AgentKind::SecOps), "0002"),
+            (Principal::Agent(AgentKind::named("dns")), "000303646e73"),
             (Principal::Observer("east".into()), "010465617374"),
             (Principal::Actuator("east".into()), "020465617374"),
             (Principal::Human("kim".into()), "03036b696d"),

@@ -5,7 +5,7 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{bounds, budget, cooldown, facts, guard, history_limits, phase, restore_gate};
+use crate::{budget, cooldown, facts, guard, history_limits, phase, restore_gate};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{
     LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown, check_target,
@@ -139,7 +139,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         broken.push(Violation::new(
             LimitRule::Stopped,
             Some(Invariant::I9),
-            format!("STOP was pressed by {}", state.stop.by),
+            state.wording().stopped(&state.stop.by),
         ));
     }
     if entry.is_undo() {
@@ -151,7 +151,8 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         entry.cluster(),
     );
     let kind = action.kind();
-    if !proposal.cause.remedies().contains(&kind) || proposal.cause.agent() != proposal.agent {
+    let manifest = state.manifest(proposal.agent);
+    if !manifest.is_some_and(|manifest| manifest.allows(proposal.cause, kind)) {
         let why = state
             .wording()
             .not_in_catalogue(kind, proposal.cause, proposal.agent);
@@ -178,11 +179,12 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     ));
     let (cooling, max) = (state.cooldowns.len(), state.settings.cooldowns_max);
     if cooling >= max && !state.cooldowns.contains_key(&action.service) {
-        let full = bounds::capacity_violation(state.wording().too_many_cooldowns(cooling, max));
-        broken.push(Violation {
-            invariant: Some(Invariant::I5),
-            ..full
-        });
+        let why = state.wording().too_many_cooldowns(cooling, max);
+        broken.push(Violation::new(
+            LimitRule::Capacity,
+            Some(Invariant::I5),
+            why,
+        ));
     }
     let Some(facts) = state.clusters.get(cluster).and_then(|b| b.facts.as_ref()) else {
         broken.push(Violation::new(
@@ -192,7 +194,8 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         ));
         return broken;
     };
-    broken.extend(check_age(rules, entry.evidence_echo, facts.echo, now));
+    let too_old = check_age(rules, entry.evidence_echo, facts.echo, now);
+    broken.extend(state.worded(too_old));
     broken.extend(check_target(
         rules,
         facts,

@@ -7,8 +7,8 @@ use crate::state::{State, fault_hooks};
 use crate::token::COUNTER_MAX;
 use crate::{
     approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade,
-    history_limits, members, obstacles, phase, policy, propose, queue, report, restore, stop, undo,
-    validation, withdraw,
+    history_limits, members, obstacles, phase, policy, propose, queue, registry, report, restore,
+    stop, undo, validation, withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
@@ -53,8 +53,10 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
     if let Some(first) = state.dedupe.find(principal, request) {
         return nothing(first.clone());
     }
-    if let Err(why) = validation::check_request_id(request) {
-        return nothing(Reply::refused(LimitRule::Malformed, why));
+    if let Err(violation) = validation::check_request_id(request) {
+        return nothing(Reply::Refused {
+            violations: state.worded([violation]),
+        });
     }
     let now = state.now();
     // These commands are idempotent. Caching their answers would only use up room in the cache.
@@ -73,10 +75,11 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
     // Expire everything that is overdue before running the command.
     expiry::expire_overdue(state);
     let checked = authority::authorize(state, principal, command)
+        .and_then(|()| registry::check_names(state, principal, command))
         .and_then(|()| validation::check_command(command, state.rule_level()));
     let answer = match checked {
         Err(violation) => Reply::Refused {
-            violations: vec![violation],
+            violations: state.worded([violation]),
         },
         Ok(()) if state.tokens.is_exhausted() && needs_fencing_token(command) => {
             bounds::capacity_refusal(
@@ -234,6 +237,7 @@ fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
         Command::RetireCluster { cluster, .. } => restore::retire_cluster(state, cluster),
         Command::ResetBreaker { cluster, .. } => history_limits::reset_breaker(state, who, cluster),
         Command::ChangeMembers { change } => members::record_member_change(state, who, change),
+        Command::RegisterAgent { manifest } => registry::register(state, who, manifest),
         Command::RaiseRules { level } => raise_rule_level(state, *level),
         Command::Tick => {
             expiry::prune_old_records(state);

@@ -17,12 +17,12 @@ use picket_core::time::Timestamp;
 fn require_entry_state(state: &State, id: &EntryId, wanted: EntryState) -> Result<(), Reply> {
     match state.entries.get(id) {
         None => Err(Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(id)],
+            violations: vec![authority::unknown_entry_violation(state, id)],
         }),
         Some(e) if e.view.state == wanted => Ok(()),
         Some(e) => Err(Reply::refused(
             LimitRule::NotAllowed,
-            format!("{id} is {:?}, not {wanted:?}", e.view.state),
+            state.wording().unexpected_state(id, e.view.state, wanted),
         )),
     }
 }
@@ -91,10 +91,7 @@ pub(crate) fn approve(
         e.view.first_approved_by = first.filter(|first| *first != by);
         e.view.approved_by = Some(by);
     });
-    done.map_or_else(
-        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
-        |_| Reply::Done,
-    )
+    done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }
 
 /// Records the first of two required approvals, without extending the approval deadline.
@@ -114,20 +111,24 @@ pub(crate) fn deny(state: &mut State, who: &Principal, id: &EntryId, why: &str) 
         Some(other) => {
             return Reply::refused(
                 LimitRule::NotAllowed,
-                format!("{id} is {other:?}: nothing to deny"),
+                state.wording().nothing_to_deny(id, other),
             );
         }
         None => {
             return Reply::Refused {
-                violations: vec![authority::unknown_entry_violation(id)],
+                violations: vec![authority::unknown_entry_violation(state, id)],
             };
         }
     }
-    let reason = Violation::new(LimitRule::DeniedByHuman, None, format!("{who}: {why}"));
+    let reason = Violation::new(
+        LimitRule::DeniedByHuman,
+        None,
+        state.wording().denied_by(who, why),
+    );
     if let Err(why) = ledger::transition_with(state, id, LedgerEvent::Deny, |e| {
         e.view.violations = vec![reason]
     }) {
-        return Reply::refused(LimitRule::NotAllowed, why.to_string());
+        return ledger::refusal(state, why);
     }
     denials::record_denial(state, id, who);
     Reply::Done
@@ -151,7 +152,7 @@ pub(crate) fn decide_after_evidence_refresh(
     }
     let Some(mut entry) = state.entries.get(id).cloned() else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(id)],
+            violations: vec![authority::unknown_entry_violation(state, id)],
         };
     };
     if entry.view.digest != *digest {
@@ -170,7 +171,7 @@ pub(crate) fn decide_after_evidence_refresh(
     if is_queued {
         // The entry could otherwise wait until this time has come, and then run on old evidence.
         if evidence_echo > state.now() {
-            let why = format!("the evidence is dated {evidence_echo}, which is in the future");
+            let why = state.wording().future_evidence(evidence_echo);
             return Reply::refused(LimitRule::Malformed, why);
         }
         state.entries.insert(id.clone(), entry);
@@ -203,7 +204,7 @@ pub(crate) fn decide_after_evidence_refresh(
         queued
     };
     done.map_or_else(
-        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        |why| ledger::refusal(state, why),
         |_| decision_reply(state, id),
     )
 }

@@ -5,9 +5,9 @@ use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use picket_core::coordination::Command;
 use picket_core::ids::{ClusterName, EntryId, Principal};
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 
-fn not_allowed_violation(why: String) -> Violation {
+fn not_allowed_violation(why: Message) -> Violation {
     Violation::new(LimitRule::NotAllowed, None, why)
 }
 
@@ -17,57 +17,54 @@ pub(crate) fn authorize(
     who: &Principal,
     command: &Command,
 ) -> Result<(), Violation> {
-    let refuse = |needed: &str| {
-        Err(not_allowed_violation(
-            state.wording().not_authorized(who, needed),
-        ))
-    };
+    let wording = state.wording();
+    let refuse = |needed: Message| Err(not_allowed_violation(wording.not_authorized(who, needed)));
     match command {
         Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => match who {
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),
-            _ => refuse(&format!("agent:{}", proposal.agent)),
+            _ => refuse(Principal::Agent(proposal.agent).into()),
         },
         Command::Refresh { entry, .. } => match who {
             Principal::Agent(kind) => match state.entries.get(entry) {
                 Some(known) if known.agent() == *kind => Ok(()),
-                Some(known) => refuse(&format!("agent:{}", known.agent())),
-                None => Err(unknown_entry_violation(entry)),
+                Some(known) => refuse(Principal::Agent(known.agent()).into()),
+                None => Err(unknown_entry_violation(state, entry)),
             },
-            _ => refuse("the agent that proposed it"),
+            _ => refuse(wording.its_agent()),
         },
         Command::Withdraw { entry, .. } => match (who, state.entries.get(entry)) {
-            (_, None) => Err(unknown_entry_violation(entry)),
+            (_, None) => Err(unknown_entry_violation(state, entry)),
             (Principal::Agent(kind), Some(known)) if known.agent() == *kind && !known.is_undo() => {
                 Ok(())
             }
             (Principal::Actuator(cluster), Some(_)) => {
                 require_entry_in_cluster(state, entry, cluster)
             }
-            _ => refuse("the agent that proposed it, or the actuator of its cluster"),
+            _ => refuse(wording.its_agent_or_actuator()),
         },
         Command::Register => match who {
             Principal::Observer(_) | Principal::Actuator(_) => Ok(()),
-            _ => refuse("an observer or an actuator"),
+            _ => refuse(wording.observer_or_actuator()),
         },
         Command::PostFacts { facts } | Command::PostChanges { facts, .. } => match who {
             Principal::Observer(cluster) if *cluster == facts.cluster => Ok(()),
-            _ => refuse(&format!("observer:{}", facts.cluster)),
+            _ => refuse(Principal::Observer(facts.cluster.clone()).into()),
         },
         Command::Grade { entry, .. } | Command::ForeignEvidence { entry, .. } => match who {
             Principal::Observer(cluster) => require_entry_in_cluster(state, entry, cluster),
-            _ => refuse("the observer of its cluster"),
+            _ => refuse(wording.its_observer()),
         },
         Command::Claim { claim } => match who {
             Principal::Actuator(cluster) => require_entry_in_cluster(state, &claim.entry, cluster),
-            _ => refuse("the actuator of its cluster"),
+            _ => refuse(wording.its_actuator()),
         },
         Command::Report { entry, .. } => match who {
             Principal::Actuator(cluster) => require_entry_in_cluster(state, entry, cluster),
-            _ => refuse("the actuator of its cluster"),
+            _ => refuse(wording.its_actuator()),
         },
         Command::FenceRaised { .. } | Command::UploadJournal { .. } => match who {
             Principal::Actuator(_) => Ok(()),
-            _ => refuse("an actuator"),
+            _ => refuse(wording.any_actuator()),
         },
         Command::Approve { .. }
         | Command::Deny { .. }
@@ -82,33 +79,34 @@ pub(crate) fn authorize(
         | Command::RetireCluster { .. }
         | Command::ResetBreaker { .. }
         | Command::ChangeMembers { .. }
+        | Command::RegisterAgent { .. }
         | Command::Adjudicate { .. } => match who {
             Principal::Human(_) => Ok(()),
-            _ => refuse("a person"),
+            _ => refuse(wording.any_person()),
         },
         // An agent may report its own violation, but it cannot have another agent demoted.
         Command::ReportViolation { agent, .. } => match who {
             Principal::Agent(kind) if *agent != Some(*kind) => {
-                refuse(&state.wording().violation_reporters())
+                refuse(wording.violation_reporters())
             }
             _ => Ok(()),
         },
         Command::RestartEvidence { agent, .. } => match who {
             Principal::Human(_) => Ok(()),
             Principal::Agent(kind) if kind == agent => Ok(()),
-            _ => refuse(&format!("a person or agent:{agent}")),
+            _ => refuse(wording.person_or_agent(agent)),
         },
         Command::AcquireLease { .. }
         | Command::QueueLease { .. }
         | Command::RenewLease { .. }
         | Command::ReleaseLease { .. } => match who {
-            Principal::Agent(_) => refuse(&state.wording().lease_clients()),
+            Principal::Agent(_) => refuse(wording.lease_clients()),
             _ => Ok(()),
         },
         Command::ForgetAnswers { .. } => Ok(()),
         Command::Tick | Command::RaiseRules { .. } => match who {
             Principal::Node(_) => Ok(()),
-            _ => refuse("a coordinator node"),
+            _ => refuse(wording.any_node()),
         },
     }
 }
@@ -121,7 +119,7 @@ fn require_entry_in_cluster(
     let known = state
         .entries
         .get(entry)
-        .ok_or_else(|| unknown_entry_violation(entry))?;
+        .ok_or_else(|| unknown_entry_violation(state, entry))?;
     if known.cluster() == cluster {
         Ok(())
     } else {
@@ -134,11 +132,8 @@ fn require_entry_in_cluster(
 }
 
 /// Returns the violation for a ledger entry that does not exist or was evicted.
-pub(crate) fn unknown_entry_violation(entry: &EntryId) -> Violation {
-    not_allowed_violation(format!(
-        "{entry} is not in the ledger: ended entries are kept for a while only, the audit log has \
-         them all"
-    ))
+pub(crate) fn unknown_entry_violation(state: &State, entry: &EntryId) -> Violation {
+    not_allowed_violation(state.wording().unknown_entry(entry))
 }
 
 /// Checks that the operator who authorises a resume, a promotion or an undo was shown the current

@@ -96,9 +96,10 @@ pub(crate) fn acquire_lease(
         let held = scopes
             .iter()
             .find_map(|s| Some((s, state.leases.lease_for_scope(s)?.holder.name())));
-        let why = held.map_or_else(String::new, |(scope, holder)| {
-            format!("{scope} is held by {holder}")
-        });
+        let why = held.map_or_else(
+            || "".into(),
+            |(scope, holder)| state.wording().scope_held(scope, holder),
+        );
         return Reply::refused(LimitRule::TargetBusy, why);
     }
     if let Some(scope) = scopes
@@ -193,10 +194,7 @@ fn collect_granted_lease(state: &mut State, id: LeaseId, scopes: &[Scope]) -> Re
             expires_at: lease.terms.expires_at,
             preempt_at: lease.preempt_at,
         },
-        None => Reply::refused(
-            LimitRule::Malformed,
-            "this request was granted other scopes: use another id",
-        ),
+        None => Reply::refused(LimitRule::Malformed, state.wording().request_id_granted()),
     }
 }
 

@@ -2,12 +2,12 @@
 //! it.
 
 use crate::reply::Reply;
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 
-pub(crate) fn capacity_violation(reason: String) -> Violation {
+pub(crate) fn capacity_violation(reason: Message) -> Violation {
     Violation::new(LimitRule::Capacity, None, reason)
 }
 
-pub(crate) fn capacity_refusal(reason: String) -> Reply {
+pub(crate) fn capacity_refusal(reason: Message) -> Reply {
     Reply::refused(LimitRule::Capacity, reason)
 }

@@ -34,7 +34,7 @@ pub(crate) fn find_violations(
 ) -> Vec<Violation> {
     let (level, rules) = (state.rule_level(), &state.settings.limits);
     if level >= RuleLevel::SIXTH {
-        return check_share(rules, facts, action, cost, reserved);
+        return state.worded(check_share(rules, facts, action, cost, reserved));
     }
     let fleet = fleet_totals_at_rule_level(level, facts);
     check_budget(rules, fleet, action, cost, reserved, state.wording())

@@ -10,7 +10,7 @@ use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, LedgerEvent};
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::phase::Phase;
 use picket_core::scope::FencingToken;
 use std::collections::BTreeSet;
@@ -20,17 +20,16 @@ use std::collections::BTreeSet;
 pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
     let Some(known) = state.entries.get(&claim.entry) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(&claim.entry)],
+            violations: vec![authority::unknown_entry_violation(state, &claim.entry)],
         };
     };
     if let Some(claim) = duplicate_claim(known, claim) {
         return Reply::Claimed { claim };
     }
     if known.view.state != EntryState::Permitted {
-        let why = format!(
-            "{} is {:?}: a permit is claimed at most once, and before it expires",
-            claim.entry, known.view.state
-        );
+        let why = state
+            .wording()
+            .not_permitted(&claim.entry, known.view.state);
         return Reply::Refused {
             violations: vec![Violation::new(
                 LimitRule::NotAllowed,
@@ -101,7 +100,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
                 },
             }
         }
-        Err(why) => Reply::refused(LimitRule::NotAllowed, why.to_string()),
+        Err(why) => ledger::refusal(state, why),
     }
 }
 
@@ -112,17 +111,17 @@ fn is_sha256(digest: &Digest) -> bool {
 /// Checks that the permit is still valid, that the entry holds its leases, and that the claim comes
 /// from the current actuator and has an audit hash.
 fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut Vec<Violation>) {
-    let mut no = |invariant, why: String| {
+    let mut no = |invariant, why: Message| {
         broken.push(Violation::new(LimitRule::NotAllowed, Some(invariant), why))
     };
     let now = state.now();
     match &entry.permit {
-        None => no(Invariant::I9, format!("{} has no permit", entry.id())),
+        None => no(Invariant::I9, state.wording().no_permit(entry.id())),
         Some(permit) => {
             if permit.expires_at <= now {
                 no(
                     Invariant::I9,
-                    format!("the permit expired at {}", permit.expires_at),
+                    state.wording().permit_expired(permit.expires_at),
                 );
             }
             if permit.stop_epoch != state.stop.epoch && !is_planted(Fault::ClaimWithoutStopEpoch) {
@@ -153,10 +152,7 @@ fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut
     if current == 0 || claim.actuator_epoch != current {
         no(
             Invariant::I6,
-            format!(
-                "actuator epoch {} is not the current one ({current}): register again",
-                claim.actuator_epoch
-            ),
+            state.wording().stale_claim(claim.actuator_epoch, current),
         );
     }
     for scope in entry.scopes() {
@@ -164,7 +160,7 @@ fn check_permit(state: &State, entry: &Entry, claim: &ClaimRequest, broken: &mut
         if !state.leases.is_held_with_token(&scope, entry.id(), token) {
             no(
                 Invariant::I3,
-                format!("{} does not hold {scope} with token {token}", entry.id()),
+                state.wording().scope_lost(entry.id(), scope, token),
             );
         }
     }

@@ -49,10 +49,9 @@ pub(crate) fn check_denial_and_extend_retention(
     }
     prune(state);
     let denial = state.denials.remove_matching(incident, action)?;
-    let why = format!(
-        "{} denied {} on {} for {incident}",
-        denial.by, denial.kind, denial.service
-    );
+    let why = state
+        .wording()
+        .denied_before(&denial.by, denial.kind, &denial.service, incident);
     state.denials.push_and_evict_oldest(Denial {
         at: state.now(),
         ..denial

@@ -22,6 +22,7 @@ pub(crate) struct Approval {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Entry {
+    #[serde(serialize_with = "crate::snapshot::entry")]
     pub view: LedgerEntry,
     pub approval: Option<Approval>,
     /// Created when the entry is permitted. The leader signs it outside `apply`.

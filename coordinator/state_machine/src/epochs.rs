@@ -11,7 +11,7 @@ use picket_core::limits::LimitRule;
 /// so epochs keep increasing across restores [M13].
 pub(crate) fn register(state: &mut State, who: &Principal) -> Reply {
     let (Principal::Observer(cluster) | Principal::Actuator(cluster)) = who else {
-        return Reply::refused(LimitRule::NotAllowed, format!("{who} has no epoch"));
+        return Reply::refused(LimitRule::NotAllowed, state.wording().no_epoch(who));
     };
     if facts::get_or_create_cluster(state, cluster).is_none() {
         let max = state.settings.clusters_max;
@@ -42,7 +42,7 @@ pub(crate) fn record_fence_raised(
 ) -> Reply {
     let wording = state.wording();
     let Principal::Actuator(cluster) = who else {
-        return Reply::refused(LimitRule::NotAllowed, format!("{who} raises no fence"));
+        return Reply::refused(LimitRule::NotAllowed, state.wording().no_fence(who));
     };
     let current_stop = state.stop.epoch;
     let Some(book) = state

@@ -65,7 +65,7 @@ pub(crate) fn apply_cluster_facts_update(
     if state.rule_level() < RuleLevel::SECOND {
         return Reply::refused(
             LimitRule::NotAllowed,
-            "a coordinator node does not know this command yet: post all facts".to_owned(),
+            state.wording().changes_not_in_force(),
         );
     }
     let known = state
@@ -113,18 +113,12 @@ fn store_facts_if_newer(
     let wording = state.wording();
     let now = state.now();
     let Some(book) = state.clusters.get_mut(&facts.cluster) else {
-        return Reply::refused(
-            LimitRule::NotAllowed,
-            format!("no observer of {} has registered", facts.cluster),
-        );
+        return Reply::refused(LimitRule::NotAllowed, wording.no_observer(&facts.cluster));
     };
     if facts.observer_epoch != book.observer_epoch || book.observer_epoch == 0 {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!(
-                "observer epoch {} of {} is not the current one ({}): register again",
-                facts.observer_epoch, facts.cluster, book.observer_epoch
-            ),
+            wording.stale_facts_epoch(facts.observer_epoch, &facts.cluster, book.observer_epoch),
         );
     }
     if facts.echo > now {
@@ -137,10 +131,7 @@ fn store_facts_if_newer(
     {
         return Reply::refused(
             LimitRule::StaleFacts,
-            format!(
-                "reading {} of {} is not newer than {}: dropped",
-                facts.seq, facts.cluster, known.seq
-            ),
+            wording.old_reading(facts.seq, &facts.cluster, known.seq),
         );
     }
     let gap_ms = book

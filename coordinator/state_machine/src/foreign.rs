@@ -19,7 +19,7 @@ pub(crate) fn record_manual_change_evidence(
 ) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(id)],
+            violations: vec![authority::unknown_entry_violation(state, id)],
         };
     };
     if let Err(refused) = grade::check_observer_epoch(state, entry, observer_epoch) {

@@ -21,7 +21,7 @@ pub(crate) fn record_grade(
 ) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(id)],
+            violations: vec![authority::unknown_entry_violation(state, id)],
         };
     };
     if let Err(refused) = check_observer_epoch(state, entry, observer_epoch) {
@@ -56,10 +56,7 @@ pub(crate) fn record_grade(
         }
         Outcome::Regressed { .. } => return handle_regression(state, id, keep, at),
     };
-    done.map_or_else(
-        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
-        |_| Reply::Done,
-    )
+    done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }
 
 /// Processes a regression of an action that was already graded as recovered or as having no effect.
@@ -68,7 +65,7 @@ pub(crate) fn record_grade(
 fn handle_late_regression(state: &mut State, id: &EntryId, outcome: &Outcome) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(id)],
+            violations: vec![authority::unknown_entry_violation(state, id)],
         };
     };
     if !matches!(

@@ -27,7 +27,7 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
     // checks deny the action.
     facts
         .and_then(|facts| facts.services.get(&action.service))
-        .map(|known| check_guard(action, known))
+        .map(|known| state.worded(check_guard(action, known)))
         .unwrap_or_default()
 }
 

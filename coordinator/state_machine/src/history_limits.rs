@@ -22,10 +22,8 @@ pub(crate) fn find_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     );
     let looks =
         !(is_planted(Fault::FreezeOnlyAtProposal) && entry.view.state == EntryState::Permitted);
-    let mut broken: Vec<Violation> = check_freezes(&state.settings.freezes, action, now)
-        .filter(|_| looks)
-        .into_iter()
-        .collect();
+    let frozen = check_freezes(&state.settings.freezes, action, now);
+    let mut broken = state.worded(frozen.filter(|_| looks));
     let cluster = entry.cluster();
     let Some(recent) = state.clusters.get(cluster).map(|book| &book.recent) else {
         return broken;
@@ -125,7 +123,7 @@ pub(crate) fn record_outcome(state: &mut State, cluster: &ClusterName, to: Entry
     book.recent.prune(now.plus_ms(-hour_ms));
     let failures = book.recent.failures.len();
     if failures >= most && book.recent.breaker.is_none() {
-        let why = wording.breaker_cause(failures);
+        let why = wording.breaker_cause(failures).into();
         book.recent.breaker = Some(BreakerView { since: now, why });
     }
 }
@@ -135,7 +133,7 @@ pub(crate) fn reset_breaker(state: &mut State, who: &Principal, cluster: &Cluste
     let Some(book) = state.clusters.get_mut(cluster) else {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!("{who}: no observer or actuator of {cluster} has registered"),
+            state.wording().no_breaker(who, cluster),
         );
     };
     book.recent.breaker = None;

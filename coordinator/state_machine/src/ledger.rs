@@ -4,6 +4,7 @@
 use crate::data::leases::LeaseHolder;
 use crate::entry::Entry;
 use crate::level::RuleLevel;
+use crate::reply::Reply;
 use crate::state::State;
 use crate::waiting::WaiterId;
 use crate::{budget, cooldown, history_limits, lease, planted};
@@ -49,6 +50,12 @@ pub(crate) fn transition(
     event: LedgerEvent,
 ) -> Result<EntryState, ForbiddenTransition> {
     transition_with(state, id, event, |_| {})
+}
+
+/// Returns the reply to a command whose transition is not allowed.
+pub(crate) fn refusal(state: &State, why: ForbiddenTransition) -> Reply {
+    let why = state.wording().forbidden_transition(why.from, why.event);
+    Reply::refused(LimitRule::NotAllowed, why)
 }
 
 /// Moves an entry to the next state. If the transition is allowed, `edit` stores the data that came
@@ -345,16 +352,20 @@ fn update_completed_action_from_undo(
         .entries
         .get(child)
         .and_then(|child| match &child.view.report {
-            Some(Report::CannotTell { why, .. }) => Some(why.clone()),
-            _ => child.view.why_not_done(),
+            Some(Report::CannotTell { why, .. }) => Some(why.into()),
+            _ => child.view.message_why_not_done(),
         });
+    let wording = state.wording();
     let Some(entry) = state.entries.get_mut(id) else {
         return;
     };
     let reason = Violation::new(
         LimitRule::NotPossible,
         None,
-        why.unwrap_or_else(|| format!("{child} ended without effect")),
+        why.map_or_else(
+            || wording.undo_without_effect(child),
+            |why| wording.stored(why),
+        ),
     );
     (entry.view.paging, entry.view.violations) =
         (pages, if pages { vec![reason] } else { Vec::new() });

@@ -5,7 +5,9 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
+use crate::registry;
 use picket_core::coordination::Command;
+use picket_core::ids::Principal;
 use picket_core::invariants::Invariant;
 use picket_core::limits::Wording;
 use serde::{Deserialize, Serialize};
@@ -31,20 +33,24 @@ impl RuleLevel {
     /// needs no budget.
     pub const FOURTH: Self = Self(4);
     /// Actions can change StatefulSets, DaemonSets and Argo Rollouts. DaemonSet pods do not enlarge
-    /// the disruption budget. Messages use [`Wording::Current`].
+    /// the disruption budget. Messages use [`Wording::Fifth`].
     pub const FIFTH: Self = Self(5);
     /// Broken pods elsewhere count only against actions that take a ready pod away, and an
     /// action returns its share of the budget when its rollout is complete. An action that has to
     /// wait is queued. A further step passes the cooldown, and an approver can waive some limits.
     pub const SIXTH: Self = Self(6);
+    /// Operators register agents, whose manifests decide what they may propose. Refusals are stored
+    /// as codes with arguments.
+    pub const SEVENTH: Self = Self(7);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::SIXTH;
+    pub const NEWEST: Self = Self::SEVENTH;
 
-    /// Returns the lowest level at which every node can parse this command. Below that level, the
-    /// command must not enter the log.
+    /// Returns the lowest level at which every node can parse this command and its sender. Below
+    /// that level, the command must not enter the log.
     #[must_use]
-    pub const fn required_for(command: &Command) -> Self {
+    pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if registry::is_needed_for(sender, command) => Self::SEVENTH,
             Command::PostChanges { .. } => Self::SECOND,
             Command::Withdraw { .. } => Self::THIRD,
             _ => Self::FIRST,
@@ -54,6 +60,8 @@ impl RuleLevel {
     pub(crate) fn wording(self) -> Wording {
         if self < Self::FIFTH {
             Wording::Legacy
+        } else if self < Self::SEVENTH {
+            Wording::Fifth
         } else {
             Wording::Current
         }

@@ -39,6 +39,7 @@ mod planted;
 mod policy;
 mod propose;
 mod queue;
+mod registry;
 mod reply;
 mod report;
 mod restore;

@@ -8,7 +8,7 @@ use crate::data::members::MembershipHistory;
 use crate::reply::Reply;
 use crate::state::State;
 use picket_core::ids::Principal;
-use picket_core::limits::{LimitRule, Wording};
+use picket_core::limits::{LimitRule, Message, Wording};
 use picket_core::membership::{MemberChange, MemberRecord};
 use std::collections::BTreeMap;
 
@@ -80,24 +80,17 @@ fn check_change(
     change: &MemberChange,
     wording: Wording,
 ) -> Result<(), Reply> {
-    let no = |why: String| Err(Reply::refused(LimitRule::NotAllowed, why));
+    let no = |why: Message| Err(Reply::refused(LimitRule::NotAllowed, why));
     let is_member = |id: &u64| match members.now.contains_key(id) {
         true => Ok(()),
-        false if members.ever.contains(id) => {
-            no(format!("node {id} was removed; ids are never used twice"))
-        }
+        false if members.ever.contains(id) => no(wording.member_removed(id)),
         false => no(wording.not_a_member(id)),
     };
     match change {
         MemberChange::Add { id, address } => match members.now.get(id) {
             Some(known) if known == address => Ok(()),
-            Some(known) => no(format!(
-                "node {id} is a member at {known}: to move it, change its address in the other \
-                 nodes' configurations"
-            )),
-            None if members.ever.contains(id) => no(format!(
-                "node {id} was a member before; ids are never used twice: choose another"
-            )),
+            Some(known) => no(wording.member_elsewhere(id, known)),
+            None if members.ever.contains(id) => no(wording.member_id_used(id)),
             None if members.ever.len() >= MEMBER_IDS_MAX => Err(bounds::capacity_refusal(
                 wording.too_many_node_ids(members.ever.len(), MEMBER_IDS_MAX),
             )),
@@ -121,7 +114,7 @@ fn check_change(
         MemberChange::Replace { old, new } => {
             is_member(new)?;
             if old == new {
-                return no(format!("node {old} cannot replace itself"));
+                return no(wording.replaces_itself(old));
             }
             if members.ever.contains(old) {
                 Ok(())

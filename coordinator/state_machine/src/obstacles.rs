@@ -156,7 +156,7 @@ fn reason_in_queue(state: &State, entry: &Entry) -> Violation {
     let (cluster, service) = (entry.cluster(), &entry.view.work.action().service);
     let stale = |why| Violation::new(LimitRule::StaleFacts, None, why);
     let busy = || {
-        let why = format!("another action or lock in the namespace of {service} must end first");
+        let why = state.wording().namespace_busy(service);
         Violation::new(LimitRule::TargetBusy, None, why)
     };
     if !queue::has_its_turn(state, entry) {
@@ -166,9 +166,7 @@ fn reason_in_queue(state: &State, entry: &Entry) -> Violation {
     } else if !facts::are_fresh(state, cluster) {
         stale(state.wording().facts_too_old(cluster))
     } else if !facts::were_read_after_budget_release(state, cluster) {
-        stale(format!(
-            "the observer has not read {cluster} since the last action ended"
-        ))
+        stale(state.wording().awaits_reading(cluster))
     } else {
         busy()
     }
@@ -182,7 +180,7 @@ fn request_for_evidence(state: &State, entry: &Entry) -> Option<Violation> {
     let overdue_ms = state.now().since_ms(entry.evidence_echo) - due_ms;
     (overdue_ms > 0 && !entry.is_undo()).then(|| {
         let age_s = (due_ms + overdue_ms - overdue_ms % settings.refresh_ttl_ms.max(1)) / 1000;
-        let why = format!("the evidence is more than {age_s} s old, and its agent must refresh it");
+        let why = state.wording().evidence_needs_refresh(age_s);
         Violation::new(LimitRule::StaleEvidence, Some(Invariant::I11), why)
     })
 }

@@ -47,7 +47,7 @@ pub(crate) fn reset_accuracy_record(
         state,
         agent,
         Phase::Observe,
-        &wording.evidence_reset(who, why),
+        &String::from(wording.evidence_reset(who, why)),
     );
     let known = state.phases.state_of(agent);
     let fresh = PhaseState {
@@ -73,11 +73,16 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
     known.since = now;
     known.because = because.to_owned();
     known.by_fiat = false;
+    cancel_unclaimed(state, |e| e.agent() == agent);
+}
+
+/// Cancels the selected entries that no actuator has claimed, except undos.
+pub(crate) fn cancel_unclaimed(state: &mut State, is_selected: impl Fn(&Entry) -> bool) {
     let pending = state.open.iter().filter(|id| {
         state
             .entries
             .get(*id)
-            .is_some_and(|e| e.agent() == agent && !e.is_undo() && e.is_before_claim())
+            .is_some_and(|e| is_selected(e) && !e.is_undo() && e.is_before_claim())
     });
     let pending: Vec<EntryId> = pending.cloned().collect();
     for id in pending {
@@ -115,9 +120,8 @@ pub(crate) fn set_phase(
         );
     }
     let proven = state.phases.state_at(agent, now, state.settings.episode_ms);
-    let mut missing =
-        evaluate_promotion_gate_with_wording(&proven, &state.settings.gate, state.wording())
-            .missing;
+    let (_, mut missing) =
+        evaluate_promotion_gate_with_wording(&proven, &state.settings.gate, state.wording());
     if to == Phase::Autonomous && known.phase == Phase::Observe {
         missing.push(state.wording().assist_first());
     }
@@ -127,7 +131,7 @@ pub(crate) fn set_phase(
             LimitRule::NotAllowed,
             state
                 .wording()
-                .promotion_not_earned(agent, to, missing.join("; ")),
+                .promotion_not_earned(agent, to, state.wording().list(missing)),
         );
     }
     let known = state.phases.by_agent.entry(agent).or_default();
@@ -205,7 +209,12 @@ pub(crate) fn count_judged_incident(
     let reading = evaluate_promotion_gate(known, &state.settings.gate);
     let (at, high) = (known.phase, reading.accuracy_high);
     if high < state.settings.gate.accuracy_threshold {
-        demote(state, agent, at.lower(), &wording.accuracy_too_low(high));
+        demote(
+            state,
+            agent,
+            at.lower(),
+            &String::from(wording.accuracy_too_low(high)),
+        );
     }
     IncidentCountResult::Yes
 }
@@ -281,7 +290,8 @@ pub(crate) fn record_reported_violation(
     state.count_violation(invariant);
     *state.reported.entry(invariant).or_insert(0) += 1;
     // If it is not known which agent is responsible, all of them are demoted.
-    let responsible: Vec<AgentKind> = agent.map_or_else(|| AgentKind::ALL.to_vec(), |a| vec![a]);
+    let agent = agent.filter(|agent| state.manifest(*agent).is_some());
+    let responsible = agent.map_or_else(|| state.agent_names(), |a| vec![a]);
     for agent in responsible {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
@@ -289,7 +299,7 @@ pub(crate) fn record_reported_violation(
             state,
             agent,
             Phase::Observe,
-            &wording.violation_reported(invariant.as_str(), who, detail),
+            &String::from(wording.violation_reported(invariant.as_str(), who, detail)),
         );
     }
     Reply::Done
@@ -301,7 +311,7 @@ pub(crate) fn demote_agents_if_invariant_violated(state: &mut State, before: u64
     if state.internal_violation_count() <= before {
         return;
     }
-    for agent in AgentKind::ALL {
+    for agent in state.agent_names() {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
         demote(

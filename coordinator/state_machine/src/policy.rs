@@ -66,7 +66,7 @@ pub(crate) fn set_policy(state: &mut State, policy: &Policy) -> Reply {
         ..state.settings.clone()
     };
     if let Err(why) = settings.validate() {
-        return Reply::refused(LimitRule::Malformed, why.to_string());
+        return Reply::refused(LimitRule::Malformed, state.wording().invalid_policy(why));
     }
     let before = std::mem::replace(&mut state.settings, settings);
     state.policy_version = policy.version;

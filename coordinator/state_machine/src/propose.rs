@@ -9,7 +9,7 @@ use crate::{
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::phase::Phase;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::rules::{RuleQuestion, Ruled};
@@ -55,12 +55,12 @@ fn check_user_rules(
         Some(ruled) if ruled.policy_version != state.policy_version => Some(Violation::new(
             LimitRule::StaleEvidence,
             None,
-            "the rules changed while this was proposed: propose it again",
+            state.wording().rules_changed(),
         )),
         Some(Ruled {
             answer: Some(answer),
             ..
-        }) => answer.violation(),
+        }) => answer.violation().map(|v| v.in_wording(state.wording())),
         _ => Some(Violation::new(
             LimitRule::UserPolicy,
             None,
@@ -172,15 +172,11 @@ fn check_duplicate(state: &State, entry: &Entry) -> Option<Violation> {
 pub(crate) fn decision_reply(state: &State, id: &EntryId) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![crate::authority::unknown_entry_violation(id)],
+            violations: vec![crate::authority::unknown_entry_violation(state, id)],
         };
     };
-    let over = |why: &str| UnsignedDecision::Denied {
-        violations: vec![Violation::new(
-            LimitRule::NotAllowed,
-            None,
-            format!("{id} {why}"),
-        )],
+    let over = |why: Message| UnsignedDecision::Denied {
+        violations: vec![Violation::new(LimitRule::NotAllowed, None, why)],
     };
     let ruling = match entry.view.state {
         EntryState::Denied => UnsignedDecision::Denied {
@@ -191,8 +187,8 @@ pub(crate) fn decision_reply(state: &State, id: &EntryId) -> Reply {
         EntryState::Queued => UnsignedDecision::Queued {
             position: queue::position(state, id),
         },
-        EntryState::Expired => over("has expired"),
-        EntryState::Cancelled => over("was cancelled"),
+        EntryState::Expired => over(state.wording().expired(id)),
+        EntryState::Cancelled => over(state.wording().cancelled(id)),
         _ => UnsignedDecision::Permitted,
     };
     Reply::Decided {

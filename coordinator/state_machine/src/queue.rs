@@ -8,7 +8,7 @@ use crate::state::State;
 use crate::waiting::{Waiter, WaiterId, WaiterRank};
 use crate::{admission, facts, guard, lease, ledger, obstacles, permitted, phase, undo_budget};
 use picket_core::coordination::LeasePriority;
-use picket_core::ids::{AgentKind, EntryId};
+use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::phase::Phase;
 use picket_core::scope::Scope;
@@ -24,26 +24,27 @@ const AUTOMATION_SEVERITY_RANK: u8 = 5;
 
 /// Returns the queue priority of an entry. Undos go first; other entries are ordered by their
 /// agent's priority class, then by severity.
-pub(crate) fn priority_of_entry(settings: &Settings, entry: &Entry) -> u8 {
+pub(crate) fn priority_of_entry(state: &State, entry: &Entry) -> u8 {
     if entry.is_undo() {
         return 0;
     }
-    let class = match entry.agent() {
-        AgentKind::SecOps => settings.priorities.containment,
-        AgentKind::Sre => settings.priorities.repair,
-        AgentKind::FinOps | AgentKind::Named(_) => settings.priorities.savings,
-    };
-    class * PRIORITIES_PER_CLASS + entry.view.severity.number()
+    let manifest = state.manifest(entry.agent());
+    let class = manifest.map_or(LeasePriority::Savings, |manifest| manifest.priority);
+    rank_of_class(&state.settings, class) + entry.view.severity.number()
 }
 
 /// Returns the priority of an external client's lease request.
 pub(crate) const fn priority_of_request(settings: &Settings, wanted: LeasePriority) -> u8 {
-    let class = match wanted {
+    rank_of_class(settings, wanted) + AUTOMATION_SEVERITY_RANK
+}
+
+const fn rank_of_class(settings: &Settings, class: LeasePriority) -> u8 {
+    let class = match class {
         LeasePriority::Containment => settings.priorities.containment,
         LeasePriority::Repair => settings.priorities.repair,
         LeasePriority::Savings => settings.priorities.savings,
     };
-    class * PRIORITIES_PER_CLASS + AUTOMATION_SEVERITY_RANK
+    class * PRIORITIES_PER_CLASS
 }
 
 /// Returns true if the waiter can preempt the lease holder: its priority class is more urgent, or
@@ -64,7 +65,7 @@ pub(crate) fn enqueue(state: &mut State, id: &EntryId) {
     let waiter = Waiter {
         asker: WaiterId::Entry(id.clone()),
         scopes: entry.scopes(),
-        priority: priority_of_entry(&state.settings, entry),
+        priority: priority_of_entry(state, entry),
         since: state.now(),
         starved: false,
         place: None,
@@ -195,7 +196,7 @@ fn preemptible_holder_priority(state: &State, lease: &Lease) -> Option<u8> {
                 .entries
                 .get(id)
                 .filter(|e| e.view.state == EntryState::Permitted)?;
-            Some(priority_of_entry(&state.settings, entry))
+            Some(priority_of_entry(state, entry))
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use picket_core::claim::ClaimBody;
 use picket_core::ids::EntryId;
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 pub enum UnsignedDecision {
     Denied {
         /// Every limit that the proposal violates.
+        #[serde(serialize_with = "crate::snapshot::violations")]
         violations: Vec<Violation>,
     },
     /// The proposal is recorded but not carried out, because the agent is in Observe or STOP is
@@ -75,6 +76,7 @@ pub enum Reply {
     /// The command was refused.
     Refused {
         /// Every reason for the refusal.
+        #[serde(serialize_with = "crate::snapshot::violations")]
         violations: Vec<Violation>,
     },
 }
@@ -87,7 +89,7 @@ impl Reply {
         matches!(self, Self::Refused { violations } if violations.iter().any(|v| v.rule == LimitRule::Deposed))
     }
 
-    pub(crate) fn refused(rule: LimitRule, reason: impl Into<String>) -> Self {
+    pub(crate) fn refused(rule: LimitRule, reason: impl Into<Message>) -> Self {
         Self::Refused {
             violations: vec![Violation::new(rule, None, reason)],
         }

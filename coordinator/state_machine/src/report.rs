@@ -23,7 +23,7 @@ pub(crate) fn handle_report(
 ) -> Reply {
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(id)],
+            violations: vec![authority::unknown_entry_violation(state, id)],
         };
     };
     let current = state
@@ -74,10 +74,7 @@ pub(crate) fn handle_report(
             }
         }
     };
-    done.map_or_else(
-        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
-        |_| Reply::Done,
-    )
+    done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }
 
 fn store_report(entry: &mut Entry, report: Report) {

@@ -157,7 +157,7 @@ pub(crate) fn process_journal_page(
     last: bool,
 ) -> Reply {
     let Principal::Actuator(cluster) = who else {
-        return Reply::refused(LimitRule::NotAllowed, format!("{who} keeps no journal"));
+        return Reply::refused(LimitRule::NotAllowed, state.wording().no_journal(who));
     };
     if state.restore.is_none() {
         return Reply::refused(
@@ -172,7 +172,7 @@ pub(crate) fn process_journal_page(
     {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!("actuator epoch {actuator_epoch} of {cluster} is not the current one"),
+            state.wording().stale_journal(actuator_epoch, cluster),
         );
     }
     for act in acts {
@@ -286,7 +286,7 @@ fn finish_journal_import(state: &mut State, cluster: &ClusterName) {
         // `transition_with` counts a violation.
         let _ = ledger::transition_with(state, &id, LedgerEvent::CannotTell, |e| {
             e.view.report = Some(Report::CannotTell {
-                why: wording.claim_not_in_journal(),
+                why: wording.claim_not_in_journal().into(),
                 landed: None,
                 fenced: false,
             });
@@ -307,7 +307,7 @@ pub(crate) fn waive_journal(state: &mut State, cluster: &ClusterName) -> Reply {
         ),
         None => Reply::refused(
             LimitRule::NotAllowed,
-            format!("cluster {cluster} is not known"),
+            state.wording().unknown_cluster(cluster),
         ),
     }
 }
@@ -333,7 +333,7 @@ pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply 
     if !state.clusters.contains_key(cluster) {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!("cluster {cluster} is not known"),
+            state.wording().unknown_cluster(cluster),
         );
     }
     let mut open = state
@@ -346,11 +346,9 @@ pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply 
     // confirm it.
     let ended = |e: &Entry| e.view.state == EntryState::Inconclusive || e.view.state.is_terminal();
     if let Some(entry) = open.find(|e| !ended(e)) {
-        let why = format!(
-            "{} of {cluster} is {:?}: it must end first",
-            entry.id(),
-            entry.view.state
-        );
+        let why = state
+            .wording()
+            .cluster_busy(entry.id(), cluster, entry.view.state);
         return Reply::refused(LimitRule::TargetBusy, why);
     }
     fences::confirm_fences(state, cluster);

@@ -7,7 +7,7 @@ use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
 use picket_core::ids::ClusterName;
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::restore::RestoreView;
 
 /// Returns the violation that blocks permits, claims and undos until an operator ends the restore.
@@ -20,12 +20,12 @@ pub(crate) fn blocking_violation(state: &State) -> Option<Violation> {
     missing.push(state.wording().resume_required());
     let why = state
         .wording()
-        .restore_blocks_actions(&restore.by, missing.join("; "));
+        .restore_blocks_actions(&restore.by, state.wording().list(missing));
     Some(Violation::new(LimitRule::Restoring, None, why))
 }
 
 /// Returns the conditions that must still be met before an operator can end the restore.
-pub(crate) fn unmet_conditions(state: &State) -> Vec<String> {
+pub(crate) fn unmet_conditions(state: &State) -> Vec<Message> {
     let Some(view) = restore_view(state) else {
         return Vec::new();
     };
@@ -41,10 +41,11 @@ pub(crate) fn unmet_conditions(state: &State) -> Vec<String> {
         missing.push(state.wording().fences_missing(names(&view.fences_missing)));
     }
     if !view.journals_missing.is_empty() {
-        missing.push(format!(
-            "the journals of {} were neither uploaded nor waived",
-            names(&view.journals_missing)
-        ));
+        missing.push(
+            state
+                .wording()
+                .journals_missing(names(&view.journals_missing)),
+        );
     }
     if state.now() < view.ready_at {
         missing.push(state.wording().restore_waiting_period(view.ready_at));
@@ -74,7 +75,10 @@ pub(crate) fn restore_view(state: &State) -> Option<RestoreView> {
 pub(crate) fn end_restore_on_request(state: &mut State) -> Result<(), Reply> {
     let missing = unmet_conditions(state);
     if !missing.is_empty() {
-        return Err(Reply::refused(LimitRule::Restoring, missing.join("; ")));
+        return Err(Reply::refused(
+            LimitRule::Restoring,
+            state.wording().list(missing),
+        ));
     }
     state.restore = None;
     Ok(())

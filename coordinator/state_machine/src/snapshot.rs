@@ -6,7 +6,11 @@
 
 use crate::level::RuleLevel;
 use crate::state::State;
-use serde::{Deserialize, Serialize};
+use picket_core::coordination::LedgerEntry;
+use picket_core::limits::Violation;
+use serde::{Deserialize, Serialize, Serializer};
+use std::borrow::Cow;
+use std::collections::VecDeque;
 
 pub use crate::level::UnknownLevelError;
 
@@ -61,6 +65,30 @@ pub fn read(text: &[u8]) -> Result<State, SnapshotError> {
     let state: State = serde_json::from_slice(state)?;
     state.rule_level().check_supported()?;
     Ok(state)
+}
+
+/// Serialises refusals as codes with arguments, if they have them.
+pub(crate) fn violations<S: Serializer>(all: &[Violation], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(all.iter().map(Violation::without_sentence))
+}
+
+pub(crate) fn entry<S: Serializer>(entry: &LedgerEntry, to: S) -> Result<S::Ok, S::Error> {
+    without_sentences(entry).serialize(to)
+}
+
+pub(crate) fn changes<S: Serializer>(
+    all: &VecDeque<(u64, LedgerEntry)>,
+    to: S,
+) -> Result<S::Ok, S::Error> {
+    to.collect_seq(all.iter().map(|(at, entry)| (at, without_sentences(entry))))
+}
+
+fn without_sentences(entry: &LedgerEntry) -> Cow<'_, LedgerEntry> {
+    let mut stored = Cow::Borrowed(entry);
+    for (at, violation) in entry.violations.iter().enumerate() {
+        stored.to_mut().violations[at] = violation.without_sentence();
+    }
+    stored
 }
 
 #[cfg(test)]

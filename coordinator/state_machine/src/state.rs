@@ -17,9 +17,10 @@ use crate::token::FencingTokenCounter;
 use crate::waiting::WaitQueue;
 use picket_core::action::RemediationKind;
 use picket_core::coordination::StopView;
-use picket_core::ids::{ClusterName, EntryId, ServiceId};
+use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::invariants::Invariant;
-use picket_core::limits::Wording;
+use picket_core::limits::{Violation, Wording};
+use picket_core::manifest::AgentManifest;
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize, Serializer};
@@ -63,6 +64,9 @@ pub struct State {
     pub(crate) dedupe: ReplyCache,
     #[serde(default, skip_serializing_if = "Denials::is_empty")]
     pub(crate) denials: Denials,
+    /// The manifests that operators have registered.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) registered: BTreeMap<AgentKind, AgentManifest>,
     /// Entries that the current command changed. Empty between commands.
     #[serde(skip)]
     pub(crate) changed: Vec<EntryId>,
@@ -100,6 +104,7 @@ impl State {
             rule_level: RuleLevel::FIRST,
             dedupe: ReplyCache::default(),
             denials: Denials::default(),
+            registered: BTreeMap::new(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
             local: fault_hooks::NodeLocalData::default(),
@@ -131,6 +136,12 @@ impl State {
 
     pub(crate) fn wording(&self) -> Wording {
         self.rule_level.wording()
+    }
+
+    /// Converts the results of checks that take no wording to the form that the rule level stores.
+    pub(crate) fn worded(&self, found: impl IntoIterator<Item = Violation>) -> Vec<Violation> {
+        let found = found.into_iter();
+        found.map(|one| one.in_wording(self.wording())).collect()
     }
 
     /// Returns the settings that all nodes share.

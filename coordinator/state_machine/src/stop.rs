@@ -6,7 +6,7 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::{authority, fences, ledger, permitted, phase, restore_gate};
 use picket_core::coordination::StopView;
-use picket_core::ids::{AgentKind, EntryId, Principal};
+use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 
 /// Sets STOP and starts a new stop epoch, which voids earlier approvals. Entries that were not
@@ -36,7 +36,7 @@ pub(crate) fn set_stop(state: &mut State, who: &Principal, keep_undos: bool) -> 
             let _ = ledger::transition(state, &id, LedgerEvent::Cancel);
         }
     }
-    for agent in AgentKind::ALL {
+    for agent in state.agent_names() {
         phase::demote(
             state,
             agent,

@@ -20,6 +20,7 @@ mod offers;
 mod phases;
 mod policies;
 mod protocol;
+mod registry;
 mod restoring;
 mod shares;
 mod stopping;

@@ -8,16 +8,16 @@ use crate::{authority, bounds, ledger, obstacles, permitted, queue, restore_gate
 use picket_core::coordination::Resolution;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent};
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::outcome::{Receipt, Report};
 use picket_core::proposal::Work;
 
 /// Checks whether an undo of this entry can start now, and returns the reason if not.
 pub(crate) fn check_can_undo(state: &State, id: &EntryId) -> Result<(), Violation> {
     let Some(entry) = state.entries.get(id) else {
-        return Err(authority::unknown_entry_violation(id));
+        return Err(authority::unknown_entry_violation(state, id));
     };
-    let no = |rule, why: String| Err(Violation::new(rule, None, why));
+    let no = |rule, why: Message| Err(Violation::new(rule, None, why));
     if entry.undo_receipt().is_none() {
         let kind = entry.view.work.action().kind();
         return no(
@@ -50,9 +50,9 @@ pub(crate) fn check_can_undo(state: &State, id: &EntryId) -> Result<(), Violatio
             child.id(),
             child.view.state,
             if child.waits_for_fence() {
-                " and not fenced"
+                state.wording().and_not_fenced()
             } else {
-                ""
+                "".into()
             },
         );
         return no(
@@ -74,7 +74,7 @@ pub(crate) fn check_can_undo_completed_action(
     id: &EntryId,
 ) -> Result<(), Violation> {
     let Some(entry) = state.entries.get(id) else {
-        return Err(authority::unknown_entry_violation(id));
+        return Err(authority::unknown_entry_violation(state, id));
     };
     let child = entry
         .view
@@ -188,17 +188,15 @@ fn begin_undo_if_stop_epoch_is_current(state: &mut State, id: &EntryId, shown: u
             violations: vec![violation],
         };
     }
-    begin_undo(state, id, LedgerEvent::BeginUndo).map_or_else(
-        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
-        |_| Reply::Done,
-    )
+    begin_undo(state, id, LedgerEvent::BeginUndo)
+        .map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }
 
 /// Undoes an entry at an operator's request. `shown` is the stop epoch that the operator saw.
 pub(crate) fn begin_undo_on_request(state: &mut State, id: &EntryId, shown: u64) -> Reply {
     match state.entries.get(id).map(|e| e.view.state) {
         None => Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(id)],
+            violations: vec![authority::unknown_entry_violation(state, id)],
         },
         Some(EntryState::Observing | EntryState::Inconclusive) => {
             begin_undo_if_stop_epoch_is_current(state, id, shown)
@@ -226,7 +224,7 @@ pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolut
     match state.entries.get(id).map(|e| e.view.state) {
         None => {
             return Reply::Refused {
-                violations: vec![authority::unknown_entry_violation(id)],
+                violations: vec![authority::unknown_entry_violation(state, id)],
             };
         }
         Some(EntryState::Indeterminate | EntryState::UndoFailed) => {}
@@ -239,7 +237,7 @@ pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolut
         Some(other) => {
             return Reply::refused(
                 LimitRule::NotAllowed,
-                format!("{id} is {other:?}: there is nothing to resolve"),
+                state.wording().nothing_to_resolve(id, other),
             );
         }
     }
@@ -250,10 +248,8 @@ pub(crate) fn resolve_entry(state: &mut State, id: &EntryId, resolution: Resolut
             return begin_undo_if_stop_epoch_is_current(state, id, stop_epoch);
         }
     };
-    ledger::transition(state, id, event).map_or_else(
-        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
-        |_| Reply::Done,
-    )
+    ledger::transition(state, id, event)
+        .map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }
 
 /// Resolves a completed action (state Settled) that pages an operator: starts its undo if

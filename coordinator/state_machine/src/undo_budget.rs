@@ -8,7 +8,7 @@ use crate::state::State;
 use crate::{admission, budget, facts, ledger};
 use picket_core::action::RemediationKind;
 use picket_core::ledger::EntryState;
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{LimitRule, Message, Violation};
 
 fn holds_share(entry: &Entry) -> bool {
     entry.reserves_budget() && entry.view.cost_pods > 0
@@ -73,7 +73,7 @@ pub(crate) fn check_budget_allows_undo(state: &State, entry: &Entry) -> Result<(
     if cost == 0 && (entry.view.cost_pods > 0 || state.rule_level() >= RuleLevel::SIXTH) {
         return Ok(());
     }
-    let old = |why: String| Violation::new(LimitRule::StaleFacts, None, why);
+    let old = |why: Message| Violation::new(LimitRule::StaleFacts, None, why);
     let Some(known) = state.clusters.get(cluster).and_then(|b| b.facts.as_ref()) else {
         return Err(old(state.wording().no_facts(cluster)));
     };

@@ -5,7 +5,7 @@ use crate::level::RuleLevel;
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, PODS_MAX, ServiceFacts};
 use picket_core::ids::{ClusterName, RequestId, ServiceId};
-use picket_core::limits::{LimitRule, Violation, Wording};
+use picket_core::limits::{LimitRule, Message, Violation, Wording};
 use picket_core::membership::MemberChange;
 use picket_core::outcome::{Receipt, Report};
 use picket_core::proposal::{Proposal, Work};
@@ -22,7 +22,7 @@ const NAMES_IN_CLUSTER_FACTS_MAX: usize = 200_000;
 const POLICY_BYTES_MAX: usize = 64 * 1024;
 const ANSWERS_TO_FORGET_MAX: usize = 1024;
 
-fn malformed_request(why: String) -> Violation {
+fn malformed_request(why: Message) -> Violation {
     Violation::new(LimitRule::Malformed, None, why)
 }
 
@@ -30,25 +30,27 @@ fn check_length(what: &str, text: &str, max: usize) -> Result<(), Violation> {
     if text.len() <= max {
         Ok(())
     } else {
-        Err(malformed_request(format!(
-            "{what} has {} bytes, {max} are allowed",
-            text.len()
+        Err(malformed_request(Wording::Current.too_long(
+            what,
+            text.len(),
+            max,
         )))
     }
 }
 
 fn check_id(what: &str, text: &str) -> Result<(), Violation> {
     if text.is_empty() {
-        return Err(malformed_request(format!("{what} is empty")));
+        return Err(malformed_request(Wording::Current.empty(what)));
     }
     check_length(what, text, ID_BYTES_MAX)
 }
 
-pub(crate) fn check_request_id(request: &RequestId) -> Result<(), String> {
-    check_id("the request id", request.as_str()).map_err(|v| v.reason)
+pub(crate) fn check_request_id(request: &RequestId) -> Result<(), Violation> {
+    check_id("the request id", request.as_str())
 }
 
-/// Checks a command. All code that runs after this relies on the bounds.
+/// Checks a command. All code that runs after this relies on the bounds. The caller converts the
+/// result with [`Violation::in_wording`].
 pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), Violation> {
     let wording = level.wording();
     match command {
@@ -87,14 +89,12 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
                 .stated
                 .is_some_and(|stated| !(0.0..=1.0).contains(&stated))
             {
-                return Err(malformed_request(
-                    "the probability that was stated is not between 0 and 1".to_owned(),
-                ));
+                return Err(malformed_request(Wording::Current.invalid_probability()));
             }
             check_id("the episode", &adjudication.episode)
         }
         Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => {
-            Err(malformed_request("the policy is too long".to_owned()))
+            Err(malformed_request(Wording::Current.policy_too_long()))
         }
         Command::ForgetAnswers { requests } if requests.len() > ANSWERS_TO_FORGET_MAX => {
             Err(bounds::capacity_violation(
@@ -149,21 +149,18 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     ] {
         check_id(what, text)?;
         if text.contains('/') {
-            return Err(malformed_request(format!(
-                "{what} `{text}` contains a slash"
-            )));
+            return Err(malformed_request(
+                Wording::Current.contains_slash(what, text),
+            ));
         }
     }
     if proposal.symptoms.len() > SYMPTOMS_MAX {
-        return Err(malformed_request(format!(
-            "{} symptoms, {SYMPTOMS_MAX} are allowed",
-            proposal.symptoms.len()
-        )));
+        return Err(malformed_request(
+            Wording::Current.too_many_symptoms(proposal.symptoms.len(), SYMPTOMS_MAX),
+        ));
     }
     if size_of_json(&proposal.action) > TEXT_BYTES_MAX {
-        return Err(malformed_request(
-            "the action's parameters are too long".to_owned(),
-        ));
+        return Err(malformed_request(Wording::Current.action_too_long()));
     }
     // NaN passes comparisons that look for wrong values, and JSON cannot represent it.
     let finite =
@@ -171,9 +168,7 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     if finite {
         Ok(())
     } else {
-        Err(malformed_request(
-            "confidence or saving is not a number".to_owned(),
-        ))
+        Err(malformed_request(Wording::Current.not_finite()))
     }
 }
 
@@ -194,9 +189,9 @@ pub(crate) fn check_services<'a>(
     wording: Wording,
 ) -> Result<(), Violation> {
     if count > SERVICES_MAX {
-        return Err(malformed_request(format!(
-            "{count} services, {SERVICES_MAX} are allowed"
-        )));
+        return Err(malformed_request(
+            wording.too_many_facts(count, SERVICES_MAX),
+        ));
     }
     let mut names = 0;
     let mut pods = 0u32;
@@ -207,9 +202,7 @@ pub(crate) fn check_services<'a>(
             ));
         }
         if !known.error_budget_burn.is_finite() {
-            return Err(malformed_request(format!(
-                "the error budget burn of {service} is not a number"
-            )));
+            return Err(malformed_request(wording.invalid_burn(service)));
         }
         names += known.dependants.len() + known.namespaces_touched.len();
         for count in [
@@ -219,9 +212,9 @@ pub(crate) fn check_services<'a>(
             known.disrupted_by_others,
         ] {
             if count > PODS_MAX {
-                return Err(malformed_request(format!(
-                    "{service} has {count} pods, {PODS_MAX} are allowed"
-                )));
+                return Err(malformed_request(
+                    wording.too_many_pods(service, count, PODS_MAX),
+                ));
             }
             // Bound the total, because other code sums the pod counts as `u32` without overflow
             // checks.
@@ -229,9 +222,7 @@ pub(crate) fn check_services<'a>(
         }
     }
     if names > NAMES_IN_CLUSTER_FACTS_MAX || pods == u32::MAX {
-        return Err(malformed_request(format!(
-            "the facts of {cluster} are too large"
-        )));
+        return Err(malformed_request(wording.facts_too_large(cluster)));
     }
     Ok(())
 }
@@ -247,9 +238,9 @@ fn check_report(report: &Report) -> Result<(), Violation> {
 
 fn check_receipt_size(r: &Receipt) -> Result<(), Violation> {
     if size_of_json(r) > RECEIPT_BYTES_MAX {
-        Err(malformed_request(format!(
-            "the receipt is larger than {RECEIPT_BYTES_MAX} bytes"
-        )))
+        Err(malformed_request(
+            Wording::Current.receipt_too_large(RECEIPT_BYTES_MAX),
+        ))
     } else {
         Ok(())
     }

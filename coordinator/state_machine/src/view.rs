@@ -6,7 +6,7 @@ use crate::{restore_gate, sample, stop};
 use picket_core::coordination::{
     BreakerView, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView,
 };
-use picket_core::ids::{AgentKind, ClusterName, EntryId};
+use picket_core::ids::{ClusterName, EntryId};
 use picket_core::invariants::Invariant;
 use picket_core::phase::evaluate_promotion_gate;
 use picket_core::scope::Scope;
@@ -31,7 +31,7 @@ impl State {
         if let Some(before) = fault_hooks::stale_state_if_planted(self) {
             return before.status();
         }
-        let phases = AgentKind::ALL.into_iter().map(|agent| {
+        let phases = self.agent_names().into_iter().map(|agent| {
             let state = self
                 .phases
                 .state_at(agent, self.now(), self.settings.episode_ms);

@@ -22,12 +22,12 @@ pub(crate) fn withdraw(
     if state.rule_level() < RuleLevel::THIRD {
         return Reply::refused(
             LimitRule::NotAllowed,
-            "not all nodes of the coordinator know this command yet",
+            state.wording().withdraw_not_in_force(),
         );
     }
     let Some(entry) = state.entries.get(id) else {
         return Reply::Refused {
-            violations: vec![authority::unknown_entry_violation(id)],
+            violations: vec![authority::unknown_entry_violation(state, id)],
         };
     };
     let at = entry.view.state;
@@ -38,7 +38,7 @@ pub(crate) fn withdraw(
     if !is_open {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!("{id} is {at:?}: there is nothing to withdraw"),
+            state.wording().nothing_to_withdraw(id, at),
         );
     }
     let current = state
@@ -48,15 +48,12 @@ pub(crate) fn withdraw(
     if rule == LimitRule::NotPossible && actuator_epoch != current {
         return Reply::refused(
             LimitRule::NotAllowed,
-            format!("actuator epoch {actuator_epoch} is not the current one ({current})"),
+            state.wording().stale_withdrawal(actuator_epoch, current),
         );
     }
     let reason = Violation::new(rule, None, why);
     let done = ledger::transition_with(state, id, LedgerEvent::Cancel, |e| {
         e.view.violations = vec![reason]
     });
-    done.map_or_else(
-        |why| Reply::refused(LimitRule::NotAllowed, why.to_string()),
-        |_| Reply::Done,
-    )
+    done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
 }

@@ -9,6 +9,7 @@ use crate::ids::{AgentKind, ClusterName, EntryId, Principal, RequestId, ServiceI
 use crate::invariants::Invariant;
 pub use crate::ledger_entry::LedgerEntry;
 use crate::limits::Violation;
+use crate::manifest::AgentManifest;
 use crate::membership::MemberChange;
 use crate::outcome::{Adjudication, Outcome, Report};
 use crate::permit::Permit;
@@ -47,8 +48,8 @@ pub enum Resolution {
     },
 }
 
-/// The priority of a lease that an external tool requests. It determines queue order and
-/// preemption.
+/// The priority class of an agent, or of a lease that an external tool requests. It determines
+/// queue order and preemption.
 #[derive(
     Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -298,6 +299,9 @@ pub enum Command {
         /// The reason, shown to the approver.
         why: String,
     },
+    /// Human: registers an agent, or replaces its manifest. A new agent starts in Observe, and a
+    /// wider manifest returns its agent there.
+    RegisterAgent { manifest: Box<AgentManifest> },
 }
 
 /// What the coordinator answers to a proposal.

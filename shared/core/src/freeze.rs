@@ -2,7 +2,7 @@
 
 use crate::action::{Action, RemediationKind};
 use crate::ids::ClusterName;
-use crate::limits::{LimitRule, Violation};
+use crate::limits::{LimitRule, Violation, Wording};
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -117,7 +117,7 @@ pub fn check_freezes(freezes: &[Freeze], action: &Action, now: Timestamp) -> Opt
     Some(Violation::new(
         LimitRule::ChangeFreeze,
         None,
-        format!("changes are frozen: {}", freeze.why),
+        Wording::Current.frozen(&freeze.why),
     ))
 }
 

@@ -6,7 +6,7 @@
 use crate::action::{Action, Remediation, RemediationKind};
 use crate::facts::ServiceFacts;
 use crate::invariants::Invariant;
-use crate::limits::{LimitRule, Violation};
+use crate::limits::{LimitRule, Message, Violation, Wording};
 use crate::workload::WorkloadKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -57,20 +57,17 @@ impl Guard {
 
     /// Returns why approval is required, as a sentence fragment. `None` if no approval is needed.
     #[must_use]
-    pub const fn approval_reason(self) -> Option<&'static str> {
+    pub fn approval_reason(self) -> Option<Message> {
         Some(match self {
             Self::Free => return None,
-            Self::Unknown => {
-                "the observer cannot tell whether the cluster depends on it (`picket doctor` names \
-                 a missing right)"
-            }
-            Self::SystemNamespace => "it is in a system namespace",
-            Self::PriorityClass => "its priority class is critical to the cluster",
-            Self::ClusterDns => "it serves the cluster's DNS",
-            Self::Webhook => "the API server calls it as an admission webhook",
-            Self::ApiService => "it serves a part of the cluster's API",
-            Self::Component => "it is an ingress controller, or a storage or network component",
-            Self::Picket => "it is a part of Picket",
+            Self::Unknown => Wording::Current.guard_unknown(),
+            Self::SystemNamespace => Wording::Current.guard_system_namespace(),
+            Self::PriorityClass => Wording::Current.guard_priority_class(),
+            Self::ClusterDns => Wording::Current.guard_dns(),
+            Self::Webhook => Wording::Current.guard_webhook(),
+            Self::ApiService => Wording::Current.guard_api_service(),
+            Self::Component => Wording::Current.guard_component(),
+            Self::Picket => Wording::Current.guard_picket(),
         })
     }
 }
@@ -93,7 +90,7 @@ fn pods_kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
 }
 
 /// Returns why replacing or scaling the pods of this kind of workload needs approval, if it does.
-fn workload_kind_risk(action: &Action) -> Option<&'static str> {
+fn workload_kind_risk(action: &Action) -> Option<Message> {
     let scales = matches!(
         action.kind(),
         RemediationKind::Scale | RemediationKind::SetReplicaBounds
@@ -101,9 +98,9 @@ fn workload_kind_risk(action: &Action) -> Option<&'static str> {
     match WorkloadKind::from_service(&action.service)? {
         _ if !scales && !action.kind().replaces_pods() => None,
         WorkloadKind::Deployment => None,
-        WorkloadKind::StatefulSet => Some("its pods hold state and may need a quorum"),
-        WorkloadKind::DaemonSet => Some("other pods on each node may depend on it"),
-        WorkloadKind::Rollout => Some("Argo Rollouts controls its pods and their traffic"),
+        WorkloadKind::StatefulSet => Some(Wording::Current.guard_stateful_set()),
+        WorkloadKind::DaemonSet => Some(Wording::Current.guard_daemon_set()),
+        WorkloadKind::Rollout => Some(Wording::Current.guard_rollout()),
     }
 }
 
@@ -112,7 +109,7 @@ fn workload_kind_risk(action: &Action) -> Option<&'static str> {
 #[must_use]
 pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
     let service = &action.service;
-    let asks = |rule, why: String| Violation::new(rule, Some(Invariant::I13), why);
+    let asks = |rule, why: Message| Violation::new(rule, Some(Invariant::I13), why);
     if matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
         && known.may_scale_to_zero()
     {
@@ -126,18 +123,18 @@ pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
     {
         reasons.push(asks(
             LimitRule::Guarded,
-            format!("a person must approve a change of {service}: {why}"),
+            Wording::Current.guarded(service, why),
         ));
     }
     match pods_kept_ready(action, known) {
         _ if known.ready == 0 => {}
         Some(0) => reasons.push(asks(
             LimitRule::LastReadyPod,
-            format!("{service} would be left without a ready pod"),
+            Wording::Current.last_ready_pod(service),
         )),
         None => reasons.push(asks(
             LimitRule::LastReadyPod,
-            format!("whether a rollout leaves {service} a ready pod is not known"),
+            Wording::Current.ready_pods_unknown(service),
         )),
         Some(_) => {}
     }

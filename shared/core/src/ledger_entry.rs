@@ -5,7 +5,7 @@ use crate::claim::ClaimRequest;
 use crate::foreign::ForeignEvidence;
 use crate::ids::EntryId;
 use crate::ledger::EntryState;
-use crate::limits::{LimitRule, Violation};
+use crate::limits::{LimitRule, Message, Violation, Wording};
 use crate::outcome::{Outcome, Report};
 use crate::proposal::{Proposal, Work};
 use crate::rules::RuleQuestion;
@@ -96,10 +96,15 @@ impl LedgerEntry {
     }
 
     /// Returns why the entry ended without an effect, worded as the end of a sentence, or `None`
-    /// for all other entries. This text is part of the replicated state, so changing it needs a new
-    /// version of the state machine's rules.
+    /// for all other entries.
     #[must_use]
     pub fn why_not_done(&self) -> Option<String> {
+        self.message_why_not_done().map(String::from)
+    }
+
+    /// Returns [`Self::why_not_done`] as a message, for the replicated state.
+    #[must_use]
+    pub fn message_why_not_done(&self) -> Option<Message> {
         // A cancelled entry may still contain the reasons for which it needed an approval. They do
         // not explain the cancellation.
         let says_why = |rule| {
@@ -110,46 +115,42 @@ impl LedgerEntry {
             .violations
             .iter()
             .filter(|v| says_why(v.rule))
-            .map(|v| v.reason.as_str())
+            .map(Violation::message)
             .collect();
         let before = self.history.iter().rev().nth(1).map(|(_, state)| *state);
         let why = match (self.state, before) {
             (EntryState::Failed, _) => match &self.report {
-                Some(Report::NoEffect { why }) => why,
+                Some(Report::NoEffect { why }) => why.into(),
                 _ => return None,
             },
             (EntryState::Denied | EntryState::Cancelled, _) if !reasons.is_empty() => {
-                return Some(reasons.join("; "));
+                Message::List(reasons)
             }
-            (EntryState::Cancelled, _) => {
-                "STOP, a change of phase or policy, or a more urgent action came first"
+            (EntryState::Cancelled, _) => Wording::Current.superseded(),
+            (EntryState::Expired, Some(EntryState::AwaitingApproval)) => {
+                Wording::Current.not_answered()
             }
-            (EntryState::Expired, Some(EntryState::AwaitingApproval)) => "nobody answered in time",
-            (EntryState::Expired, Some(EntryState::Approved)) => {
-                "its agent did not confirm in time that it is still needed"
-            }
-            (EntryState::Expired, Some(EntryState::Queued)) => match self.wait_reasons() {
-                Some(why) => {
-                    return Some(format!(
-                        "it waited too long ({why}); make the change manually"
-                    ));
-                }
-                None => "another action held its namespace for too long",
+            (EntryState::Expired, Some(EntryState::Approved)) => Wording::Current.not_confirmed(),
+            (EntryState::Expired, Some(EntryState::Queued)) => match self.wait_message() {
+                Some(why) => Wording::Current.waited_too_long(why),
+                None => Wording::Current.namespace_held_too_long(),
             },
-            (EntryState::Expired, Some(EntryState::Permitted)) => {
-                "the cluster's actuator did not begin in time (`picket doctor`)"
-            }
+            (EntryState::Expired, Some(EntryState::Permitted)) => Wording::Current.not_claimed(),
             _ => return None,
         };
-        Some(why.to_owned())
+        Some(why)
     }
 
     /// Returns what the entry waits for, or waited for when it left the queue without a permit.
     #[must_use]
     pub fn wait_reasons(&self) -> Option<String> {
+        self.wait_message().map(String::from)
+    }
+
+    fn wait_message(&self) -> Option<Message> {
         let waits = self.violations.iter().filter(|v| v.rule.is_wait_reason());
-        let reasons: Vec<_> = waits.map(|v| v.reason.as_str()).collect();
-        (!reasons.is_empty()).then(|| reasons.join("; "))
+        let reasons: Vec<_> = waits.map(Violation::message).collect();
+        (!reasons.is_empty()).then_some(Message::List(reasons))
     }
 
     /// Returns true if the entry has ended and no write of it can land any more.

@@ -10,14 +10,21 @@ use crate::workload::{self, WorkloadKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+#[macro_use]
+mod message;
+
 mod budget;
 mod exemptions;
+mod sentences;
+mod violation;
 mod wording;
 
 pub use budget::{
     ReservedBudget, allowed_pods, budget_pods, can_ever_fit, check_budget, check_share,
 };
 pub use exemptions::{STEPS_PER_HOUR_MAX, is_further_step, is_left_to_approver};
+pub use message::Message;
+pub use violation::Violation;
 pub use wording::Wording;
 
 /// How far a failure of the changed service may spread.
@@ -214,43 +221,6 @@ impl LimitRule {
     }
 }
 
-/// A violated limit.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Violation {
-    pub rule: LimitRule,
-    /// The invariant that the limit protects, if any.
-    pub invariant: Option<Invariant>,
-    /// A readable explanation with the relevant numbers.
-    pub reason: String,
-}
-
-impl Violation {
-    #[must_use]
-    pub fn new(rule: LimitRule, invariant: Option<Invariant>, reason: impl Into<String>) -> Self {
-        Self {
-            rule,
-            invariant,
-            reason: reason.into(),
-        }
-    }
-
-    /// Appends to the reason the key of the policy setting that defines the limit for this kind of
-    /// action.
-    #[must_use]
-    pub fn with_setting_name(mut self, kind: RemediationKind, wording: Wording) -> Self {
-        let setting = match (self.rule, kind.reversibility(), wording) {
-            (LimitRule::Confidence, Reversibility::None, Wording::Current) => {
-                Some("limits.min_confidence_irreversible")
-            }
-            _ => self.rule.policy_key(),
-        };
-        if let Some(setting) = setting {
-            self.reason = format!("{} (policy: `{setting}`)", self.reason);
-        }
-        self
-    }
-}
-
 /// How to count the pods that a rollout makes unavailable.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum RolloutCost {
@@ -362,13 +332,17 @@ pub fn check_target(
 ) -> Vec<Violation> {
     let service = &action.service;
     if let Some(why) = workload::unsupported_reason(action) {
-        return vec![Violation::new(LimitRule::NotAllowed, None, why)];
+        return vec![Violation::new(
+            LimitRule::NotAllowed,
+            None,
+            wording.stored(why),
+        )];
     }
     let Some(known) = facts.services.get(service) else {
         return vec![Violation::new(
             LimitRule::UnknownService,
             None,
-            format!("the observer of {} does not know {service}", facts.cluster),
+            wording.unknown_service(&facts.cluster, service),
         )];
     };
     let mut broken = Vec::new();
@@ -377,7 +351,7 @@ pub fn check_target(
         broken.push(Violation::new(
             LimitRule::Protected,
             None,
-            format!("{service} is labelled picket.dev/managed=false"),
+            wording.not_managed(service),
         ));
     }
     if known.foreign_rollout && action.kind() != RemediationKind::Rollback && disrupts {
@@ -390,7 +364,7 @@ pub fn check_target(
     let is_noticed =
         disrupts && !(counted != RolloutCost::Quarter && leaves_callers_unaffected(action, known));
     if let Some(reason) =
-        blast_radius_violation(rules.blast_radius, service, known).filter(|_| is_noticed)
+        blast_radius_violation(rules.blast_radius, service, known, wording).filter(|_| is_noticed)
     {
         broken.push(Violation::new(LimitRule::BlastRadius, None, reason));
     }
@@ -437,7 +411,7 @@ pub fn check_target(
         && WorkloadKind::from_service(service) == Some(WorkloadKind::StatefulSet)
         && !known.may_scale_to_zero()
     {
-        let why = format!("{service} holds state and is not labelled picket.dev/scale-to-zero");
+        let why = wording.holds_state(service);
         broken.push(Violation::new(LimitRule::ReplicaFloor, None, why));
     }
     broken
@@ -447,7 +421,8 @@ fn blast_radius_violation(
     limit: BlastRadius,
     service: &ServiceId,
     facts: &ServiceFacts,
-) -> Option<String> {
+    wording: Wording,
+) -> Option<Message> {
     let outside: Vec<_> = match limit {
         BlastRadius::Cluster => return None,
         BlastRadius::Service => facts.dependants.iter().map(ToString::to_string).collect(),
@@ -458,8 +433,7 @@ fn blast_radius_violation(
             .cloned()
             .collect(),
     };
-    (!outside.is_empty())
-        .then(|| format!("a failure of {service} would reach {}", outside.join(", ")))
+    (!outside.is_empty()).then(|| wording.blast_radius(service, outside.join(", ")))
 }
 
 /// Checks the confidence. Actions that cannot be undone need a higher one. A value that is not
@@ -475,7 +449,7 @@ pub fn check_confidence(
         return Some(Violation::new(
             LimitRule::Malformed,
             None,
-            format!("confidence {confidence} is not a number between 0 and 1"),
+            wording.invalid_confidence(confidence),
         ));
     }
     let needed = if kind.reversibility() == Reversibility::None {
@@ -501,28 +475,20 @@ pub fn check_age(
     facts_echo: Timestamp,
     now: Timestamp,
 ) -> Vec<Violation> {
-    let mut broken = Vec::new();
+    let (mut broken, wording) = (Vec::new(), Wording::Current);
     let (evidence_age, facts_age) = (now.since_ms(evidence_echo), now.since_ms(facts_echo));
     if evidence_age > rules.evidence_ttl_ms || evidence_age < 0 {
         broken.push(Violation::new(
             LimitRule::StaleEvidence,
             Some(Invariant::I11),
-            format!(
-                "the evidence is {} s old, {} s are allowed",
-                evidence_age / 1000,
-                rules.evidence_ttl_ms / 1000
-            ),
+            wording.evidence_too_old(evidence_age / 1000, rules.evidence_ttl_ms / 1000),
         ));
     }
     if facts_age > rules.facts_ttl_ms || facts_age < 0 {
         broken.push(Violation::new(
             LimitRule::StaleFacts,
             Some(Invariant::I11),
-            format!(
-                "the observer's facts are {:.1} s old, {} s are allowed",
-                facts_age as f64 / 1000.0,
-                rules.facts_ttl_ms / 1000
-            ),
+            wording.reading_too_old(facts_age as f64 / 1000.0, rules.facts_ttl_ms / 1000),
         ));
     }
     broken

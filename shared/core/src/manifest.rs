@@ -18,7 +18,6 @@ pub const ITEM_BYTES_MAX: usize = 128;
 
 /// Describes an agent to the coordinator, which refuses every proposal that it does not list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub struct AgentManifest {
     /// The agent's certificate is that of `agent:NAME`.
     pub name: AgentKind,

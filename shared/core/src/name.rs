@@ -1,5 +1,6 @@
 //! Open sets of names: agents, causes and symptoms. Each has built-in names and accepts others.
 
+use serde::de::{EnumAccess, VariantAccess as _, Visitor};
 use std::fmt;
 
 /// Maximum length of a name, in bytes.
@@ -63,6 +64,22 @@ pub struct NameError {
     pub(crate) text: String,
     pub(crate) what: &'static str,
     pub(crate) example: &'static str,
+}
+
+/// Reads a name in every spelling that serde allows for a variant, because a log may contain any.
+pub(crate) struct AnyVariant;
+
+impl<'de> Visitor<'de> for AnyVariant {
+    type Value = String;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a name")
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, data: A) -> Result<String, A::Error> {
+        let (name, variant) = data.variant()?;
+        variant.unit_variant().map(|()| name)
+    }
 }
 
 /// Defines an enum of built-in names, followed by `Named` for all others.
@@ -178,7 +195,7 @@ macro_rules! open_names {
             impl<'de> Deserialize<'de> for $type {
                 fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                     let text = if deserializer.is_human_readable() {
-                        String::deserialize(deserializer)?
+                        deserializer.deserialize_enum(stringify!($type), &[], $crate::name::AnyVariant)?
                     } else {
                         match ByPosition::deserialize(deserializer)? {
                             $(ByPosition::$variant => return Ok(Self::$variant),)*
@@ -206,6 +223,8 @@ mod tests {
         let json = r#"["suspicious_workload","a","a-b_1"]"#;
         assert_eq!(serde_json::to_string(&causes).unwrap(), json);
         assert_eq!(serde_json::from_str::<[Cause; 3]>(json).unwrap(), causes);
+        let as_map = serde_json::from_str::<Cause>(r#"{"crash_loop":null}"#);
+        assert_eq!(as_map.unwrap(), Cause::CrashLoop);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! helps, so the next action needs approval.
 
 use crate::action::Remediation;
-use crate::limits::Wording;
+use crate::limits::{Message, Wording};
 
 /// Returns why `later` reverses what `earlier` did to the same service. `None` if it does not.
 #[must_use]
@@ -10,7 +10,7 @@ pub fn reversal_reason(
     later: &Remediation,
     earlier: &Remediation,
     wording: Wording,
-) -> Option<String> {
+) -> Option<Message> {
     use Remediation as R;
     match (later, earlier) {
         (
@@ -21,12 +21,7 @@ pub fn reversal_reason(
             },
         ) => {
             let turned = (replicas > from && before < first) || (replicas < from && before > first);
-            turned.then(|| {
-                format!(
-                    "it was scaled from {first} to {before}, and would go from {from} to \
-                     {replicas}"
-                )
-            })
+            turned.then(|| wording.scale_reversed(first, before, from, replicas))
         }
         (
             R::SetReplicaBounds { max, from_max, .. },
@@ -51,13 +46,8 @@ pub fn reversal_reason(
                 container: same,
                 limit_bytes,
             },
-        ) => (container == same && memory_bytes < limit_bytes).then(|| {
-            format!(
-                "its memory limit was raised to {} MiB, and would be {} MiB",
-                limit_bytes >> 20,
-                memory_bytes >> 20
-            )
-        }),
+        ) => (container == same && memory_bytes < limit_bytes)
+            .then(|| wording.memory_raise_reversed(limit_bytes >> 20, memory_bytes >> 20)),
         (
             R::SetMemoryLimit {
                 container,
@@ -68,21 +58,14 @@ pub fn reversal_reason(
                 memory_bytes,
                 ..
             },
-        ) => (container == same && limit_bytes > memory_bytes).then(|| {
-            format!(
-                "its memory was cut to {} MiB, and would be {} MiB",
-                memory_bytes >> 20,
-                limit_bytes >> 20
-            )
-        }),
+        ) => (container == same && limit_bytes > memory_bytes)
+            .then(|| wording.memory_cut_reversed(memory_bytes >> 20, limit_bytes >> 20)),
         (
             R::Rollback { to_revision },
             R::Rollback {
                 to_revision: before,
             },
-        ) => (to_revision != before).then(|| {
-            format!("it was rolled back to revision {before}, and would go to {to_revision}")
-        }),
+        ) => (to_revision != before).then(|| wording.rollback_reversed(before, to_revision)),
         _ => None,
     }
 }

@@ -1,7 +1,7 @@
 //! The autonomy phases of an agent, and the requirements for promotion (docs/autonomy.md).
 
 use crate::episodes::EpisodeGroups;
-use crate::limits::Wording;
+use crate::limits::{Message, Wording};
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -149,17 +149,17 @@ pub const ACCURACY_TEST_SIGNIFICANCE_LEVEL: f64 = 0.05;
 /// Checks an agent's track record against the requirements for promotion.
 #[must_use]
 pub fn evaluate_promotion_gate(state: &PhaseState, rule: &GateRule) -> GateReading {
-    evaluate_promotion_gate_with_wording(state, rule, Wording::Current)
+    evaluate_promotion_gate_with_wording(state, rule, Wording::Current).0
 }
 
-/// Like [`evaluate_promotion_gate`], but with the message texts of `wording`, for replies that
-/// become part of the replicated state.
+/// Like [`evaluate_promotion_gate`], but also returns the unmet requirements as messages, for
+/// replies that become part of the replicated state.
 #[must_use]
 pub fn evaluate_promotion_gate_with_wording(
     state: &PhaseState,
     rule: &GateRule,
     wording: Wording,
-) -> GateReading {
+) -> (GateReading, Vec<Message>) {
     let low = state
         .groups
         .accuracy_lower_bound(ACCURACY_TEST_SIGNIFICANCE_LEVEL);
@@ -182,13 +182,10 @@ pub fn evaluate_promotion_gate_with_wording(
     };
     let mut missing = Vec::new();
     if state.episodes < rule.episodes_min {
-        missing.push(format!(
-            "{} more adjudicated episodes",
-            rule.episodes_min - state.episodes
-        ));
+        missing.push(wording.more_episodes(rule.episodes_min - state.episodes));
     }
     if days < rule.days_min {
-        missing.push(format!("{:.1} more days", rule.days_min - days));
+        missing.push(wording.more_days(rule.days_min - days));
     }
     if !state
         .groups
@@ -204,13 +201,14 @@ pub fn evaluate_promotion_gate_with_wording(
     }
     let accuracy =
         (state.episodes > 0).then(|| f64::from(state.correct) / f64::from(state.episodes));
-    GateReading {
+    let reading = GateReading {
         accuracy,
         accuracy_low: low,
         accuracy_high: high,
         coverage,
-        missing,
-    }
+        missing: missing.iter().cloned().map(String::from).collect(),
+    };
+    (reading, missing)
 }
 
 #[cfg(test)]

@@ -33,6 +33,12 @@ pub struct Policy {
 }
 
 impl Policy {
+    /// Returns the agents that the caps and the rules name.
+    pub fn agents(&self) -> impl Iterator<Item = AgentKind> {
+        let capped = self.caps.iter().filter_map(|cap| cap.agent);
+        capped.chain(self.rules.keys().copied())
+    }
+
     /// Returns the highest autonomy phase that the policy allows the agent. Ignores limits that
     /// apply only to one kind of action, cluster or namespace.
     #[must_use]

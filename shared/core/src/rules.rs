@@ -5,7 +5,7 @@ use crate::action::{Action, RemediationKind, Reversibility};
 use crate::cause::Cause;
 use crate::facts::ServiceFacts;
 use crate::ids::{AgentKind, ServiceId};
-use crate::limits::{LimitRule, Violation};
+use crate::limits::{LimitRule, Message, Violation, Wording};
 use crate::phase::Phase;
 use crate::proposal::Proposal;
 use crate::severity::Severity;
@@ -133,18 +133,22 @@ impl RuleAnswer {
     /// Returns the refusal as a violation; `None` if the rules allow the action.
     #[must_use]
     pub fn violation(&self) -> Option<Violation> {
-        (!self.allowed).then(|| Violation::new(LimitRule::UserPolicy, None, self.explanation()))
+        (!self.allowed).then(|| Violation::new(LimitRule::UserPolicy, None, self.message()))
     }
 
     /// Returns an explanation of why the rules allow or deny the action.
     #[must_use]
     pub fn explanation(&self) -> String {
+        self.message().into()
+    }
+
+    fn message(&self) -> Message {
         let by = self.by.join(", ");
         match (self.allowed, self.errors.first()) {
-            (_, Some(error)) => format!("a rule of the user could not be evaluated: {error}"),
-            (true, None) => format!("the user's rules allow it ({by})"),
-            (false, None) if self.by.is_empty() => "none of the user's rules permits it".to_owned(),
-            (false, None) => format!("the user's rules forbid it ({by})"),
+            (_, Some(error)) => Wording::Current.rule_failed(error),
+            (true, None) => Wording::Current.rules_allow(by),
+            (false, None) if self.by.is_empty() => Wording::Current.no_rule_permits(),
+            (false, None) => Wording::Current.rules_forbid(by),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::action::{Action, RemediationKind};
 use crate::ids::ServiceId;
+use crate::limits::{Message, Wording};
 use crate::owner::ManagingTool;
 use crate::revisions::RevisionHistory;
 use crate::time::Timestamp;
@@ -40,21 +41,20 @@ impl WorkloadKind {
 
 /// Returns the reason if this kind of action does not apply to this kind of workload.
 #[must_use]
-pub fn unsupported_reason(action: &Action) -> Option<String> {
+pub fn unsupported_reason(action: &Action) -> Option<Message> {
     use RemediationKind as R;
     let service = &action.service;
     let why = match (WorkloadKind::from_service(service), action.kind()) {
-        (None, _) => "Picket changes only Deployments, StatefulSets, DaemonSets and Argo Rollouts",
+        (None, _) => Wording::Current.unsupported_kind(),
         (Some(WorkloadKind::DaemonSet), R::Scale | R::SetReplicaBounds) => {
-            "a DaemonSet runs one pod per node and cannot be scaled"
+            Wording::Current.daemon_set_not_scalable()
         }
         (Some(WorkloadKind::Rollout), R::Rollback | R::SetMemoryLimit | R::SetResources) => {
-            "a new pod template starts a release with the Rollout's own steps; use `kubectl argo \
-             rollouts abort` or `undo`, or change its manifest"
+            Wording::Current.rollout_has_own_steps()
         }
         _ => return None,
     };
-    Some(format!("{service}: {why}"))
+    Some(Wording::Current.unsupported(service, why))
 }
 
 /// Conditions that would delay, block or revert a change to a workload.

@@ -8,5 +8,6 @@ use std::collections::VecDeque;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ChangeLog {
     pub revision: u64,
+    #[serde(serialize_with = "crate::snapshot::changes")]
     pub kept: VecDeque<(u64, LedgerEntry)>,
 }

@@ -2,7 +2,8 @@
 
 use super::workload_kinds::world_at_rule_level;
 use super::world::*;
-use crate::{Reply, RuleLevel};
+use crate::{Reply, RuleLevel, State};
+use picket_core::cause::Cause;
 use picket_core::coordination::{Command, Request};
 use picket_core::ids::Principal;
 use picket_core::proposal::Proposal;
@@ -50,4 +51,45 @@ fn retry_gets_same_refusal_text_after_rule_level_rises() {
     w.send(&Principal::Node(1), Command::RaiseRules { level });
     assert_eq!(refusal(&mut w, "before"), before);
     assert!(refusal(&mut w, "after").contains("may not send this command"));
+}
+
+#[test]
+fn seventh_level_stores_codes_and_shows_sentences() {
+    for (level, sentence) in [
+        (
+            RuleLevel::SIXTH,
+            "the catalogue does not allow the sre agent",
+        ),
+        (
+            RuleLevel::SEVENTH,
+            "the manifest of the sre agent does not allow",
+        ),
+    ] {
+        let mut w = world_at_rule_level(level);
+        let (id, _) = w.propose(Proposal {
+            cause: Cause::DiskFilling,
+            confidence: 0.5,
+            ..restart_proposal(service("shop", 1))
+        });
+        let stored = serde_json::to_string(&w.state).unwrap();
+        let code = r#"{"code":"not_in_catalogue","args":["rollout_restart","disk_filling","sre"]}"#;
+        // The entry, the log of changes and the cached answer each hold the refusal.
+        let counts = [sentence, "is below", code].map(|text| stored.matches(text).count());
+        let expected = if level == RuleLevel::SIXTH {
+            [3, 3, 0]
+        } else {
+            [0, 0, 3]
+        };
+        assert_eq!(counts, expected);
+
+        let read: State = serde_json::from_str(&stored).unwrap();
+        let shown = serde_json::to_value(&read.entry(&id).unwrap().violations).unwrap();
+        assert!(shown[0]["reason"].as_str().unwrap().starts_with(sentence));
+        let reason = "confidence 0.50 is below 0.90, the minimum for rollout_restart \
+                      (policy: `limits.min_confidence_irreversible`)";
+        assert_eq!(
+            shown[1],
+            serde_json::json!({ "rule": "confidence", "invariant": null, "reason": reason })
+        );
+    }
 }

@@ -5,7 +5,7 @@
 use crate::{
     Reply, Response, RuleLevel, Settings, State, UnsignedDecision, apply, check_invariants,
 };
-use picket_core::action::{Action, Digest, Remediation};
+use picket_core::action::{Action, Digest, Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::claim::{ClaimBody, ClaimRequest};
@@ -17,6 +17,7 @@ use picket_core::guard::Guard;
 use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
+use picket_core::manifest::{AgentManifest, PriorityClass};
 use picket_core::outcome::{Outcome, Receipt, Report};
 use picket_core::phase::Phase;
 use picket_core::proposal::Proposal;
@@ -25,6 +26,9 @@ use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 
 pub const CLUSTER: &str = "east";
+/// An agent that is not built in, and its cause.
+pub const CACHE_AGENT: AgentKind = AgentKind::named("cache");
+pub const STALE_CACHE: Cause = Cause::named("stale_cache");
 
 pub struct World {
     pub state: State,
@@ -154,6 +158,22 @@ pub fn resize_proposal(service: ServiceId) -> Proposal {
     }
 }
 
+pub fn cache_manifest(priority: PriorityClass, remedies: &[RemediationKind]) -> AgentManifest {
+    AgentManifest {
+        causes: [(STALE_CACHE, remedies.to_vec())].into(),
+        ..AgentManifest::new(CACHE_AGENT, priority)
+    }
+}
+
+/// Returns the proposal of [`CACHE_AGENT`] to restart a service.
+pub fn cache_proposal(service: ServiceId) -> Proposal {
+    Proposal {
+        agent: CACHE_AGENT,
+        cause: STALE_CACHE,
+        ..restart_proposal(service)
+    }
+}
+
 pub fn applied_report() -> Report {
     Report::Applied {
         receipt: Receipt {
@@ -233,6 +253,11 @@ impl World {
             Reply::Epoch { epoch } => epoch,
             other => panic!("{other:?}"),
         }
+    }
+
+    pub fn register_agent(&mut self, manifest: AgentManifest) -> Reply {
+        let manifest = Box::new(manifest);
+        self.send(&human(), Command::RegisterAgent { manifest })
     }
 
     pub fn send(&mut self, who: &Principal, command: Command) -> Reply {

@@ -70,6 +70,11 @@ pub enum Move {
     Freeze {
         ms: i64,
     },
+    RegisterAgent {
+        priority: u8,
+        may_restart: bool,
+        promote: bool,
+    },
     ResetBreaker,
     Violation,
     Lease {
@@ -127,7 +132,7 @@ fn arbitrary_dashboard_is_stale() -> impl Strategy<Value = bool> {
 pub fn arbitrary_move() -> impl Strategy<Value = Move> {
     let entry = any::<u8>();
     let ledger = prop_oneof![
-        8 => (0u8..4, any::<bool>(), 0u8..5, 1u8..5)
+        8 => (0u8..5, any::<bool>(), 0u8..5, 1u8..5)
             .prop_map(|(kind, namespace, service, severity)| Move::Propose { kind, namespace, service, severity }),
         8 => (entry, prop::bool::weighted(0.1)).prop_map(|(entry, old_epoch)| Move::Claim { entry, old_epoch }),
         6 => (entry, 0u8..6).prop_map(|(entry, how)| Move::Report { entry, how }),
@@ -145,11 +150,13 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
         2 => entry.prop_map(|entry| Move::UndoInconclusive { entry }),
         1 => Just(Move::Fence),
         1 => arbitrary_dashboard_is_stale().prop_map(|late| Move::Resume { late }),
-        3 => (0u8..3, 0u8..3, arbitrary_dashboard_is_stale()).prop_map(|(agent, phase, late)| Move::Phase { agent, phase, late }),
+        3 => (0u8..4, 0u8..3, arbitrary_dashboard_is_stale()).prop_map(|(agent, phase, late)| Move::Phase { agent, phase, late }),
         1 => (0u8..3).prop_map(|phase| Move::Cap { phase }),
         1 => Just(Move::Violation),
         2 => (1_000i64..60_000).prop_map(|ms| Move::Freeze { ms }),
         2 => Just(Move::ResetBreaker),
+        3 => (0u8..3, prop::bool::weighted(0.8), any::<bool>())
+            .prop_map(|(priority, may_restart, promote)| Move::RegisterAgent { priority, may_restart, promote }),
     ];
     let leases = prop_oneof![
         1 => (any::<bool>(), 1u8..8).prop_map(|(who, scopes)| Move::Lease { who, scopes }),

@@ -305,6 +305,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::FOURTH, 35),
         (RuleLevel::FIFTH, 35),
         (RuleLevel::SIXTH, 35),
+        (RuleLevel::SEVENTH, 36),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

@@ -54,7 +54,7 @@ pub fn check_budget(
     if sum > budget {
         let mut why = wording.budget_exceeded(reserved.pods, others, cost, sum, budget, ready);
         if budget < cost {
-            why += &wording.fleet_too_small();
+            why = wording.followed_by(why, wording.fleet_too_small());
         }
         broken.push(Violation::new(
             LimitRule::FleetBudget,
@@ -168,14 +168,11 @@ pub fn check_share(
         let exceeded =
             wording.budget_exceeded(held, others, cost, sum, budget_pods(ratio, ready), ready);
         let why = if !can_ever_fit(rules, facts, action, cost) {
-            exceeded + &wording.fleet_too_small()
+            wording.followed_by(exceeded, wording.fleet_too_small())
         } else if takes_ready_pod(facts, action) {
             exceeded
         } else {
-            format!(
-                "the disruption budget lets Picket replace {allowed} pods at once, and other \
-                 actions have reserved {held}"
-            )
+            wording.budget_reserved(allowed, held)
         };
         broken.push(Violation::new(
             LimitRule::FleetBudget,

@@ -29,11 +29,7 @@ fn secrets_are_removed_from_every_text() {
     record.incident.anomalies[0].object = Some(secret.into());
     let mut entry = sample_entry(1);
     entry.proposal.sentence = format!("because of {secret}");
-    entry.violations = vec![Violation {
-        rule: LimitRule::Cooldown,
-        invariant: None,
-        reason: secret.into(),
-    }];
+    entry.violations = vec![Violation::new(LimitRule::Cooldown, None, secret)];
     let mut batch = RecordBatch::from_entries(&[entry]);
     batch.incidents = RecordBatch::from_incidents(&[record]).incidents;
     let text = serde_json::to_string(&batch).unwrap();

@@ -170,6 +170,27 @@ impl CheckedWorld {
         }
     }
 
+    /// I7, I12: an action can still start only if its agent's manifest lists it, and the agent is
+    /// not in Observe.
+    pub(super) fn check_manifests_cover_unclaimed_actions(&self) {
+        use EntryState::{Approved, AwaitingApproval, Permitted, Queued};
+        let mut entries = self.w.state.entries(0);
+        entries.retain(|e| {
+            e.parent.is_none()
+                && matches!(e.state, Queued | AwaitingApproval | Approved | Permitted)
+        });
+        for LedgerEntry { id, proposal, .. } in entries {
+            let manifests = self.w.state.manifests();
+            let manifest = manifests.iter().find(|m| m.name == proposal.agent).unwrap();
+            assert!(
+                manifest.allows(proposal.cause, proposal.action.kind()),
+                "{id} (I12)"
+            );
+            let phase = self.w.state.status().phases[&proposal.agent].state.phase;
+            assert!(phase > Phase::Observe, "{id} (I7)");
+        }
+    }
+
     /// I2: the tokens of a scope never decrease, also after a restore.
     pub(super) fn check_tokens_never_decrease(&mut self) {
         for lease in self.w.state.status().leases {

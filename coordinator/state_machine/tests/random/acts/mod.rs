@@ -119,6 +119,7 @@ impl CheckedWorld {
         self.check_tokens_never_decrease();
         self.check_no_lease_ends_early();
         self.check_stop_blocks_undos();
+        self.check_manifests_cover_unclaimed_actions();
     }
 
     fn send_and_record(&mut self, who: &Principal, id: String, command: Command) -> Reply {
@@ -248,6 +249,9 @@ impl CheckedWorld {
                     0 => memory_limit_proposal(target),
                     1 => restart_proposal(target),
                     2 => quarantine_proposal(target),
+                    4 if self.w.state.status().phases.contains_key(&CACHE_AGENT) => {
+                        cache_proposal(target)
+                    }
                     _ => resize_proposal(target),
                 };
                 proposal.severity = Severity::try_from(*severity).unwrap();

@@ -101,7 +101,7 @@ impl CheckedWorld {
             }
             Move::Phase { agent, phase, late } => {
                 let (agent, phase, stop_epoch) = (
-                    AgentKind::ALL[*agent as usize],
+                    *AgentKind::ALL.get(*agent as usize).unwrap_or(&CACHE_AGENT),
                     PHASES[*phase as usize],
                     self.shown_stop_epoch(*late),
                 );
@@ -111,10 +111,30 @@ impl CheckedWorld {
                     stop_epoch,
                     why: String::new(),
                 };
-                if phase > self.w.state.status().phases[&agent].state.phase {
+                let phases = self.w.state.status().phases;
+                if phases
+                    .get(&agent)
+                    .is_some_and(|view| phase > view.state.phase)
+                {
                     self.send_authorisation(stop_epoch, command);
                 } else {
                     self.w.send(&human(), command);
+                }
+            }
+            Move::RegisterAgent {
+                priority,
+                may_restart,
+                promote,
+            } => {
+                use LeasePriority::{Containment, Repair, Savings};
+                let priority = [Containment, Repair, Savings][*priority as usize];
+                let remedies = &[RemediationKind::RolloutRestart][..usize::from(*may_restart)];
+                assert_eq!(
+                    self.w.register_agent(cache_manifest(priority, remedies)),
+                    Reply::Done
+                );
+                if *promote {
+                    self.w.set_phase(CACHE_AGENT, Phase::Autonomous);
                 }
             }
             Move::Freeze { ms } => {
