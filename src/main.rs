@@ -2,8 +2,8 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model, openapi,
-    phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
+    act, agent, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model,
+    openapi, phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
@@ -39,8 +39,10 @@ enum Command {
         #[arg(long)]
         cluster: String,
     },
-    /// Run the agents, which detect and diagnose incidents and propose actions.
+    /// Run the agents, which detect and diagnose incidents and propose actions, or register others.
     Agent {
+        #[command(subcommand)]
+        command: Option<agent::AgentCommand>,
         /// Run only this agent. By default, all three run and share one detector.
         #[arg(long, value_parser = ["sre", "finops", "secops"])]
         kind: Option<String>,
@@ -169,7 +171,7 @@ impl Command {
         Some(match self {
             Self::Gateway(_) => "gateway",
             Self::Observer { .. } => "observer",
-            Self::Agent { .. } => "agent",
+            Self::Agent { command: None, .. } => "agent",
             Self::Coordinator { .. } => "coordinator",
             Self::Actuator { .. } => "actuator",
             Self::Dashboard { .. } => "dashboard",
@@ -203,6 +205,7 @@ impl Command {
             | Self::Db(_)
             | Self::Shadow(_)
             | Self::Kb(_) => true,
+            Self::Agent { command, .. } => command.is_some(),
             Self::Up(options) => options.once,
             _ => false,
         }
@@ -234,7 +237,18 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
     match command {
         Command::Gateway(options) => roles::gateway::run(&wiring()?, &options).await?,
         Command::Observer { cluster } => roles::observer::run(&wiring()?, &cluster).await?,
-        Command::Agent { kind, replay } => {
+        Command::Agent {
+            command: Some(command),
+            kind,
+            replay,
+        } => {
+            anyhow::ensure!(
+                kind.is_none() && !replay,
+                "--kind and --replay run the agents; leave them out to register or list agents"
+            );
+            agent::run(&wiring()?, &command).await?;
+        }
+        Command::Agent { kind, replay, .. } => {
             let is_selected =
                 |agent: &AgentKind| kind.as_ref().is_none_or(|kind| kind == agent.as_str());
             let kinds: Vec<_> = AgentKind::ALL.into_iter().filter(is_selected).collect();

@@ -1,6 +1,7 @@
 //! The CLI commands that read or change the mesh's state. Each has its own module.
 
 pub mod act;
+pub mod agent;
 pub mod audit;
 pub mod backup;
 pub mod cluster;

@@ -20,8 +20,7 @@ pub enum PhaseCommand {
     },
     /// Promote an agent to the next autonomy phase if it meets that phase's requirements.
     Promote {
-        /// Agent to promote: sre, finops or secops.
-        #[arg(value_parser = parse_agent)]
+        /// Agent to promote, as `picket agent ls` names it.
         agent: AgentKind,
         /// Print JSON.
         #[arg(long)]
@@ -30,8 +29,7 @@ pub enum PhaseCommand {
     /// Discard an agent's track record, for example after its model has changed. The agent starts
     /// again in the Observe phase.
     Restart {
-        /// Agent whose track record to discard: sre, finops or secops.
-        #[arg(value_parser = parse_agent)]
+        /// Agent whose track record to discard, as `picket agent ls` names it.
         agent: AgentKind,
         /// Reason for the audit log.
         #[arg(long)]
@@ -42,8 +40,7 @@ pub enum PhaseCommand {
     },
     /// Demote an agent to the Observe phase, in which its actions are recorded but not executed.
     Demote {
-        /// Agent to demote: sre, finops or secops.
-        #[arg(value_parser = parse_agent)]
+        /// Agent to demote, as `picket agent ls` names it.
         agent: AgentKind,
         /// Reason for the audit log.
         #[arg(long)]
@@ -54,18 +51,17 @@ pub enum PhaseCommand {
     },
 }
 
-pub(super) fn parse_agent(name: &str) -> anyhow::Result<AgentKind> {
-    AgentKind::ALL
-        .into_iter()
-        .find(|k| k.as_str() == name)
-        .ok_or_else(|| anyhow::anyhow!("unknown agent `{name}`; expected sre, finops or secops"))
-}
-
 /// Runs the command.
 ///
 /// # Errors
 /// Returns an error if the coordinator does not answer or refuses.
 pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> {
+    if let PhaseCommand::Promote { agent, .. }
+    | PhaseCommand::Restart { agent, .. }
+    | PhaseCommand::Demote { agent, .. } = command
+    {
+        super::agent::check_registered(|| super::user_client(wiring), vec![*agent]).await?;
+    }
     let coordinator = super::user_client(wiring)?;
     let status = coordinator.status().await?;
     let stop_epoch = status.stop.epoch;

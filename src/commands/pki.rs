@@ -37,7 +37,7 @@ pub enum PkiCommand {
         /// Directory created by `picket pki init`. Must contain ca.key.
         dir: PathBuf,
         /// Identities to issue certificates for: node:N, human:NAME, observer:CLUSTER,
-        /// actuator:CLUSTER, agent:KIND, dashboard, gateway.
+        /// actuator:CLUSTER, agent:NAME, dashboard, gateway.
         #[arg(required = true)]
         principals: Vec<Principal>,
         /// Comma-separated host names and IP addresses of the coordinator nodes.
@@ -106,8 +106,15 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
         } => {
             pki::issue_certificates(dir, principals, hosts)?;
             let line = |principal: &Principal| {
+                let note = match principal {
+                    Principal::Agent(agent) if !agent.is_built_in() => {
+                        "; this agent is not built in, and can propose only after `picket agent \
+                         register`"
+                    }
+                    _ => "",
+                };
                 format!(
-                    "{principal}: {0}.pem and {0}.key in {1}",
+                    "{principal}: {0}.pem and {0}.key in {1}{note}",
                     principal.file_stem(),
                     dir.display()
                 )

@@ -1,7 +1,7 @@
 //! `picket policy …`: changes limits, approvals, autonomy limits, change freezes and the user's own
 //! rules while the coordinator runs.
 
-use super::phase::parse_agent;
+use super::agent::check_registered;
 use super::policy_file::read;
 use super::rules;
 use crate::wiring::Wiring;
@@ -25,7 +25,8 @@ pub enum PolicyCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Validate a policy or rules file without contacting the coordinator.
+    /// Validate a policy or rules file. The coordinator is contacted only if the policy names an
+    /// agent that is not built in.
     Check {
         /// Policy file in YAML or JSON, or a .cedar file with rules.
         file: PathBuf,
@@ -69,8 +70,7 @@ pub enum PolicyCommand {
     },
     /// Show or set an agent's Cedar rules. Rules can only restrict what the limits allow.
     Rules {
-        /// Agent that the rules apply to: sre, finops or secops.
-        #[arg(value_parser = parse_agent)]
+        /// Agent that the rules apply to, as `picket agent ls` names it.
         agent: AgentKind,
         /// Cedar file with the new rules. If omitted, the current rules are printed.
         #[arg(conflicts_with_all = ["none", "shipped"])]
@@ -78,7 +78,7 @@ pub enum PolicyCommand {
         /// Remove the agent's rules. The limits still apply.
         #[arg(long, conflicts_with = "shipped")]
         none: bool,
-        /// Print the example rules that ship with Picket.
+        /// Print the example rules that ship with Picket or with the agent's manifest.
         #[arg(long)]
         shipped: bool,
         /// Print JSON.
@@ -120,7 +120,7 @@ fn parse_agent_and_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
     let (name, file) = text
         .split_once('=')
         .context("expected AGENT=FILE, such as sre=sre.cedar")?;
-    Ok((parse_agent(name)?, file.into()))
+    Ok((name.parse()?, file.into()))
 }
 
 fn parse_action_kind(text: &str) -> Result<RemediationKind, String> {
@@ -137,10 +137,36 @@ fn parse_action_kind(text: &str) -> Result<RemediationKind, String> {
 /// Returns an error if the file contains no valid policy, or if the coordinator does not answer or
 /// refuses.
 pub async fn run(
-    wiring: impl FnOnce() -> anyhow::Result<Wiring>,
+    wiring: impl Fn() -> anyhow::Result<Wiring>,
     command: &PolicyCommand,
 ) -> anyhow::Result<()> {
+    let coordinator = || super::user_client(&wiring()?);
+    let named = match command {
+        PolicyCommand::Rules { agent, .. } => vec![*agent],
+        PolicyCommand::Explain { rules, .. } | PolicyCommand::Replay { rules, .. } => {
+            rules.iter().map(|(agent, _)| *agent).collect()
+        }
+        _ => Vec::new(),
+    };
+    check_registered(coordinator, named).await?;
     match command {
+        PolicyCommand::Rules {
+            agent,
+            shipped: true,
+            json,
+            ..
+        } if !agent.is_built_in() => {
+            let mut manifests = coordinator()?.agents().await?.into_iter();
+            let manifest = manifests.find(|manifest| manifest.name == *agent);
+            let rules = manifest.map(|manifest| manifest.rules).unwrap_or_default();
+            if *json {
+                return super::print_json(&serde_json::json!({ "agent": agent, "rules": rules }));
+            }
+            // An empty file of rules would forbid every action.
+            anyhow::ensure!(!rules.is_empty(), "the manifest of {agent} has no rules");
+            print!("{rules}");
+            Ok(())
+        }
         PolicyCommand::Show { .. } => {
             super::print_json(&super::user_client(&wiring()?)?.policy().await?)
         }
@@ -219,6 +245,7 @@ pub async fn run(
         }
         PolicyCommand::Check { file, json } => {
             let policy = read(file)?;
+            check_registered(coordinator, policy.agents().collect()).await?;
             if *json {
                 return super::print_json(&policy);
             }
@@ -231,7 +258,9 @@ pub async fn run(
             Ok(())
         }
         PolicyCommand::Set { file, json } => {
-            let version = submit_policy(&wiring()?, read(file)?, *json).await?;
+            let policy = read(file)?;
+            check_registered(coordinator, policy.agents().collect()).await?;
+            let version = submit_policy(&wiring()?, policy, *json).await?;
             if !json {
                 println!("policy version {version} is in force");
             }

@@ -23,8 +23,8 @@ pub enum ShadowCommand {
         /// How far to look back, such as `14d`.
         #[arg(long, default_value = "14d", value_name = "TIME")]
         since: Span,
-        /// Report only on this agent: sre, finops or secops.
-        #[arg(long, value_parser = parse_agent)]
+        /// Report only on this agent, as `picket agent ls` names it.
+        #[arg(long)]
         agent: Option<AgentKind>,
         /// Print JSON, with the evidence of each diagnosis.
         #[arg(long, conflicts_with = "csv")]
@@ -36,14 +36,6 @@ pub enum ShadowCommand {
         #[arg(long, conflicts_with_all = ["csv", "json"])]
         html: bool,
     },
-}
-
-fn parse_agent(text: &str) -> Result<AgentKind, String> {
-    let known = || AgentKind::ALL.map(|kind| kind.to_string()).join(", ");
-    AgentKind::ALL
-        .into_iter()
-        .find(|kind| kind.as_str() == text)
-        .ok_or_else(|| format!("there is no agent `{text}`; expected one of: {}", known()))
 }
 
 /// Runs the command.
@@ -58,6 +50,7 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
         csv: as_csv,
         html: as_html,
     } = command;
+    super::agent::check_registered(|| super::user_client(wiring), Vec::from_iter(*agent)).await?;
     let bus = wiring.connect_bus().await?;
     let acts = fetch_shadow_actions(&bus, since.ms(), *agent).await?;
     if *as_csv {

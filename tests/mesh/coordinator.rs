@@ -449,3 +449,50 @@ fn manages_backs_up_and_restores_group() {
         "the restored token should exceed those issued after the backup (I2)"
     );
 }
+
+#[test]
+fn registers_an_agent_and_refuses_misspelt_ones() {
+    let mut nodes = NodeProcesses::new();
+    let config = nodes.write_config(&[1]);
+    nodes.start(&config, 1, &[]);
+    let write = |name: &str, text: &str| {
+        std::fs::write(nodes.path(name), text).unwrap();
+        nodes.path(name).display().to_string()
+    };
+    let rules = "permit (principal, action, resource);";
+    let manifest = format!(
+        "name: cache\npriority: savings\ncauses: {{ stale: [rollout_restart] }}\nrules: {rules}\n"
+    );
+    let manifest = write("cache.yaml", &manifest);
+    eventually("the agent is registered", || {
+        let out = run_command(&config, &["agent", "register", &manifest]);
+        out.status.success().then_some(())
+    });
+    let agents = json_output_of(&config, &["agent", "ls", "--json"]);
+    assert_eq!(agents[3]["phase"], "observe");
+    assert_eq!(
+        agents[3]["manifest"]["causes"]["stale"][0],
+        "rollout_restart"
+    );
+    assert!(error_of(&config, &["phase", "promote", "cache"]).contains("has not earned"));
+    let shipped = stdout_of(&config, &["policy", "rules", "cache", "--shipped"]);
+    assert_eq!(shipped, rules);
+    stdout_of(
+        &config,
+        &["policy", "rules", "cache", &write("cache.cedar", rules)],
+    );
+
+    let policy = stdout_of(&config, &["policy", "show"]);
+    stdout_of(&config, &["policy", "check", &write("right.json", &policy)]);
+    let wrong = write("wrong.json", &policy.replace("\"cache\"", "\"cahce\""));
+    for args in [
+        &["policy", "check", &wrong][..],
+        &["policy", "set", &wrong],
+        &["policy", "rules", "cahce"],
+        &["phase", "demote", "cahce", "--why", "a test"],
+        &["shadow", "report", "--agent", "cahce"],
+    ] {
+        let error = error_of(&config, args);
+        assert!(error.contains("unknown agent `cahce`"), "{error}");
+    }
+}

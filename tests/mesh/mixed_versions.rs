@@ -7,6 +7,7 @@ use picket_coordinator_simulation::actors::fleet;
 use picket_core::coordination::{Answer, Command as Ask, LedgerEntry};
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{AgentKind, EntryId, Principal};
+use picket_core::manifest::{AgentManifest, PriorityClass};
 use picket_core::membership::MemberChange;
 use picket_core::phase::Phase;
 use picket_core::ports::{Coordinator as _, PortError, PortResult};
@@ -130,7 +131,7 @@ impl NodeGroup {
     }
 
     /// Sends the requests of an observer, an agent and a user to the current leader. Returns true
-    /// if the group accepts a command that only the newer version supports.
+    /// if the group accepts changes to the facts, which the first release does not know.
     async fn send_requests(&mut self, turn: usize) -> bool {
         let (observer, agent) = (
             Principal::Observer(fleet::cluster_name()),
@@ -225,6 +226,23 @@ impl NodeGroup {
             other => panic!("{other:?}"),
         }
         takes_changes
+    }
+
+    /// Returns true if the group registers an agent, which no earlier release can.
+    async fn registers_agent(&self) -> bool {
+        let person = self.client(&user_principal(), &NODE_IDS);
+        let manifest = AgentManifest::new(AgentKind::named("cache"), PriorityClass::Savings);
+        eventually("an answer to a registration", async || {
+            match person
+                .register_agent("cache".into(), manifest.clone())
+                .await
+            {
+                Ok(answer) => Some(answer == Answer::Done),
+                Err(PortError::Refused { .. }) => Some(false),
+                Err(_) => None,
+            }
+        })
+        .await
     }
 
     async fn read_replicated_data(&self, id: u64) -> PortResult<ReplicatedData> {
@@ -355,38 +373,31 @@ async fn rolling_upgrade_loses_nothing() {
         group.submit(&user_principal(), "grant", grant).await,
         Answer::Done
     );
-    assert!(!group.send_requests(0).await);
+    group.send_requests(0).await;
+    assert!(!group.registers_agent().await);
     group.wait_for_agreement().await;
 
     // While both versions run, each of them leads once.
     group.start_node(1, new);
     group.wait_for_agreement().await;
     group.transfer_leadership(1).await;
-    assert!(!group.send_requests(1).await);
+    group.send_requests(1).await;
+    assert!(!group.registers_agent().await);
     group.wait_for_agreement().await;
     group.start_node(2, new);
     group.wait_for_agreement().await;
     group.transfer_leadership(3).await;
-    assert!(!group.send_requests(2).await);
+    group.send_requests(2).await;
+    assert!(!group.registers_agent().await);
     group.wait_for_agreement().await;
     group.transfer_leadership(2).await;
-    assert!(!group.send_requests(3).await);
+    group.send_requests(3).await;
+    assert!(!group.registers_agent().await);
     group.wait_for_agreement().await;
-    let newer_rules = |group: &NodeGroup| {
-        NODE_IDS.iter().any(|id| {
-            std::fs::read_to_string(group.log_path(*id))
-                .unwrap()
-                .contains("newer rules")
-        })
-    };
-    assert!(
-        !newer_rules(&group),
-        "the newer rules should stay off while one node runs the old version"
-    );
 
     group.start_node(3, new);
     eventually("the newer rules are in force", async || {
-        newer_rules(&group).then_some(())
+        group.registers_agent().await.then_some(())
     })
     .await;
     assert!(group.send_requests(4).await);

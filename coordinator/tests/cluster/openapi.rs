@@ -117,6 +117,7 @@ async fn responses_match_their_schemas() {
             .is_empty()
     );
     get("/v1/permits/{entry}", "", 200).await;
+    assert_eq!(get("/v1/agents", "", 200).await[0]["name"], "sre");
     let submit = async |body: Value, status: u16| {
         let answer = http
             .post(format!("{base}/v1/submit"))

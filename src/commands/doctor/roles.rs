@@ -97,6 +97,7 @@ fn start_command(part: &Part) -> String {
     match part {
         Part::Observer { cluster } => format!("picket observer --cluster {cluster}"),
         Part::Actuator { cluster } => format!("picket actuator --cluster {cluster}"),
+        Part::Agent { kind } if !kind.is_built_in() => format!("the {kind} agent's own program"),
         Part::Agent { kind } => format!("picket agent --kind {kind}"),
         Part::Gateway => "picket gateway".to_owned(),
         _ => "picket dashboard".to_owned(),
