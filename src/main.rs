@@ -2,8 +2,8 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease, member, model,
-    openapi, phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
+    act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease, member,
+    model, openapi, phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;

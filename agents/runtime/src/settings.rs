@@ -1,10 +1,10 @@
 //! The profile, the settings and the ports of an agent.
 
+use crate::causes::CauseProfile;
+use crate::knowledge::Runbook;
 use crate::{Check, UsageCheck};
 use picket_core::action::Action;
 use picket_core::ids::{AgentKind, ClusterName};
-use crate::causes::CauseProfile;
-use crate::knowledge::Runbook;
 use picket_core::manifest::PriorityClass;
 use picket_core::ports::Readings;
 use picket_detection::{CorrelationSettings, DetectionSettings};
