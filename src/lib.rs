@@ -1,7 +1,7 @@
 //! The modules of the `picket` binary. They connect the other crates, with one module for each role
 //! and each command.
 
-pub mod built_in;
+pub mod agent_program;
 pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;

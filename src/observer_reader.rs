@@ -1,9 +1,9 @@
 //! Reads the data for a cluster's observer: from the cluster's API, and from cloud providers for
 //! services that run outside the cluster.
 
-use crate::built_in::problem_finders;
 use crate::side_files;
 use crate::wiring::{Wiring, build_cluster_reader};
+use picket_built_in_agents::problem_finders;
 use picket_clouds::CloudReader;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::config::Cluster;

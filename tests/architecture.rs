@@ -29,10 +29,20 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         &[
             "picket-core",
             "picket-diagnosis",
+            "picket-inventory",
             "picket-agent-runtime",
             "picket-agent-sre",
             "picket-agent-finops",
             "picket-agent-secops",
+        ],
+    ),
+    (
+        "picket-agent-example",
+        &[
+            "picket",
+            "picket-core",
+            "picket-inventory",
+            "picket-agent-runtime",
         ],
     ),
     (

@@ -18,11 +18,12 @@ use picket_core::ids::{AgentKind, Principal};
 use picket_core::parts::Part;
 use picket_core::phase::Phase;
 use picket_core::policy::Policy;
-use picket_core::ports::{Coordinator as _, PortError};
+use picket_core::ports::{Coordinator as _, DiagnosticEngine, PortError};
 use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
 use picket_models::HttpModel;
+use picket_nats::JetStreamBus;
 use picket_rules::AgentSideRuleCheck;
 use std::path::Path;
 use std::sync::Arc;
@@ -169,7 +170,7 @@ async fn refresh_rules(
     }
 }
 
-/// Runs the given agents, which share one anomaly detector, until the process should exit.
+/// Runs the given built-in agents, which share one anomaly detector, until the process should exit.
 ///
 /// # Errors
 /// Returns an error if they cannot start.
@@ -186,13 +187,36 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let team_runbooks =
         StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_SEARCH_TIMEOUT);
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
+    let agent = |(&kind, panel)| {
+        let settings = engine_settings(wiring);
+        let evidence = EvidenceEngine::new(built_in_catalogue(), retriever.clone(), settings);
+        (
+            agent_profile(kind),
+            ModelAssistedEngine::new(evidence, panel),
+        )
+    };
+    let agents = kinds.iter().zip(panels).map(agent).collect();
+    run_together(wiring, bus, agents, replay).await
+}
+
+/// Runs an agent that is not built in. It knows only its own causes and runbooks.
+pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::Result<()> {
+    let evidence = profile.engine(engine_settings(wiring))?;
+    let engine = ModelAssistedEngine::new(evidence, model_panel(wiring)?);
+    let bus = wiring.connect_bus().await?;
+    run_together(wiring, bus, vec![(profile, engine)], false).await
+}
+
+async fn run_together(
+    wiring: &Wiring,
+    bus: JetStreamBus,
+    agents: Vec<(AgentProfile, impl DiagnosticEngine)>,
+    replay: bool,
+) -> anyhow::Result<()> {
+    let kinds: Vec<_> = agents.iter().map(|(profile, _)| profile.kind).collect();
     let (mut members, mut rule_updates) = (Vec::new(), Vec::new());
-    for (&kind, panel) in kinds.iter().zip(panels) {
-        let evidence = EvidenceEngine::new(
-            built_in_catalogue(),
-            retriever.clone(),
-            engine_settings(wiring),
-        );
+    for (profile, engine) in agents {
+        let kind = profile.kind;
         let policy = AgentSideRuleCheck::new(AgentPolicyCheck {
             rules: wiring.config.limit_rules(),
         });
@@ -201,16 +225,16 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         let ports = AgentPorts {
             bus: bus.clone(),
             coordinator: InstrumentedPort(coordinator),
-            engine: InstrumentedPort(ModelAssistedEngine::new(evidence, panel)),
+            engine: InstrumentedPort(engine),
             policy,
             notifier: InstrumentedPort(Pager::new(&wiring.config.mesh.page_url)),
         };
-        members.push((agent_profile(kind), ports));
+        members.push((profile, ports));
         tracing::info!(%kind, replay, "agent is up");
     }
     // An agent that reads recorded telemetry does not replace the one that watches the clusters, so
     // it sends no reports.
-    let live_kinds = if replay { &[] } else { kinds };
+    let live_kinds = if replay { &[] } else { &kinds[..] };
     let reporters: Vec<_> = live_kinds
         .iter()
         .map(|&kind| parts::health_reporter(wiring, Part::Agent { kind }, Some(bus.clone())))

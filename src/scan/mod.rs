@@ -7,10 +7,10 @@ mod sarif;
 pub(crate) use cluster::clarify_refusal;
 pub(crate) use report::CheckResults;
 
-use crate::built_in::built_in_profiles;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use picket_agent_runtime::AgentProfile;
+use picket_built_in_agents::built_in_profiles;
 use picket_core::finding::FindingSeverity;
 use picket_core::ids::AgentKind;
 use picket_inventory::{Kind, pluralise};
@@ -91,15 +91,22 @@ fn parse_namespace(name: &str) -> Result<String, &'static str> {
 /// # Errors
 /// Returns an error if nothing could be read, an input exceeds a limit, or `--fail-on` is met.
 pub async fn run(options: &ScanOptions) -> anyhow::Result<ExitCode> {
+    run_agents(built_in_profiles().into(), options).await
+}
+
+pub(crate) async fn run_agents(
+    agents: Vec<AgentProfile>,
+    options: &ScanOptions,
+) -> anyhow::Result<ExitCode> {
     // Errors quote file names, manifests and servers.
-    let scanned = scan(options).await;
+    let scanned = scan(agents, options).await;
     scanned.map_err(|error| anyhow!(printable(&format!("{error:#}"))))?;
     Ok(ExitCode::SUCCESS)
 }
 
-async fn scan(options: &ScanOptions) -> anyhow::Result<()> {
-    let mut agents = Vec::from(built_in_profiles());
+async fn scan(mut agents: Vec<AgentProfile>, options: &ScanOptions) -> anyhow::Result<()> {
     agents.retain(|agent| options.agent.is_none_or(|kind| kind == agent.kind));
+    ensure!(!agents.is_empty(), "this program has no such agent");
     let now = picket_adapters::clock::wall_clock();
     let report = if options.paths.is_empty() {
         let access = Kubeconfig {

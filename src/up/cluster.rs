@@ -1,8 +1,8 @@
 //! Watches a cluster through its API.
 
-use crate::built_in::{built_in_profiles, problem_finders};
 use crate::scan::{self, CheckResults};
 use anyhow::bail;
+use picket_built_in_agents::{built_in_profiles, problem_finders};
 use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;
 use picket_inventory::{

@@ -10,6 +10,7 @@ mod demo;
 mod environment;
 mod kill_nine;
 mod mixed_versions;
+mod own_agent;
 mod own_telemetry;
 #[path = "../postgres/server.rs"]
 mod postgres;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 /// Returns the path of one of Picket's programs. They are in the folder above that of the test
 /// programs. Cargo builds only those whose packages are tested.
-fn program_path(name: &str) -> PathBuf {
+pub fn program_path(name: &str) -> PathBuf {
     let own = std::env::current_exe().unwrap();
     let program = own.ancestors().nth(2).unwrap().join(name);
     assert!(

@@ -94,7 +94,7 @@ const THOROUGH_TESTS: &[&str] = &[
     "loadtest/simulator/tests/emitters.rs",
 ];
 
-/// Randomised tests that run longer with `--thorough`: source, variable and value.
+/// Tests that run longer with `--thorough`: source, variable and value.
 const THOROUGH_TEST_SETTINGS: &[(&str, &str, &str)] = &[
     (
         "loadtest/simulation/mesh/tests/mesh_seeds.rs",
@@ -112,6 +112,7 @@ const THOROUGH_TEST_SETTINGS: &[(&str, &str, &str)] = &[
         "10000000",
     ),
     ("tests/chaos/tests/chaos.rs", "PICKET_CHAOS_SECONDS", "600"),
+    ("tests/mesh/main.rs", "PICKET_BUILD_EXAMPLE_OUTSIDE", "1"),
 ];
 
 /// The test program that contains the tests for a real cluster.
@@ -188,6 +189,7 @@ pub fn test(thorough: bool) -> Result<()> {
     packages::ensure_pgvector()?;
     stages.end_stage("set-up");
     run("format", FORMAT_CHECK_ARGS, &mut stages)?;
+    check_format_of_listed_modules()?;
     print_heading("Python");
     python::check()?;
     stages.end_stage("Python");
@@ -232,6 +234,24 @@ pub fn test(thorough: bool) -> Result<()> {
         tally.passed, tally.failed, tally.ignored
     );
     ensure!(tally.failed == 0, "tests failed; each is named above");
+    Ok(())
+}
+
+/// `cargo fmt` does not find the checks and causes of agents, because a macro declares them.
+fn check_format_of_listed_modules() -> Result<()> {
+    let patterns = ["agents/*/src/checks/*.rs", "agents/*/src/causes/*.rs"];
+    let files = git(&[&["ls-files", "--"], &patterns[..]].concat())?;
+    let status = Command::new("rustfmt")
+        .args(["--edition=2024", "--check"])
+        .args(files.lines())
+        .current_dir(workspace())
+        .status()
+        .context("rustfmt cannot be run")?;
+    ensure!(
+        status.success(),
+        "format: run rustfmt --edition=2024 {}",
+        patterns.join(" ")
+    );
     Ok(())
 }
 

@@ -5,6 +5,7 @@ use picket_agent_runtime::{AgentProfile, catalogue_of, documents_of};
 use picket_core::ids::AgentKind;
 use picket_core::knowledge::Document;
 use picket_diagnosis::Catalogue;
+use picket_inventory::FindProblems;
 
 #[must_use]
 pub fn built_in_profiles() -> [AgentProfile; 3] {
@@ -13,6 +14,12 @@ pub fn built_in_profiles() -> [AgentProfile; 3] {
         picket_agent_finops::profile(),
         picket_agent_secops::profile(),
     ]
+}
+
+/// Returns the functions with which the observer and `picket up` find problems.
+#[must_use]
+pub fn problem_finders() -> Vec<FindProblems> {
+    built_in_profiles().map(|agent| agent.problems).concat()
 }
 
 /// Returns the causes of all built-in agents.

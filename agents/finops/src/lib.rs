@@ -12,16 +12,13 @@ use picket_core::manifest::PriorityClass;
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
-        kind: AgentKind::FinOps,
         checks: checks::ALL,
-        problems: &[],
         usage_checks: checks::usage::ALL,
         monthly_saving_usd: price::monthly_saving_usd,
-        patient: true,
-        priority: PriorityClass::Savings,
         causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),
+        ..AgentProfile::new(AgentKind::FinOps, PriorityClass::Savings)
     }
 }
 

@@ -17,6 +17,7 @@ use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::{LimitRule, Violation};
+use picket_core::phase::Phase;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
@@ -103,6 +104,8 @@ pub(crate) struct Agent<B, C, D, P, N> {
     pub experience: PostMortemStore,
     /// The remedies that operators have denied, for any agent.
     denials: DenialHistory,
+    /// The agent's autonomy phase when the coordinator's status was last read.
+    phase: Phase,
     nonce: u64,
 }
 
@@ -126,6 +129,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             acts: Vec::new(),
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
+            phase: Phase::Observe,
             nonce,
         }
     }
@@ -179,6 +183,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         round: StepInputs<'_>,
     ) -> PortResult<()> {
         self.follow_ledger(entries, round).await?;
+        let phase = round.status.phases.get(&self.profile.kind);
+        let phase = phase.map_or(Phase::Observe, |view| view.state.phase);
+        if std::mem::replace(&mut self.phase, phase) < phase {
+            let cases = self.cases.values_mut();
+            for case in cases.filter(|case| case.waits_for_promotion()) {
+                case.reopen(round.now, round.now);
+            }
+        }
         for id in self.incidents_due_for_diagnosis(round.now) {
             self.process_case(&id, round).await?;
         }

@@ -168,6 +168,15 @@ impl IncidentCase {
         (self.needs_person_since, self.paged, self.is_posted) = (None, false, false);
     }
 
+    /// Returns true for a finding whose proposal was only recorded. Unlike an incident, it was not
+    /// handed to a person, and it lasts.
+    pub(super) fn waits_for_promotion(&self) -> bool {
+        self.is_open()
+            && self.stage == CaseStage::Done
+            && self.entry_state == Some(EntryState::Shadowed)
+            && self.incident.is_episode()
+    }
+
     /// Ends the incident. It keeps the cause that was found, although its evidence has faded.
     pub(super) fn resolve(&mut self, incident: Incident) {
         self.incident = incident;

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 /// Number of finished ledger entries to fetch when the agent has fallen too far behind to watch for
 /// changes.
 const ENDED_ENTRIES_MAX: usize = 100;
+const PHASE_CHECK_INTERVAL_MS: i64 = 15_000;
 
 /// The agents of one process. They read telemetry and the ledger once, through the ports of the
 /// first agent. Each proposes under its own identity.
@@ -31,6 +32,7 @@ pub struct AgentGroup<B, C, D, P, N> {
     accepted_revisions: BTreeMap<ClusterName, u64>,
     agents: Vec<Agent<B, C, D, P, N>>,
     ledger_revision: u64,
+    next_phase_check: Timestamp,
 }
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
@@ -68,6 +70,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             accepted_revisions: BTreeMap::new(),
             agents,
             ledger_revision: 0,
+            next_phase_check: Timestamp::default(),
         }
     }
 
@@ -135,6 +138,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         let (entries, revision) = self.changed_entries().await?;
         let has_work = !entries.is_empty()
+            || self.is_phase_check_due(now)
             || self
                 .agents
                 .iter()
@@ -170,6 +174,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             result = result.and(self.update_findings(now).await);
         }
         result
+    }
+
+    /// Returns true now and then while a finding's proposal waits for a promotion, which changes no
+    /// ledger entry.
+    fn is_phase_check_due(&mut self, now: Timestamp) -> bool {
+        let is_due = now >= self.next_phase_check
+            && self.cases().any(|(_, case)| case.waits_for_promotion());
+        if is_due {
+            self.next_phase_check = now.plus_ms(PHASE_CHECK_INTERVAL_MS);
+        }
+        is_due
     }
 
     /// Returns the entries that changed since the last step, and the ledger's revision after them.

@@ -35,6 +35,26 @@ pub struct AgentProfile {
     pub rules: &'static str,
 }
 
+impl AgentProfile {
+    /// Returns an agent that knows nothing. Fill a profile up with `..AgentProfile::new(…)`, so that
+    /// it still compiles when a release adds a field.
+    #[must_use]
+    pub const fn new(kind: AgentKind, priority: PriorityClass) -> Self {
+        Self {
+            kind,
+            checks: &[],
+            problems: &[],
+            usage_checks: &[],
+            monthly_saving_usd: |_, _| None,
+            patient: matches!(priority, PriorityClass::Savings),
+            priority,
+            causes: &[],
+            runbooks: &[],
+            rules: "",
+        }
+    }
+}
+
 /// The settings of an agent.
 #[derive(Clone)]
 pub struct AgentSettings {

@@ -12,18 +12,14 @@ use picket_core::manifest::PriorityClass;
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
-        kind: AgentKind::SecOps,
         checks: checks::ALL,
         problems: &[|inventory, now| {
             certificate::find_certificate_problems(inventory, now).collect()
         }],
-        usage_checks: &[],
-        monthly_saving_usd: |_, _| None,
-        patient: false,
-        priority: PriorityClass::Containment,
         causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),
+        ..AgentProfile::new(AgentKind::SecOps, PriorityClass::Containment)
     }
 }
 

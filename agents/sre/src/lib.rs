@@ -12,16 +12,12 @@ use picket_core::manifest::PriorityClass;
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
-        kind: AgentKind::Sre,
         checks: checks::ALL,
         problems: &[problem::find_all_problems],
-        usage_checks: &[],
-        monthly_saving_usd: |_, _| None,
-        patient: false,
-        priority: PriorityClass::Repair,
         causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),
+        ..AgentProfile::new(AgentKind::Sre, PriorityClass::Repair)
     }
 }
 

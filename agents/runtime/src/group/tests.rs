@@ -67,18 +67,7 @@ const DAYS_LEFT_AFTER_RENEWAL: f64 = 80.0;
 /// Starts all agents. As after a restart, a new `name` reads the telemetry from its beginning.
 fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestGroup<'a> {
     let members = AgentKind::ALL.map(|kind| {
-        let profile = AgentProfile {
-            kind,
-            checks: &[],
-            problems: &[],
-            usage_checks: &[],
-            monthly_saving_usd: |_, _| None,
-            patient: false,
-            priority: picket_core::manifest::PriorityClass::Repair,
-            causes: &[],
-            runbooks: &[],
-            rules: "",
-        };
+        let profile = AgentProfile::new(kind, picket_core::manifest::PriorityClass::Repair);
         let ports = AgentPorts {
             bus: bus.clone(),
             coordinator: idle,

@@ -244,7 +244,7 @@ impl SimulatedWorld {
             let lists = KubernetesReader::new(name.clone(), api("read"));
             let reader = if emitter.is_some() {
                 let (reader, changes) = WatchingReader::without_watches(lists);
-                let reader = reader.with_problem_finders(picket::built_in::problem_finders());
+                let reader = reader.with_problem_finders(picket_built_in_agents::problem_finders());
                 change_feeds.insert(name.clone(), ChangeFeed::new(changes));
                 ClusterApiReader::Followed(Box::new(reader))
             } else {

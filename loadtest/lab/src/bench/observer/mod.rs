@@ -220,7 +220,7 @@ async fn measure_observer(
         ApiObjects::new(build_client(&access)?, CALL_TIMEOUT_MS),
     );
     let reader =
-        WatchingReader::new(lists).with_problem_finders(picket::built_in::problem_finders());
+        WatchingReader::new(lists).with_problem_finders(picket_built_in_agents::problem_finders());
     let objects = Some(reader.object_source());
     let mut observer =
         Observer::new(settings, bus.clone(), coordinator.clone(), reader).with_objects(objects);

@@ -86,7 +86,7 @@ impl TestMesh {
         let cluster = Arc::new(Mutex::new(cluster));
         let lists = KubernetesReader::new(CLUSTER.into(), api_client(&cluster, "read"));
         let (reader, changes) = WatchingReader::without_watches(lists);
-        let reader = reader.with_problem_finders(picket::built_in::problem_finders());
+        let reader = reader.with_problem_finders(picket_built_in_agents::problem_finders());
         let (bus, pager) = (InMemoryBus::default(), RecordingPager::default());
         let journal = tempfile::tempdir().unwrap();
         let observer = coordinator.handle_for(Principal::Observer(CLUSTER.into()));

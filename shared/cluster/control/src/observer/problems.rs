@@ -206,7 +206,7 @@ impl ProblemIncidents {
                 if is_first && is_open {
                     self.open.insert(incident.service.clone(), record);
                 }
-            } else {
+            } else if !record.incident.is_episode() {
                 self.agents.record(record);
             }
         }

@@ -1,0 +1,5 @@
+//! The agent's checks, one file each.
+
+picket_agent_runtime::checks! {
+    mod few_replicas;
+}
