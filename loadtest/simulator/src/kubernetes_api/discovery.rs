@@ -26,6 +26,7 @@ pub(super) fn discovery_document(path: &str) -> Option<Value> {
                 .map(Resource::api_version)
                 .collect();
             served.push(ACCESS_REVIEW_API_VERSION.to_owned());
+            served.sort();
             served.dedup();
             let group = |served: &String| {
                 let (name, version) = served.split_once('/').unwrap_or_default();

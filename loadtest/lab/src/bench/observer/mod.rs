@@ -12,6 +12,7 @@ use picket_adapters::clock::RunClock;
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::config::Config;
 use picket_core::ids::Principal;
+use picket_core::ports::PortError;
 use picket_detection::DetectionSettings;
 use picket_kubernetes::{
     ApiObjects, ClusterAccess, KubernetesReader, WatchingReader, build_client,
@@ -233,7 +234,11 @@ async fn measure_observer(
             FIRST_READ_TIMEOUT.as_secs()
         );
         ticker.tick().await;
-        observer.step(clock.now()).await?;
+        match observer.step(clock.now()).await {
+            // On a busy machine the first lists outlast one step. A real observer goes on too.
+            Err(PortError::Timeout { .. }) => continue,
+            result => result?,
+        }
         // The first message registers the observer, the second one posts all facts.
         if coordinator.message_count() >= 2 {
             first_reading_s.get_or_insert(begun.elapsed().as_secs_f64());
