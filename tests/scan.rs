@@ -135,7 +135,8 @@ async fn a_missing_permission_makes_a_check_unknown() {
     };
     // Argo Rollouts is not installed, so the refusal of its kind does not matter.
     let restrict = from_fn(async |request: Request, next: Next| {
-        match request.uri().path().rsplit('/').next() {
+        let is_known = request.headers()["authorization"] == "Bearer admin";
+        match request.uri().path().rsplit('/').next().filter(|_| is_known) {
             Some("limitranges" | "rollouts") => StatusCode::FORBIDDEN.into_response(),
             Some("v1alpha1") => StatusCode::NOT_FOUND.into_response(),
             _ => next.run(request).await,

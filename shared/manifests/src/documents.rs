@@ -199,13 +199,21 @@ impl Tree {
     }
 
     /// Adds a complete node to its parent, or returns it if it stands alone.
-    fn attach(&mut self, node: Node) -> Option<(usize, Value)> {
+    fn attach(&mut self, mut node: Node) -> Option<(usize, Value)> {
         let is_listed = match self.open.as_slice() {
             [list] => list.node.value.is_array(),
-            [root, list] => root.key.as_deref() == Some("items") && list.node.value.is_array(),
+            [root, list] if root.key.as_deref() == Some("items") && list.node.value.is_array() => {
+                inherit_type(&root.node.value, &mut node.value);
+                true
+            }
             _ => false,
         };
-        if self.open.is_empty() || (is_listed && node.value.get("apiVersion").is_some()) {
+        let has_type = node
+            .value
+            .get("apiVersion")
+            .and(node.value.get("kind"))
+            .is_some();
+        if self.open.is_empty() || (is_listed && has_type) {
             self.count -= node.count;
             return Some((node.line, node.value));
         }
@@ -225,6 +233,20 @@ impl Tree {
             (_, _, key) => parent.key = Some(key.to_string()),
         }
         None
+    }
+}
+
+/// Gives an item of a list such as `PodList` its `apiVersion` and `kind`, which the API server
+/// leaves out.
+pub fn inherit_type(list: &Value, item: &mut Value) {
+    let kind = list["kind"].as_str().and_then(|k| k.strip_suffix("List"));
+    if let (Some(kind), Some(version), Value::Object(fields)) = (kind, list.get("apiVersion"), item)
+        && !kind.is_empty()
+    {
+        fields.entry("kind").or_insert_with(|| kind.into());
+        fields
+            .entry("apiVersion")
+            .or_insert_with(|| version.clone());
     }
 }
 

@@ -20,7 +20,7 @@ pub const FILE_BYTES_MAX: u64 = 64 << 20;
 /// Maximum depth of mappings and lists. The deepest manifests are CustomResourceDefinitions.
 pub const DEPTH_MAX: usize = 100;
 /// Maximum number of keys and values in one object. The API server stores far fewer.
-pub const NODES_MAX: usize = 500_000;
+pub const NODES_MAX: usize = 250_000;
 /// Maximum memory that the anchors and aliases of one file may repeat.
 pub const ALIAS_BYTES_MAX: usize = 16 << 20;
 
@@ -125,30 +125,20 @@ impl Manifests {
     }
 
     fn add_document(&mut self, place: &Place, mut document: Value) {
-        let list_of = str_at(&document, "/kind").and_then(|kind| kind.strip_suffix("List"));
-        let list_of = list_of.filter(|_| document.get("items").is_some());
-        let (kind, version) = (list_of.map(Value::from), document["apiVersion"].clone());
-        let items = match (&kind, &mut document) {
-            (_, Value::Array(items)) => std::mem::take(items),
-            (Some(_), list) => match list["items"].take() {
-                Value::Array(items) => items,
-                _ => Vec::new(),
-            },
-            (None, _) => {
+        let is_list = str_at(&document, "/kind").is_some_and(|kind| kind.ends_with("List"));
+        let items = match document.get_mut("items").filter(|_| is_list) {
+            Some(items) => items.take(),
+            None if document.is_array() => document.take(),
+            None => {
                 if let Err(why) = self.add_object(place, document) {
                     self.skip(place, why);
                 }
                 return;
             }
         };
+        let Value::Array(items) = items else { return };
         for mut item in items {
-            // The API server leaves these two fields out of the items of a `PodList`.
-            if let (Some(kind), Value::Object(fields)) = (&kind, &mut item) {
-                fields.entry("kind").or_insert_with(|| kind.clone());
-                fields
-                    .entry("apiVersion")
-                    .or_insert_with(|| version.clone());
-            }
+            documents::inherit_type(&document, &mut item);
             self.add_document(place, item);
         }
     }

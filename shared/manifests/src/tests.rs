@@ -61,6 +61,7 @@ items:
         list.to_string().replace('é', "\\ud83d\\ude00\\/"),
         json!({"apiVersion": "v1", "kind": "List", "items": [list]}).to_string(),
         json!({"apiVersion": "v1", "kind": "PodList", "items": [bare(&a), bare(&b)]}).to_string(),
+        json!({"items": [bare(&a), bare(&b)], "apiVersion": "v1", "kind": "PodList"}).to_string(),
         json!([a, b]).to_string(),
         format!("{a:#}\n{b}"),
         format!("{a}\n---\n{b}"),

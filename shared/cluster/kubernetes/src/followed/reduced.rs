@@ -225,7 +225,7 @@ mod tests {
             }))
         });
         let lists = KubernetesReader::new("east".into(), server.objects("reads"));
-        let reader = WatchingReader::new(lists);
+        let reader = WatchingReader::new(lists).with_problem_finders(vec![|_, _| Vec::new()]);
         let source = reader.object_source();
         let count = |kind| source.objects(kind).map(|objects| objects.len());
         let scenario = async {
