@@ -126,9 +126,10 @@ impl Manifests {
 
     fn add_document(&mut self, place: &Place, mut document: Value) {
         let is_list = str_at(&document, "/kind").is_some_and(|kind| kind.ends_with("List"));
+        let is_array = document.is_array();
         let items = match document.get_mut("items").filter(|_| is_list) {
             Some(items) => items.take(),
-            None if document.is_array() => document.take(),
+            None if is_array => document.take(),
             None => {
                 if let Err(why) = self.add_object(place, document) {
                     self.skip(place, why);
