@@ -169,6 +169,10 @@ impl EventPrinter {
                 format!("person     {} needs a person", incident.service),
                 "needs a person".to_owned(),
             ),
+            (None, _) if incident.is_episode() => (
+                format!("finding    {} {:?}", incident.service, incident.symptoms()),
+                "open".to_owned(),
+            ),
             (None, _) => (
                 format!(
                     "incident   {} {} {:?}",
