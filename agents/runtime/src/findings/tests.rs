@@ -210,7 +210,8 @@ impl<'a> Mesh<'a> {
         };
         if let Some(names) = self.deployments {
             let object = |name| json!({ "metadata": { "namespace": "shop", "name": name } });
-            let shard = serde_json::to_vec(&Vec::from_iter(names.iter().map(object))).unwrap();
+            let objects = Vec::from_iter(names.iter().map(|name| object(name).to_string().into()));
+            let shard = published::encode_shard(&objects);
             let digest = published::digest_of_shards([&Digest::of(&shard)]);
             coverage = KindCoverage::Complete { shards: 1, digest };
             let topic = format!("{}0", published::shard_topic_prefix(&cluster, kind));
