@@ -96,16 +96,19 @@ pub fn find_significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) ->
         let first = recent.clone().next()?.0;
         let span_s = points.back()?.0.since_ms(first) as f64 / 1000.0;
         let slope = theil_sen_slope(recent.clone().copied())?;
+        // A line through a step reaches beyond both of its levels.
+        let values = || recent.clone().map(|point| point.1);
+        let range = values().reduce(f64::max)? - values().reduce(f64::min)?;
         let depth = -slope.per_s * span_s;
         let steepest = recent
             .clone()
-            .zip(recent.skip(1))
+            .zip(recent.clone().skip(1))
             .map(|(a, b)| a.1 - b.1)
             .fold(0.0, f64::max);
         (slope.high_per_s < 0.0
             && depth >= least
             && depth >= CHANGE_MIN_SIGMA * noise
-            && steepest < SINGLE_STEP_SHARE_OF_CHANGE_MAX * depth)
+            && steepest < SINGLE_STEP_SHARE_OF_CHANGE_MAX * depth.min(range))
             .then_some(-slope.per_s)
     };
     let per_s = LOOKBACK_POINT_COUNTS
@@ -223,6 +226,18 @@ mod tests {
                 None,
                 "a level shift followed by {after} points must not count as a trend"
             );
+        }
+    }
+
+    /// The share of a raised limit that new pods used on a real node.
+    #[test]
+    fn level_shift_in_uneven_steps_is_not_a_trend() {
+        let mut shares = vec![0.193; 30];
+        shares.extend([0.25, 0.707, 0.778, 0.782, 0.782, 0.782, 0.782, 0.782]);
+        shares.extend([0.782, 0.778, 0.778, 0.769, 0.765, 0.765]);
+        for len in 32..=shares.len() {
+            let points = points_from_fn(len as i64, |i| shares[i as usize]).into();
+            assert_eq!(find_significant_rise(&points, 0.02), None, "{len} points");
         }
     }
 
