@@ -56,10 +56,12 @@ impl AgentProfile {
     pub fn manifest(&self) -> AgentManifest {
         let kinds = self.checks.iter().flat_map(|check| check.kinds);
         let causes = self.causes.iter();
+        let checks = self.checks.iter().map(|check| check.name);
+        let usage_checks = self.usage_checks.iter().map(|check| check.name);
         AgentManifest {
             inputs: kinds.map(|kind| kind.as_str().to_owned()).collect(),
             causes: causes.map(|c| (c.cause, c.remedies.to_vec())).collect(),
-            checks: self.checks.iter().map(|c| c.name.to_owned()).collect(),
+            checks: checks.chain(usage_checks).map(str::to_owned).collect(),
             runbooks: self.runbooks.iter().map(|r| r.id.to_owned()).collect(),
             rules: self.rules.to_owned(),
             ..AgentManifest::new(self.kind, self.priority)

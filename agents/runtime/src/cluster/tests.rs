@@ -1,4 +1,3 @@
-
 use super::*;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
