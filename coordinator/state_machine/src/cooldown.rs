@@ -79,7 +79,7 @@ fn is_next_step(state: &State, entry: &Entry, until: Timestamp) -> bool {
         e.view.history.last() == Some(&settled)
             && !e.is_undo()
             && e.view.child.is_none()
-            && e.view.proposal.incident == entry.view.proposal.incident
+            && state.is_for_incident(e, entry.agent(), &entry.view.proposal.incident)
             && earlier.service == action.service
             && is_further_step(&action.remediation, &earlier.remediation)
     };

@@ -223,11 +223,10 @@ pub(crate) fn count_judged_incident(
 pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -> Reply {
     // Ignore the verdict if an operator's manual change to the cluster already counted as the
     // verdict on this incident.
-    if state
-        .entries
-        .values()
-        .any(|e| e.view.proposal.incident == judgement.incident && e.view.by_others.is_some())
-    {
+    let is_counted = |e: &Entry| {
+        e.view.by_others.is_some() && state.is_for_incident(e, judgement.agent, &judgement.incident)
+    };
+    if state.entries.values().any(is_counted) {
         return Reply::Done;
     }
     let judged = DiagnosisVerdict {

@@ -1,13 +1,14 @@
 //! The registry of agents. An agent's manifest decides what it may propose and how urgent its
 //! actions are.
 
+use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{bounds, phase};
 use picket_core::anomaly::Symptom;
 use picket_core::coordination::Command;
-use picket_core::ids::{AgentKind, Principal};
+use picket_core::ids::{AgentKind, IncidentId, Principal};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::{AGENTS_MAX, AgentManifest};
 use picket_core::phase::{Phase, PhaseState};
@@ -36,6 +37,13 @@ impl State {
     pub(crate) fn agent_names(&self) -> Vec<AgentKind> {
         let others = self.registered.keys().filter(|name| !name.is_built_in());
         AgentKind::ALL.iter().chain(others).copied().collect()
+    }
+
+    /// Returns true if the entry is for this incident of this agent. Agents choose the ids of their
+    /// incidents, so from rule level 7 on it is not enough to name another agent's.
+    pub(crate) fn is_for_incident(&self, entry: &Entry, agent: AgentKind, id: &IncidentId) -> bool {
+        entry.view.proposal.incident == *id
+            && (entry.agent() == agent || self.rule_level() < RuleLevel::SEVENTH)
     }
 }
 

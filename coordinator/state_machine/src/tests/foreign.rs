@@ -70,6 +70,26 @@ fn manual_change_counts_once_as_evidence_for_shadow_proposal() {
 }
 
 #[test]
+fn evidence_about_another_agent_does_not_replace_a_verdict() {
+    let mut w = World::with_settings_and_phase(demo_settings(), Phase::Observe);
+    let (id, _) = w.propose(resize_proposal(service("shop", 1)));
+    let said = manual_change_evidence_command(&w, &id, true);
+    assert_eq!(w.send(&observer(), said), Reply::Done);
+    let adjudication = Adjudication {
+        incident: w.entry(&id).proposal.incident.clone(),
+        agent: AgentKind::Sre,
+        episode: "s1|memory_leak".into(),
+        correct: false,
+        diagnosed: true,
+        stated: None,
+        by: String::new(),
+        at: Timestamp(0),
+    };
+    w.send(&human(), Command::Adjudicate { adjudication });
+    assert_eq!(sre_phase_state(&w).episodes, 1);
+}
+
+#[test]
 fn contradicting_change_counts_against_agent() {
     let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
     let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));

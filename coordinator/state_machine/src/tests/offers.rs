@@ -9,6 +9,7 @@ use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::EntryState as S;
 use picket_core::limits::{LimitRule as L, LimitRules};
+use picket_core::manifest::PriorityClass;
 use picket_core::outcome::Outcome;
 use picket_core::phase::Phase;
 use picket_core::proposal::Proposal;
@@ -76,6 +77,25 @@ fn three_growing_steps_for_one_incident_pass_the_cooldown() {
         }
         assert_eq!(w.expect_denied(step(7, 8)), [L::Cooldown]);
     }
+}
+
+#[test]
+fn another_agent_takes_no_further_step() {
+    let mut w = World::new();
+    let first = scale(4, 5);
+    w.register_agent(cache_manifest(
+        PriorityClass::Repair,
+        &[first.action.kind()],
+    ));
+    w.set_phase(CACHE_AGENT, Phase::Autonomous);
+    let id = w.propose_and_apply(first);
+    settle(&mut w, &id);
+    let second = Proposal {
+        agent: CACHE_AGENT,
+        cause: STALE_CACHE,
+        ..scale(5, 6)
+    };
+    assert_eq!(w.expect_denied(second), [L::Cooldown]);
 }
 
 #[test]
