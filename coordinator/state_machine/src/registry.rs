@@ -10,7 +10,7 @@ use picket_core::anomaly::Symptom;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, IncidentId, Principal};
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::manifest::{AGENTS_MAX, AgentManifest};
+use picket_core::manifest::{AGENTS_MAX, AgentManifest, ManifestError};
 use picket_core::phase::{Phase, PhaseState};
 use picket_core::proposal::Proposal;
 use std::sync::LazyLock;
@@ -103,7 +103,7 @@ pub(crate) fn check_names(
 /// manifest does not cover a wider one, so that returns it to Observe.
 pub(crate) fn register(state: &mut State, who: &Principal, manifest: &AgentManifest) -> Reply {
     let (agent, wording) = (manifest.name, state.wording());
-    if let Err(why) = manifest.check() {
+    if let Err(ManifestError(why)) = manifest.check() {
         return Reply::refused(LimitRule::Malformed, wording.invalid_manifest(agent, why));
     }
     let count = state.agent_names().len();

@@ -188,7 +188,8 @@ impl Default for Settings {
     }
 }
 
-/// Why settings contradict an invariant (docs/protocol.md, "Time").
+/// Why settings contradict an invariant (docs/protocol.md, "Time"). The refusal of a policy stores
+/// these texts in the replicated state, so changing one needs a new rule level.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
     #[error("the rules of {0} are {1} bytes long, {RULES_BYTES_MAX} are allowed")]

@@ -4,10 +4,12 @@ use crate::action::RemediationKind;
 use crate::cause::Cause;
 pub use crate::coordination::LeasePriority as PriorityClass;
 use crate::ids::AgentKind;
+use crate::limits::{Message, Wording};
 use crate::rules::RULES_BYTES_MAX;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// Maximum number of agents, the built-in ones included. Every status lists them all.
 pub const AGENTS_MAX: usize = 32;
@@ -99,11 +101,11 @@ impl AgentManifest {
     /// # Errors
     /// Returns the first problem.
     pub fn check(&self) -> Result<(), ManifestError> {
+        let wording = Wording::Current;
         let at_most = |what: &str, count: usize, max: usize| {
-            let what = what.to_owned();
             (count <= max)
                 .then_some(())
-                .ok_or(ManifestError::TooMany { what, count, max })
+                .ok_or_else(|| ManifestError(wording.manifest_too_large(count, what, max)))
         };
         at_most("causes", self.causes.len(), MANIFEST_ITEMS_MAX)?;
         at_most("bytes of rules", self.rules.len(), RULES_BYTES_MAX)?;
@@ -118,34 +120,29 @@ impl AgentManifest {
                     && name.bytes().all(|byte| byte.is_ascii_graphic())
             };
             if !names.iter().all(is_valid) {
-                return Err(ManifestError::InvalidItem { key: key.into() });
+                return Err(ManifestError(wording.invalid_item(key, ITEM_BYTES_MAX)));
             }
         }
         for (&cause, remedies) in &self.causes {
             if cause.is_built_in() && cause.agent() != self.name {
-                return Err(ManifestError::ForeignCause { cause });
+                return Err(ManifestError(wording.foreign_cause(cause, cause.agent())));
             }
             if BTreeSet::from_iter(remedies).len() < remedies.len() {
-                return Err(ManifestError::RepeatedRemedy { cause });
+                return Err(ManifestError(wording.repeated_remedy(cause)));
             }
         }
         Ok(())
     }
 }
 
-/// Why a manifest cannot be registered.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ManifestError {
-    #[error("the manifest has {count} {what}; the limit is {max}")]
-    TooMany {
-        what: String,
-        count: usize,
-        max: usize,
-    },
-    #[error("each name in `{key}` must have 1 to {ITEM_BYTES_MAX} ASCII characters and no space")]
-    InvalidItem { key: String },
-    #[error("the cause {cause} belongs to the {} agent: choose another name", cause.agent())]
-    ForeignCause { cause: Cause },
-    #[error("the cause {cause} lists a remedy twice")]
-    RepeatedRemedy { cause: Cause },
+/// Why a manifest cannot be registered. The coordinator stores the message's code.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ManifestError(pub Message);
+
+impl fmt::Display for ManifestError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&String::from(self.0.clone()))
+    }
 }
+
+impl std::error::Error for ManifestError {}

@@ -204,6 +204,8 @@ fn refuses_foreign_causes_and_too_much() {
     ] {
         let refusal = reason(w.register_agent(manifest));
         assert!(refusal.contains(expected), "{refusal}");
+        let stored = serde_json::to_string(&w.state).unwrap();
+        assert!(!stored.contains(expected), "only a code should be stored");
     }
     let numbered =
         |n| AgentManifest::new(AgentKind::named(&format!("a{n}")), PriorityClass::Savings);

@@ -15,6 +15,16 @@ messages! {
     invalid_manifest(agent, why) {
         current: "{agent} cannot be registered: {why}",
     }
+    manifest_too_large(count, what, max) {
+        current: "the manifest has {count} {what}; the limit is {max}",
+    }
+    invalid_item(key, max) {
+        current: "each name in `{key}` must have 1 to {max} ASCII characters and no space",
+    }
+    foreign_cause(cause, agent) {
+        current: "the cause {cause} belongs to the {agent} agent: choose another name",
+    }
+    repeated_remedy(cause) { current: "the cause {cause} lists a remedy twice" }
     registry_not_in_force() {
         current: "agents can be registered once all coordinator nodes are upgraded",
     }
