@@ -42,7 +42,7 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
 /// that the approver sees them.
 pub(crate) fn attach_approval_reasons(state: &State, entry: &mut Entry) {
     for reason in approval_reasons(state, entry) {
-        if !entry.view.violations.contains(&reason) {
+        if !entry.view.violations.iter().any(|v| v.repeats(&reason)) {
             entry.view.violations.push(reason);
         }
     }

@@ -142,7 +142,7 @@ fn changed_reasons(state: &State, entry: &Entry) -> Option<Vec<Violation>> {
     let request = request_for_evidence(state, entry);
     let is_new_request = request
         .as_ref()
-        .is_some_and(|v| !entry.view.violations.contains(v));
+        .is_some_and(|v| !entry.view.violations.iter().any(|shown| shown.repeats(v)));
     reasons.extend(request);
     let shown = entry.view.violations.iter().map(|v| v.rule);
     let is_same = shown

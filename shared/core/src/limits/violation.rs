@@ -65,6 +65,16 @@ impl Violation {
         Self::new(self.rule, self.invariant, reason)
     }
 
+    /// Returns true if both say the same. Unlike `==`, this compares a sentence from before rule
+    /// level 7 with the code's frozen words, so a release that rewords the code decides the same.
+    #[must_use]
+    pub fn repeats(&self, other: &Self) -> bool {
+        if self.coded.is_some() == other.coded.is_some() {
+            return self == other;
+        }
+        self.clone().in_wording(Wording::Fifth) == other.clone().in_wording(Wording::Fifth)
+    }
+
     /// Returns a copy for a snapshot, which serialises its code in place of the sentence. Reading
     /// the snapshot words it again.
     #[must_use]
@@ -77,7 +87,7 @@ impl Violation {
     }
 }
 
-/// Compares codes where both have one, so that no decision depends on a sentence that may change.
+/// Compares codes where both have one. The state machine uses [`Violation::repeats`].
 impl PartialEq for Violation {
     fn eq(&self, other: &Self) -> bool {
         (self.rule, self.invariant) == (other.rule, other.invariant)
@@ -113,5 +123,23 @@ impl<'de> Deserialize<'de> for Violation {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let written = Written::deserialize(deserializer)?;
         Ok(Self::new(written.rule, written.invariant, written.reason))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reworded_code_repeats_the_sentence_that_was_stored_for_it() {
+        let refusal = |wording: Wording, cause: &str| {
+            let why = wording.not_in_catalogue("scale", cause, "sre");
+            Violation::new(LimitRule::NotAllowed, None, why)
+        };
+        let stored = refusal(Wording::Fifth, "crash_loop");
+        let coded = refusal(Wording::Current, "crash_loop");
+        assert_ne!(stored.reason, coded.reason);
+        assert!(coded.repeats(&stored));
+        assert!(!refusal(Wording::Current, "memory_leak").repeats(&stored));
     }
 }
