@@ -382,7 +382,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             confidence: diagnosis.confidence,
             services_degraded: case.degraded_service_count(),
             evidence_echo: round.evidence_time(&action),
-            symptoms: retain_symptoms_known_to_old_nodes(case.incident.symptoms()),
+            symptoms: retain_symptoms_known_to_old_nodes(cause, case.incident.symptoms()),
             action,
             replay: self.settings.replay,
             monthly_saving_usd: saving,

@@ -2,13 +2,18 @@
 //! same log, and an older node stops if it cannot parse a symptom.
 
 use picket_core::anomaly::Symptom;
+use picket_core::cause::Cause;
 
 /// The last symptom that the first release knows; newer ones follow it.
 const LAST_SYMPTOM_OF_FIRST_RELEASE: Symptom = Symptom::MetricUnusual;
 
-/// Leaves out the symptoms that a coordinator node of an earlier release cannot read.
-pub(super) fn retain_symptoms_known_to_old_nodes(mut symptoms: Vec<Symptom>) -> Vec<Symptom> {
-    symptoms.retain(|symptom| *symptom <= LAST_SYMPTOM_OF_FIRST_RELEASE);
+/// Leaves out the symptoms that a coordinator node of an earlier release cannot read. No such node
+/// gets a proposal for a cause that is not built in, so that keeps all its symptoms.
+pub(super) fn retain_symptoms_known_to_old_nodes(
+    cause: Cause,
+    mut symptoms: Vec<Symptom>,
+) -> Vec<Symptom> {
+    symptoms.retain(|symptom| !cause.is_built_in() || *symptom <= LAST_SYMPTOM_OF_FIRST_RELEASE);
     symptoms
 }
 
@@ -24,9 +29,14 @@ mod tests {
             Symptom::AlertFiring,
             Symptom::NodeUnavailable,
             Symptom::AlertsSilent,
+            Symptom::named("cold"),
         ];
         assert_eq!(
-            retain_symptoms_known_to_old_nodes(all),
+            retain_symptoms_known_to_old_nodes(Cause::named("stale_cache"), all.clone()),
+            all
+        );
+        assert_eq!(
+            retain_symptoms_known_to_old_nodes(Cause::MemoryLeak, all),
             [Symptom::LatencyHigh, Symptom::MetricUnusual]
         );
     }
