@@ -17,6 +17,7 @@ use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
 use picket_detection::Acceptance;
 use picket_store::{GRADE_TOPIC_PREFIX, StoreRequest, StoreResponse, incident_matches_search};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Maximum length of the reason for accepting an incident.
@@ -85,7 +86,7 @@ pub enum IncidentCommand {
         #[arg(long)]
         incorrect: bool,
         /// The actual cause, if the diagnosis was wrong.
-        #[arg(long, value_parser = parse_cause)]
+        #[arg(long)]
         cause: Option<Cause>,
         /// Print JSON.
         #[arg(long)]
@@ -93,12 +94,27 @@ pub enum IncidentCommand {
     },
 }
 
-fn parse_cause(text: &str) -> Result<Cause, String> {
-    let known = || Cause::ALL.map(|cause| cause.to_string()).join(", ");
-    Cause::ALL
-        .into_iter()
-        .find(|c| c.as_str() == text)
-        .ok_or_else(|| format!("unknown cause `{text}`; expected one of: {}", known()))
+/// Refuses a misspelt cause. Asks the coordinator only about a name that is not built in.
+async fn check_cause(wiring: &Wiring, cause: Cause) -> anyhow::Result<()> {
+    if cause.is_built_in() {
+        return Ok(());
+    }
+    let manifests = async { anyhow::Ok(super::user_client(wiring)?.agents().await?) };
+    let manifests = manifests.await.with_context(|| {
+        format!(
+            "unknown cause `{cause}`: it is not built in, and the coordinator cannot be asked \
+             whether an agent has it"
+        )
+    })?;
+    let listed = manifests.iter().flat_map(|one| one.causes.keys().copied());
+    let known: BTreeSet<_> = listed.chain(Cause::ALL).collect();
+    let names: Vec<_> = known.iter().map(Cause::as_str).collect();
+    anyhow::ensure!(
+        known.contains(&cause),
+        "unknown cause `{cause}`; expected one of: {}",
+        names.join(", ")
+    );
+    Ok(())
 }
 
 pub(super) fn parse_reason(text: &str) -> Result<String, String> {
@@ -268,6 +284,9 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             json,
             ..
         } => {
+            if let Some(cause) = cause {
+                check_cause(wiring, *cause).await?;
+            }
             let record = find_incident(wiring, id).await?;
             let cause = cause.map_or_else(|| cause_label(&record), |cause| cause.to_string());
             let adjudication = Adjudication {
