@@ -280,11 +280,11 @@ impl WatchedAction {
     }
 
     /// Returns whether the action only saves costs. Nothing was wrong before it, so "healthy" means
-    /// "no harm".
+    /// "no harm". The same is assumed if the observer cannot measure any of the symptoms.
     fn is_cost_saving(&self) -> bool {
-        self.symptoms
-            .iter()
-            .any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
+        let mut symptoms = self.symptoms.iter();
+        symptoms.any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
+            || (!self.symptoms.is_empty() && !self.symptoms.iter().any(Symptom::is_built_in))
     }
 }
 
