@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use picket_inventory::{ClusterObjects, InventoryUpdate, Kind, KindAccess, LiveObjects};
-use picket_kubernetes::{ApiObjects, ClusterWatcher, VersionedStore as _};
+use picket_kubernetes::{ApiObjects, ClusterWatcher};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -29,9 +29,8 @@ pub async fn read(
     let until = Instant::now() + READ_TIMEOUT;
     let (mut answered, mut failure) = (BTreeSet::new(), None);
     while !live.has_all_answers()
-        && let Ok(Some(mut update)) = timeout_at(until, updates.recv()).await
+        && let Ok(Some(update)) = timeout_at(until, updates.recv()).await
     {
-        clarify_refusal(server, &mut update).await;
         if let InventoryUpdate::Access {
             kind,
             namespace,
@@ -52,15 +51,4 @@ pub async fn read(
         bail!(failure.unwrap_or_else(|| format!("no answer within {} s", READ_TIMEOUT.as_secs())));
     }
     Ok(live.objects)
-}
-
-/// The API server checks permissions first, so it also refuses the kinds of add-ons that are not
-/// installed. Such a kind has no objects, and must not make checks unknown.
-pub async fn clarify_refusal(server: &ApiObjects, update: &mut InventoryUpdate) {
-    if let InventoryUpdate::Access { kind, access, .. } = update
-        && *access == KindAccess::Refused
-        && matches!(server.serves(*kind).await, Ok(false))
-    {
-        *access = KindAccess::NotServed;
-    }
 }

@@ -4,7 +4,6 @@ mod cluster;
 mod report;
 mod sarif;
 
-pub(crate) use cluster::clarify_refusal;
 pub(crate) use report::CheckResults;
 
 use anyhow::{Context as _, anyhow, bail, ensure};

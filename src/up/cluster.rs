@@ -73,7 +73,7 @@ impl WatchedCluster {
         let until = Instant::now() + SYNC_TIMEOUT;
         while !self.view.is_complete(&self.kinds, self.namespaces) {
             match tokio::time::timeout_at(until, self.updates.recv()).await {
-                Ok(Some(update)) => self.apply_update(update).await,
+                Ok(Some(update)) => self.apply_update(update),
                 Ok(None) => bail!("all watches have stopped"),
                 Err(_) if self.view.inventory.has_read(Kind::Pod) => break,
                 Err(_) => bail!(
@@ -103,15 +103,14 @@ impl WatchedCluster {
         let Ok(Some(first)) = tokio::time::timeout_at(until, self.updates.recv()).await else {
             return;
         };
-        self.apply_update(first).await;
+        self.apply_update(first);
         let until = Instant::now() + DEBOUNCE;
         while let Ok(Some(update)) = tokio::time::timeout_at(until, self.updates.recv()).await {
-            self.apply_update(update).await;
+            self.apply_update(update);
         }
     }
 
-    async fn apply_update(&mut self, mut update: InventoryUpdate) {
-        scan::clarify_refusal(&self.objects, &mut update).await;
+    fn apply_update(&mut self, update: InventoryUpdate) {
         self.checked.apply_update(&update);
         self.view.apply_update(update);
     }

@@ -76,8 +76,8 @@ impl LiveObjects {
         let mut answers = self.access.get(&kind).into_iter().flatten();
         answers.try_for_each(|(namespace, access)| match access {
             KindAccess::Watched | KindAccess::Listed => Ok(()),
-            // A server without pods is no cluster, so it must not look like an empty one.
-            KindAccess::NotServed if kind != Kind::Pod => Ok(()),
+            KindAccess::NotServed if kind.is_optional() => Ok(()),
+            // Every cluster has the other kinds, so the answer may be that of a proxy.
             KindAccess::NotServed => Err(format!("the API server does not serve {kinds}")),
             KindAccess::Refused => Err(match namespace {
                 Some(name) => format!("these credentials may not list {kinds} in {name}"),
@@ -123,6 +123,7 @@ mod tests {
         assert!(matches!(answer("a", KindAccess::Watched), (false, Some(_))));
         let why = "these credentials may not list pods in b".to_owned();
         assert_eq!(answer("b", KindAccess::Refused), (true, Some(why)));
+        assert!(answer("b", KindAccess::NotServed).1.is_some());
         assert_eq!(answer("b", KindAccess::Listed), (true, None));
     }
 

@@ -1,8 +1,8 @@
 //! Lists each kind of a cluster's objects once, page by page, and then watches it for changes.
 
-use super::ApiObjects;
 use super::api::{ListPage, PAGES_MAX};
 use super::error::RequestError;
+use super::{ApiObjects, VersionedStore as _};
 use futures::StreamExt as _;
 use kube::core::WatchEvent;
 use picket_core::ports::PortError;
@@ -169,8 +169,15 @@ impl KindWatcher {
         error: &PortError,
         failures: &mut u32,
     ) -> Result<Duration, WatchEnd> {
+        // The API server checks permissions first, so it also refuses the kinds of add-ons that are
+        // not installed.
+        let is_absent = match error {
+            PortError::NotFound { .. } => true,
+            PortError::Refused { .. } => matches!(self.objects.serves(self.kind).await, Ok(false)),
+            _ => false,
+        };
         match error {
-            PortError::NotFound { .. } => {
+            _ if is_absent => {
                 self.send(InventoryUpdate::EndOfList {
                     kind: self.kind,
                     namespace: self.namespace.clone(),

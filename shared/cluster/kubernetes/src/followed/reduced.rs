@@ -119,7 +119,10 @@ impl KindState {
             None => kind.plural().to_owned(),
         };
         match self.access.get(&namespace) {
-            Some(KindAccess::Watched | KindAccess::Listed | KindAccess::NotServed) => Ok(()),
+            Some(KindAccess::Watched | KindAccess::Listed) => Ok(()),
+            Some(KindAccess::NotServed) if kind.is_optional() => Ok(()),
+            // Every cluster has the other kinds, so the answer may be that of a proxy.
+            Some(KindAccess::NotServed) => Err(format!("the API server does not serve {what}")),
             Some(KindAccess::Refused) => Err(format!(
                 "the observer may not list {what}; deploy/kubernetes/rbac.yaml has the permission"
             )),
@@ -214,7 +217,12 @@ mod tests {
     async fn follows_kinds_on_request_and_a_forbidden_one_affects_nothing_else() {
         let server = SimulatedServer::new().with_layer(|router| {
             router.layer(from_fn(|request: Request, next: Next| async move {
-                if !request.uri().path().ends_with("/roles") {
+                let path = request.uri().path().to_owned();
+                // Argo Rollouts is not installed, and the role does not mention it.
+                if path == "/apis/argoproj.io/v1alpha1" {
+                    return StatusCode::NOT_FOUND.into_response();
+                }
+                if !path.ends_with("/roles") && !path.ends_with("/rollouts") {
                     return next.run(request).await;
                 }
                 let status = json!({
@@ -230,6 +238,7 @@ mod tests {
         let count = |kind| source.objects(kind).map(|objects| objects.len());
         let scenario = async {
             while count(Kind::ServiceAccount) != Ok(0)
+                || count(Kind::Rollout) != Ok(0)
                 || !count(Kind::Role).unwrap_err().contains("may not list")
                 || reader.problems(Timestamp(0)).await.is_none()
             {
@@ -259,6 +268,7 @@ mod tests {
         let lost = KindAccess::Lost { why: "down".into() };
         for (access, expected) in [
             (KindAccess::Refused, None),
+            (KindAccess::NotServed, None),
             (KindAccess::Listed, Some(1)),
             (lost, None),
         ] {
