@@ -71,10 +71,14 @@ impl ObserverReader {
         })
     }
 
-    /// See [`ClusterApiReader::object_source`].
+    /// Returns the source of the objects that checks read. They come from watches on a faster clock
+    /// too, because they may be older than facts.
     #[must_use]
-    pub fn object_source(&self) -> Option<Arc<dyn ObjectSource>> {
-        self.cluster.object_source()
+    pub fn object_source(&self) -> Arc<dyn ObjectSource> {
+        match &self.cluster {
+            ClusterApiReader::Followed(reader) => reader.object_source(),
+            ClusterApiReader::Listed(reader) => reader.object_source(),
+        }
     }
 }
 

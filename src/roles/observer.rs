@@ -62,7 +62,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     });
     let pager = InstrumentedPort(Pager::new(&config.mesh.page_url));
     let paging = tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager));
-    let objects = reader.object_source();
+    let objects = Some(reader.object_source());
     let mut observer = Observer::new(settings, bus, coordinator, reader).with_objects(objects);
     tracing::info!(cluster, "observer is up");
     super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, async || {

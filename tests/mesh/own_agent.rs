@@ -1,7 +1,7 @@
 //! Tests the example agent, a program of its own, in a running mesh.
 
 use crate::run::{DemoRun, program_path, run_successfully};
-use picket::wiring::Wiring;
+use picket::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_core::action::Remediation;
 use picket_core::coordination::{Answer, Command as Request, Decision, LedgerEntry};
 use picket_core::ids::{AgentKind, Principal};
@@ -69,6 +69,8 @@ async fn example_agent_is_governed_like_a_built_in_one() {
     let log = std::fs::File::create(run.dir().join("logs/example.log")).unwrap();
     let mut agent = Command::new(program);
     agent.arg("run").arg("--config").arg(&config).stderr(log);
+    let clock = std::fs::read_to_string(run.dir().join("clock")).unwrap();
+    agent.env(CLOCK_VARIABLE, clock);
     let _agent = Killed(agent.spawn().unwrap());
 
     let own = async || {

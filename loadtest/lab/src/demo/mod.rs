@@ -135,6 +135,10 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
         config: picket::config_file::load(&layout.config_file)?,
         clock: RunClock::new(EVENT_START, options.speed),
     };
+    // An agent that is a program of its own needs this value in `PICKET_CLOCK`.
+    let clock_file = layout.dir.join("clock");
+    std::fs::write(&clock_file, wiring.clock.to_env_string())
+        .with_context(|| format!("{}: cannot be written", clock_file.display()))?;
     let mut supervisor = Supervisor::with_program(
         product.clone(),
         &layout.dir,

@@ -1,5 +1,6 @@
 //! Simulates an on-call engineer for the demo: answers pages and approval requests after a
-//! realistic delay, and approves everything.
+//! realistic delay, and approves everything that the built-in agents propose. The user decides about
+//! the proposals of any other agent.
 
 use super::layout::DemoLayout;
 use axum::extract::State;
@@ -110,7 +111,7 @@ async fn answer_approvals(human: CoordinatorClient, clock: RunClock) {
         };
         let waiting: Vec<_> = entries
             .into_iter()
-            .filter(|e| e.state == EntryState::AwaitingApproval)
+            .filter(|e| e.state == EntryState::AwaitingApproval && e.proposal.agent.is_built_in())
             .collect();
         pending_since.retain(|id, _| waiting.iter().any(|e| e.id == *id));
         for entry in waiting {

@@ -83,7 +83,10 @@ impl IncidentRecorder {
             .await?
         {
             self.revision = self.revision.max(value.revision);
-            if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) {
+            // The ground truth does not know what other agents look for, and would call them wrong.
+            if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value)
+                && record.incident.agent.is_built_in()
+            {
                 self.adjudicator.record_incident(&record);
                 self.history.add(record, now);
             }

@@ -70,6 +70,13 @@ impl KubernetesReader {
         }
         Ok(missing)
     }
+
+    /// Returns a new source of the objects that checks read. It watches a kind once it is asked for.
+    #[must_use]
+    pub fn object_source(&self) -> Arc<dyn ObjectSource> {
+        let (objects, namespaces) = (self.objects().clone(), self.allowed_namespaces());
+        Arc::new(WatchedObjects::standalone(objects, namespaces))
+    }
 }
 
 /// Reads a cluster through watches, or through lists if the credentials do not allow watches.
