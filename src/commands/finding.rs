@@ -58,7 +58,7 @@ pub enum FindingCommand {
 pub struct FindingFilter {
     /// List only the findings of this agent.
     #[arg(long, value_name = "NAME")]
-    agent: Option<String>,
+    agent: Option<AgentKind>,
     /// List only the findings in this cluster.
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
@@ -94,7 +94,7 @@ impl FindingFilter {
     fn covers(&self, cluster: &ClusterName, agent: AgentKind, check: Option<&str>) -> bool {
         let allows = |wanted: &Option<String>, name| wanted.as_deref().is_none_or(|w| w == name);
         allows(&self.cluster, cluster.as_str())
-            && allows(&self.agent, agent.as_str())
+            && self.agent.is_none_or(|wanted| wanted == agent)
             && check.is_none_or(|check| allows(&self.check, check))
     }
 
@@ -118,7 +118,11 @@ impl FindingFilter {
 pub async fn run(wiring: &Wiring, command: &FindingCommand) -> anyhow::Result<()> {
     let (bus, now) = (wiring.connect_bus().await?, wiring.clock.now());
     match command {
-        FindingCommand::Ls { filter, json } => list(&bus, filter, *json, now).await,
+        FindingCommand::Ls { filter, json } => {
+            let agents = Vec::from_iter(filter.agent);
+            super::agent::check_registered(|| super::user_client(wiring), agents).await?;
+            list(&bus, filter, *json, now).await
+        }
         FindingCommand::Show { id, json } => {
             let record = find(&bus, id).await?;
             if *json {
@@ -196,8 +200,8 @@ async fn list(
     let left_out: usize = coverage.iter().map(|one| one.left_out).sum();
     if coverage.is_empty() {
         eprintln!(
-            "no agent has reported on its checks: check the names in --agent and --cluster, and \
-             whether the agents run (`picket doctor`)"
+            "no agent has reported on its checks: check the name in --cluster, and whether the \
+             agents run (`picket doctor`)"
         );
     }
     if json {

@@ -13,10 +13,8 @@ use picket_nats::JetStreamBus;
 pub struct MeshOverview {
     pub status: CoordinatorStatus,
     pub policy: Policy,
-    /// The open incidents, the most severe first.
+    /// The open incidents and episodes, the most severe first.
     pub incidents: Vec<IncidentRecord>,
-    /// The open episodes of findings.
-    pub episodes: Vec<IncidentRecord>,
     pub actions: Vec<LedgerEntry>,
 }
 
@@ -35,14 +33,10 @@ impl OverviewReader {
 
     /// Reads the current state, with all open actions and the newest `ended_max` finished ones.
     pub async fn read(&self, ended_max: usize) -> anyhow::Result<MeshOverview> {
-        let status = self.coordinator.status().await?;
-        let open = fetch_open_incidents(&self.bus).await?.into_iter();
-        let (episodes, incidents) = open.partition(|record| record.incident.is_episode());
         Ok(MeshOverview {
-            status,
+            status: self.coordinator.status().await?,
             policy: self.coordinator.policy().await?,
-            incidents,
-            episodes,
+            incidents: fetch_open_incidents(&self.bus).await?,
             actions: self.coordinator.entries(ended_max).await?,
         })
     }

@@ -59,7 +59,7 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
 }
 
 fn collect_waste_findings(overview: &MeshOverview) -> Vec<WasteFinding> {
-    let records = overview.episodes.iter().chain(&overview.incidents);
+    let records = overview.incidents.iter();
     records
         .filter(|record| record.incident.agent == AgentKind::FinOps)
         .map(|record| {

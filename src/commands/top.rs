@@ -3,6 +3,7 @@
 use super::overview::{MeshOverview, OverviewReader};
 use super::table;
 use crate::wiring::Wiring;
+use picket_core::incident_record::IncidentRecord;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
@@ -47,9 +48,15 @@ pub async fn run(wiring: &Wiring, options: &TopOptions) -> anyhow::Result<()> {
     }
 }
 
+/// Leaves out the episodes of findings, which only the JSON has.
+fn incidents_of(overview: &MeshOverview) -> impl Iterator<Item = &IncidentRecord> {
+    let records = overview.incidents.iter();
+    records.filter(|record| !record.incident.is_episode())
+}
+
 fn print_overview(overview: &MeshOverview, rows_max: usize) {
     print_status(overview);
-    let incidents = overview.incidents.iter().take(rows_max).map(|record| {
+    let incidents = incidents_of(overview).take(rows_max).map(|record| {
         let incident = &record.incident;
         let decision = record.decision.clone().unwrap_or_default();
         [
@@ -91,7 +98,7 @@ fn print_status(overview: &MeshOverview) {
     }
     println!(
         "open incidents: {}, open actions: {}, leases: {}\n",
-        overview.incidents.len(),
+        incidents_of(overview).count(),
         overview.actions.len(),
         status.leases_total
     );

@@ -93,6 +93,10 @@ async fn example_agent_is_governed_like_a_built_in_one() {
         (findings.contains("payments/Deployment/checkout")).then_some(())
     };
     run.wait_until("the finding", WITHIN, is_listed).await;
+    let misspelt = run.command(&["finding", "ls", "--agent", "exampel"]);
+    assert!(String::from_utf8_lossy(&misspelt.stderr).contains("unknown agent `exampel`"));
+    let top: serde_json::Value = serde_json::from_str(&picket(&["top", "--json"])).unwrap();
+    assert!(top["incidents"].to_string().contains("few_replicas"));
 
     picket(&["phase", "promote", "example"]);
     let waiting = two_in(EntryState::AwaitingApproval).await;
