@@ -168,12 +168,15 @@ impl IncidentCase {
         (self.needs_person_since, self.paged, self.is_posted) = (None, false, false);
     }
 
-    /// Returns true for a finding whose proposal was only recorded. Unlike an incident, it was not
-    /// handed to a person, and it lasts.
+    /// Returns true for a finding whose proposal was only recorded, or was cancelled, as by STOP or
+    /// a demotion. Unlike an incident, it was not handed to a person, and it lasts.
     pub(super) fn waits_for_promotion(&self) -> bool {
         self.is_open()
             && self.stage == CaseStage::Done
-            && self.entry_state == Some(EntryState::Shadowed)
+            && matches!(
+                self.entry_state,
+                Some(EntryState::Shadowed | EntryState::Cancelled)
+            )
             && self.incident.is_episode()
     }
 

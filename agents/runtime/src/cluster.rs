@@ -138,6 +138,11 @@ impl ClusterView {
         )
     }
 
+    /// Like [`Self::is_telemetry_current`], but false in a cluster without any.
+    pub(super) fn has_current_telemetry(&self, now: Timestamp) -> bool {
+        self.last_tick.is_some() && self.is_telemetry_current(now)
+    }
+
     /// Returns an open incident with an impact that belongs to another agent.
     pub(super) fn open_incident_of_other_agent(&self, kind: AgentKind) -> Option<&Incident> {
         let (_, correlator) = self

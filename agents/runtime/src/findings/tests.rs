@@ -1,4 +1,5 @@
 use super::book::{FINDINGS_MAX, FindingBook};
+use crate::causes::CauseProfile;
 use crate::{
     AgentGroup, AgentPolicyCheck, AgentPorts, AgentProfile, AgentSettings, Check, Found,
     FoundSymptom, UsageCheck, UsageResult,
@@ -20,6 +21,7 @@ use picket_core::ids::{AgentKind, RequestId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::LimitRules;
+use picket_core::manifest::PriorityClass;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult,
 };
@@ -30,6 +32,8 @@ use picket_inventory::published::{self, InventoryIndex, KindCoverage};
 use picket_inventory::{Kind, ProblemSubject};
 use serde_json::json;
 use std::sync::Mutex;
+
+const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::IdleService, "an idle service")];
 
 /// Finds every Deployment. The one named `web` shows a symptom that another agent usually handles.
 const CHECK: Check = Check {
@@ -155,11 +159,10 @@ struct Mesh<'a> {
 
 fn start_agent<'a>(bus: &InMemoryBus, ports: &'a Ports, now: Timestamp) -> Agents<'a> {
     let profile = AgentProfile {
-        kind: AgentKind::FinOps,
         checks: &[CHECK],
         usage_checks: &[USAGE_CHECK],
-        monthly_saving_usd: |_, _| None,
-        patient: false,
+        causes: CAUSES,
+        ..AgentProfile::new(AgentKind::FinOps, PriorityClass::Repair)
     };
     let ports = AgentPorts {
         bus: bus.clone(),
@@ -356,6 +359,8 @@ async fn symptom_of_a_check_proposes_without_telemetry_or_page_unless_accepted()
     let mut mesh = Mesh::new(&ports, &["web", "cart"]);
     mesh.run_for_s(120).await;
     assert_eq!(mesh.finding("cart").await.episode, None);
+    let why = mesh.why_unknown("wasteful").await.unwrap();
+    assert_eq!(why, "the cluster sends no current telemetry");
     mesh.assert_acceptance_suspends_proposals("web").await;
 }
 

@@ -29,7 +29,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut result = Ok(());
         for (cluster, view) in &mut self.clusters {
             let inherited = self.inherited.entry(cluster.clone()).or_default();
-            let (bus, has_telemetry) = (&self.agents[0].ports.bus, view.is_telemetry_current(now));
+            let (bus, has_telemetry) = (&self.agents[0].ports.bus, view.has_current_telemetry(now));
             let stepped = view.findings.step(bus, has_telemetry, now).await;
             // A failed step may have read an acceptance.
             if !matches!(stepped, Ok(false)) {
