@@ -1,7 +1,7 @@
 //! Keeps the reduced objects that checks read, and watches further kinds once they are asked for.
 
 use super::{QUEUED_UPDATES_MAX, is_always_watched};
-use crate::ClusterWatcher;
+use crate::{ApiObjects, ClusterWatcher};
 use picket_inventory::published::{ObjectSource, ObjectTexts};
 use picket_inventory::{InventoryUpdate, Kind, KindAccess, NamespacedName, reduce};
 use serde_json::Value;
@@ -119,7 +119,10 @@ impl KindState {
             None => kind.plural().to_owned(),
         };
         match self.access.get(&namespace) {
-            Some(KindAccess::Watched | KindAccess::Listed | KindAccess::NotServed) => Ok(()),
+            Some(KindAccess::Watched | KindAccess::Listed) => Ok(()),
+            Some(KindAccess::NotServed) if kind.is_optional() => Ok(()),
+            // Every cluster has the other kinds, so the answer may be that of a proxy.
+            Some(KindAccess::NotServed) => Err(format!("the API server does not serve {what}")),
             Some(KindAccess::Refused) => Err(format!(
                 "the observer may not list {what}; deploy/kubernetes/rbac.yaml has the permission"
             )),
@@ -136,6 +139,8 @@ pub(super) struct WatchedObjects {
     reduced: Arc<ReducedObjects>,
     /// `None` if all changes arrive through a `ChangeSink`.
     watcher: Option<ClusterWatcher>,
+    /// Returns true for the kinds that others watch and pass to `reduced`.
+    is_watched_by_others: fn(Kind) -> bool,
     watches: Mutex<BTreeMap<Kind, JoinSet<()>>>,
 }
 
@@ -144,7 +149,18 @@ impl WatchedObjects {
         Self {
             reduced,
             watcher,
+            is_watched_by_others: is_always_watched,
             watches: Mutex::default(),
+        }
+    }
+
+    /// Creates a source that watches every kind itself.
+    pub fn standalone(objects: ApiObjects, namespaces: &[String]) -> Self {
+        let reduced = Arc::new(ReducedObjects::new(namespaces));
+        let watcher = ClusterWatcher::new(objects, namespaces.to_vec());
+        Self {
+            is_watched_by_others: |_| false,
+            ..Self::new(reduced, Some(watcher))
         }
     }
 
@@ -166,7 +182,7 @@ impl ObjectSource for WatchedObjects {
     fn objects(&self, kind: Kind) -> Result<Arc<ObjectTexts>, String> {
         if let Some(watcher) = &self.watcher
             && Kind::FOR_CHECKS.contains(&kind)
-            && !is_always_watched(kind)
+            && !(self.is_watched_by_others)(kind)
         {
             let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
             watches
@@ -214,7 +230,12 @@ mod tests {
     async fn follows_kinds_on_request_and_a_forbidden_one_affects_nothing_else() {
         let server = SimulatedServer::new().with_layer(|router| {
             router.layer(from_fn(|request: Request, next: Next| async move {
-                if !request.uri().path().ends_with("/roles") {
+                let path = request.uri().path().to_owned();
+                // Argo Rollouts is not installed, and the role does not mention it.
+                if path == "/apis/argoproj.io/v1alpha1" {
+                    return StatusCode::NOT_FOUND.into_response();
+                }
+                if !path.ends_with("/roles") && !path.ends_with("/rollouts") {
                     return next.run(request).await;
                 }
                 let status = json!({
@@ -230,6 +251,7 @@ mod tests {
         let count = |kind| source.objects(kind).map(|objects| objects.len());
         let scenario = async {
             while count(Kind::ServiceAccount) != Ok(0)
+                || count(Kind::Rollout) != Ok(0)
                 || !count(Kind::Role).unwrap_err().contains("may not list")
                 || reader.problems(Timestamp(0)).await.is_none()
             {
@@ -249,6 +271,20 @@ mod tests {
         assert!(!services.is_empty() && count(Kind::Deployment).unwrap() > 0);
     }
 
+    #[tokio::test]
+    async fn reader_that_lists_watches_every_kind_that_is_asked_for() {
+        let server = SimulatedServer::new();
+        let source = KubernetesReader::new("east".into(), server.objects("reads")).object_source();
+        let listed = async {
+            while source.objects(Kind::Deployment).is_err() {
+                tokio::task::yield_now().await;
+            }
+        };
+        let deadline = std::time::Duration::from_secs(30);
+        tokio::time::timeout(deadline, listed).await.unwrap();
+        assert!(!source.objects(Kind::Deployment).unwrap().is_empty());
+    }
+
     #[test]
     fn kind_is_known_only_while_every_namespace_is_read() {
         let reduced = ReducedObjects::new(&["a".into(), "b".into()]);
@@ -259,6 +295,7 @@ mod tests {
         let lost = KindAccess::Lost { why: "down".into() };
         for (access, expected) in [
             (KindAccess::Refused, None),
+            (KindAccess::NotServed, None),
             (KindAccess::Listed, Some(1)),
             (lost, None),
         ] {
