@@ -1,7 +1,7 @@
 //! Calls cargo from a program that was itself started by cargo.
 
 use anyhow::Context as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 /// Returns a cargo command without the environment variables about this package.
@@ -27,8 +27,10 @@ pub fn remove_package_env(command: &mut Command) {
 
 /// Returns the workspace's folder.
 pub fn workspace() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().unwrap_or(here).to_path_buf()
+    // Clones that share a build folder also share this program, so cargo's word comes first.
+    let here = std::env::var_os("CARGO_MANIFEST_DIR");
+    let here = PathBuf::from(here.unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into()));
+    here.parent().unwrap_or(&here).to_path_buf()
 }
 
 pub fn target_directory() -> anyhow::Result<PathBuf> {
