@@ -109,7 +109,7 @@ pub fn find_significant_fall(points: &VecDeque<(Timestamp, f64)>, least: f64) ->
             && depth >= least
             && depth >= CHANGE_MIN_SIGMA * noise
             && steepest < SINGLE_STEP_SHARE_OF_CHANGE_MAX * depth.min(range))
-            .then_some(-slope.per_s)
+        .then_some(-slope.per_s)
     };
     let per_s = LOOKBACK_POINT_COUNTS
         .into_iter()
