@@ -32,7 +32,14 @@ pub fn latest_change_before<'a>(
     least_ms: i64,
     context: &'a DiagnosisContext,
 ) -> Option<&'a ChangeEvent> {
-    let within_ms = -window_for_reports_ms(CHANGE_TIMESTAMP_TOLERANCE_MS, 1, service, context)
+    // A metric dates a symptom from the start of its interval, even if spans arrive more often.
+    let readings = context.readings.get(service);
+    let tolerance_ms = readings
+        .and_then(|readings| readings.metrics_interval_ms)
+        .map_or(CHANGE_TIMESTAMP_TOLERANCE_MS, |ms| {
+            ms.max(CHANGE_TIMESTAMP_TOLERANCE_MS)
+        });
+    let within_ms = -window_for_reports_ms(tolerance_ms, 1, service, context)
         ..=window_for_reports_ms(least_ms, 3, service, context);
     context
         .changes

@@ -109,6 +109,23 @@ fn load_in_spans_must_outlast_a_peak_of_two_minutes() {
     assert!(matches!(remedy(&traced(200)), Some((Cause::LoadSurge, _))));
 }
 
+/// The report that began at second 60 is the first to show a release at second 95.
+#[test]
+fn release_during_the_first_slow_report_is_its_cause() {
+    let release = |at, now| {
+        let scene = slow_index(now).with_rollout("index", at);
+        scene.edit_readings("index", |r| {
+            r.receding = PeakRatios::default();
+            r.requests_reported = Some((timestamp_at_second(now), 5_000));
+            r.metrics_interval_ms = Some(60_000);
+        })
+    };
+    assert!(is_waiting(&release(95, 125)));
+    assert_eq!(remedy(&release(95, 160)).unwrap().0, Cause::BadDeployment);
+    let later = remedy(&release(130, 190)).map(|(cause, _)| cause);
+    assert_ne!(later, Some(Cause::BadDeployment));
+}
+
 #[test]
 fn release_with_severe_harm_needs_no_minutes() {
     let release = |now| {
