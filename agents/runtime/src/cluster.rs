@@ -6,6 +6,7 @@ use super::crashes::crash_anomalies;
 use super::facts_cache::ClusterStateCache;
 use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
+use super::worsening::Worsenings;
 use super::{AgentProfile, AgentSettings, WorkloadUsage};
 use context::readings_of_all_services;
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -42,6 +43,7 @@ pub(super) struct ClusterView {
     graph: Arc<ServiceGraph>,
     facts_cache: ClusterStateCache,
     degraded: BTreeMap<ServiceId, Timestamp>,
+    worsenings: Worsenings,
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
@@ -90,6 +92,7 @@ impl ClusterView {
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
             degraded: BTreeMap::new(),
+            worsenings: Worsenings::default(),
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
@@ -170,6 +173,10 @@ impl ClusterView {
         let mut anomalies = open.unwrap_or(reported).anomalies.clone();
         if let (Some(seen), [anomaly]) = (self.findings.anomaly_of(reported), &mut anomalies[..]) {
             anomaly.last_seen = seen.last_seen;
+        }
+        for anomaly in &mut anomalies {
+            let changes = || self.changes_since(&reported.services, reported.onset);
+            self.worsenings.redate(anomaly, changes);
         }
         Incident {
             anomalies,
@@ -323,6 +330,7 @@ impl ClusterView {
     ) -> Vec<IncidentEvent> {
         let seen = self.detector.metrics_complete_until(now);
         self.degraded = degraded_services(&deviations, seen);
+        self.worsenings.observe(&deviations, seen);
         // Telemetry that shows the same symptom also names the pod and the container.
         let known = self.facts_cache.readings.iter();
         let mut crashes: Vec<_> = known

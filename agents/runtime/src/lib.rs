@@ -23,6 +23,7 @@ mod rollouts;
 mod settings;
 mod symptom;
 mod usage_check;
+mod worsening;
 
 pub use case::IncidentCase;
 pub use check::{Check, CheckInputs, Found, WORKLOAD_KIND_COUNT, with_workloads};
