@@ -265,7 +265,10 @@ fn reason_to_wait_for_recent_rollout(
     ) {
         return None;
     }
-    incident.services.iter().find_map(|service| {
+    // A caller may report a slow release before the released service does.
+    let callees = incident.anomalies.iter().filter_map(|a| a.peer.as_ref());
+    let callees = callees.filter(|_| leading == Some(Cause::BadDeployment));
+    incident.services.iter().chain(callees).find_map(|service| {
         let reported_ms =
             |least_ms, reports| window_for_reports_ms(least_ms, reports, service, context);
         let least_ms = if reports_rarely(service, context) {

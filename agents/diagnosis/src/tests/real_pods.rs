@@ -122,6 +122,9 @@ fn release_during_the_first_slow_report_is_its_cause() {
     };
     assert!(is_waiting(&release(95, 125)));
     assert_eq!(remedy(&release(95, 160)).unwrap().0, Cause::BadDeployment);
+    let mut seen_by_caller = release(95, 125);
+    seen_by_caller.anomalies.remove(0);
+    assert_eq!(remedy(&seen_by_caller), None);
     let later = remedy(&release(130, 190)).map(|(cause, _)| cause);
     assert_ne!(later, Some(Cause::BadDeployment));
 }
