@@ -5,6 +5,7 @@ mod context;
 use super::crashes::crash_anomalies;
 use super::facts_cache::ClusterStateCache;
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
+use super::worsening::Worsenings;
 use super::{AgentProfile, AgentSettings};
 use context::merge_telemetry_and_api_readings;
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -40,6 +41,7 @@ pub(super) struct ClusterView {
     graph: Arc<ServiceGraph>,
     facts_cache: ClusterStateCache,
     degraded: BTreeMap<ServiceId, Timestamp>,
+    worsenings: Worsenings,
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
@@ -85,6 +87,7 @@ impl ClusterView {
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
             degraded: BTreeMap::new(),
+            worsenings: Worsenings::default(),
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
@@ -152,8 +155,13 @@ impl ClusterView {
         let open = correlators
             .flat_map(|(_, correlator)| correlator.open_incidents())
             .find(|open| open.agent == reported.agent && open.fingerprint == reported.fingerprint);
+        let mut anomalies = open.unwrap_or(reported).anomalies.clone();
+        for anomaly in &mut anomalies {
+            let changes = || self.changes_since(&reported.services, reported.onset);
+            self.worsenings.redate(anomaly, changes);
+        }
         Incident {
-            anomalies: open.unwrap_or(reported).anomalies.clone(),
+            anomalies,
             ..reported.clone()
         }
     }
@@ -281,6 +289,7 @@ impl ClusterView {
         let mut deviations = self.detector.tick(now);
         let seen = self.detector.metrics_complete_until(now);
         self.degraded = degraded_services(&deviations, seen);
+        self.worsenings.observe(&deviations, seen);
         // Telemetry that shows the same symptom also names the pod and the container.
         let known = self.facts_cache.readings.iter();
         let mut crashes: Vec<_> = known

@@ -16,6 +16,7 @@ mod ledger_symptoms;
 mod left_open;
 mod rollouts;
 mod settings;
+mod worsening;
 
 pub use case::IncidentCase;
 pub use early_policy::AgentPolicyCheck;
