@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn only_a_step_soon_after_a_rollout_moves_the_onset() {
         // The levels of a real node that was overloaded before a release lowered a CPU limit.
-        let step = |at_s| if at_s < 90 { 205.0 } else { 682.0 };
+        let step = |at_s| if at_s < 90 { 174.0 } else { 674.0 };
         assert_eq!(onset_s(step, 35), 90);
         assert_eq!(onset_s(step, 100), 0, "a rollout after the step");
         assert_eq!(onset_s(step, -20), 0, "a rollout before the symptom");
