@@ -248,8 +248,11 @@ fn check_writes(
         let wrong = match entry.state {
             S::Denied | S::Shadowed | S::Expired | S::Cancelled => done.contains(&entry.id),
             // An operator may resolve an action as failed even though its write took effect.
+            // It has no report if it became indeterminate at its deadline.
             S::Failed => {
+                let was_unknown = entry.history.iter().any(|(_, s)| *s == S::Indeterminate);
                 done.contains(&entry.id)
+                    && !(was_unknown && entry.report.is_none())
                     && matches!(entry.report, None | Some(Report::NoEffect { .. }))
             }
             S::Observing | S::RolledBack | S::Inconclusive => !done.contains(&entry.id),
