@@ -229,7 +229,7 @@ mod tests {
         }
     }
 
-    /// The share of a raised limit that new pods used on a real node.
+    /// The share of a raised limit that new pods used, modelled on a real node. The 0.25 is made up.
     #[test]
     fn level_shift_in_uneven_steps_is_not_a_trend() {
         let mut shares = vec![0.193; 30];
