@@ -171,13 +171,17 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-coordinator-transport",
         ],
     ),
+    ("picket-dashboard-api", &[]),
     ("picket-dashboard-page", &[]),
     (
         "picket-dashboard-server",
         &[
             "picket-core",
+            "picket-dashboard-api",
             "picket-dashboard-page",
             "picket-coordinator-client",
+            "picket-rules",
+            "picket-store",
         ],
     ),
     ("picket-dashboard-ui", &["picket-core"]),

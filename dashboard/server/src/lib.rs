@@ -15,8 +15,10 @@ pub mod listen;
 pub mod outage;
 pub mod project;
 mod routes;
-pub mod wire;
+
 pub mod words;
+
+pub use picket_dashboard_api::wire;
 
 use feed::SnapshotFeed;
 use guard::AllowedHosts;

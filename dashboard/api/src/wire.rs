@@ -1,8 +1,4 @@
-//! The data that the server sends to the page. Server and page both compile this file, so their
-//! definitions are always the same.
-//!
-//! Fields that end in `_ms` and name a point in time are milliseconds since the
-//! Unix epoch on the run clock.
+//! The snapshot with its parts, which the other routes reuse, and the commands on entries.
 
 use serde::{Deserialize, Serialize};
 
@@ -337,6 +333,8 @@ pub struct Anomaly {
     pub value: f64,
     /// The usual value.
     pub expected: f64,
+    /// The deviation with its unit, in words.
+    pub words: String,
     /// The deviation in standard deviations.
     pub score: f64,
     /// When the anomaly was first seen.
@@ -453,6 +451,10 @@ pub struct Entry {
     pub history: Vec<(i64, State)>,
     /// When the current state times out.
     pub deadline_ms: Option<i64>,
+    /// The change that the action makes, from the present value to the new one.
+    pub diff: Vec<Change>,
+    /// Who else must agree, as a sentence; empty if one approval is enough.
+    pub who_else: String,
     /// Expected saving per month.
     pub saving_usd: Option<f64>,
     /// The commands that an operator can currently send for this entry: `approve`, `deny` or
@@ -493,18 +495,19 @@ pub struct CommandRequest {
     pub digest: String,
     /// The stop epoch that the operator saw. Used by approve, undo and resume.
     pub stop_epoch: u64,
-    /// The operator's reason for denying the action. Used only by deny.
+    /// The operator's reason. Used by deny, and by the commands on agents and clusters.
     pub why: String,
     /// True if undo actions may continue while STOP is set. Used only by stop.
     pub keep_undos: bool,
 }
 
-/// The server's response to a [`CommandRequest`], such as an approval or a STOP.
+/// The response to every command, and the body of every error.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CommandResult {
     /// True if the command was carried out.
     pub done: bool,
-    /// If the command failed: the reason, and what the operator should do next.
+    /// If the command failed: the reason, and what the operator should do next. If it is done but
+    /// waits for a second person, this says so.
     pub message: String,
 }

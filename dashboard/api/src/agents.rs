@@ -1,0 +1,76 @@
+//! An agent's track record.
+
+use crate::list::Page;
+use crate::wire::{Agent, Incident};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AgentDetail {
+    pub agent: Agent,
+    /// The highest phase that the policy allows.
+    pub highest_phase: String,
+    /// The accuracy after each day with judgements, oldest first. The last point is the present.
+    pub accuracy: Vec<AccuracyPoint>,
+    /// The diagnoses that nobody has judged, the most urgent first; at most fifty.
+    pub to_judge: Vec<ToJudge>,
+    /// The commands that the caller may send: `judge`, `promote`, `demote`.
+    pub can: Vec<String>,
+    /// What is missing on the page and why; empty if nothing is.
+    pub notice: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AccuracyPoint {
+    pub at_ms: i64,
+    /// Judged diagnoses up to this time.
+    pub episodes: u32,
+    pub accuracy: f64,
+    pub low: f64,
+    pub high: f64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ToJudge {
+    pub incident: Incident,
+    /// When the diagnosis counts as wrong unless someone judges it.
+    pub due_ms: Option<i64>,
+}
+
+/// What an agent in Observe would have done.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ShadowReport {
+    pub since_ms: i64,
+    /// The figures as sentences.
+    pub summary: Vec<String>,
+    pub page: Page<ShadowAct>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ShadowAct {
+    pub entry: String,
+    pub incident: String,
+    pub at_ms: i64,
+    pub service: String,
+    pub action: String,
+    pub why: String,
+    pub confidence: f64,
+    pub monthly_saving_usd: Option<f64>,
+    /// What happened instead.
+    pub instead: String,
+    pub was_right: Option<bool>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PhaseRequest {
+    pub request_id: String,
+    /// `observe`, `assist` or `autonomous`.
+    pub phase: String,
+    pub stop_epoch: u64,
+    pub why: String,
+}

@@ -1,0 +1,126 @@
+//! An incident with everything that explains it.
+
+use crate::services::Graph;
+use crate::wire::{Entry, Incident};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct IncidentDetail {
+    pub incident: Incident,
+    /// The series that deviated, then others of the same service. Empty if none was recorded.
+    pub curves: Vec<Curve>,
+    /// Changes and actions, oldest first, to draw as verticals on the curves.
+    pub marks: Vec<Mark>,
+    /// The services around the incident. `hops` marks the blast radius.
+    pub graph: Graph,
+    pub passages: Vec<Passage>,
+    /// The incident's actions and their undos, oldest first.
+    pub entries: Vec<Entry>,
+    pub judgement: Option<Judgement>,
+    /// True if the caller may say whether the diagnosis is right.
+    pub can_judge: bool,
+    /// The causes that a judgement can name instead.
+    pub causes: Vec<Choice>,
+    /// How often it happened before and what helped; empty if it never did.
+    pub seen_before: String,
+    /// What is missing on the page and why; empty if nothing is.
+    pub notice: String,
+}
+
+/// A value of a selection and its label.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Choice {
+    pub id: String,
+    pub words: String,
+}
+
+/// A measurement over time with its baseline.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Curve {
+    pub service: String,
+    /// What is measured, in words: `Latency, 95th percentile`.
+    pub title: String,
+    /// The metric's name, for a tooltip.
+    pub series: String,
+    pub unit: Unit,
+    /// Oldest first.
+    pub points: Vec<Point>,
+    /// A limit in the same unit, such as the memory limit.
+    pub limit: Option<f64>,
+    /// The expected time between two points. A much longer distance is a gap in the data.
+    pub step_ms: i64,
+}
+
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Unit {
+    #[default]
+    Number,
+    Seconds,
+    /// 0 to 1; shown as a percentage.
+    Share,
+    PerSecond,
+    Bytes,
+    Cores,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Point {
+    pub at_ms: i64,
+    pub value: f64,
+    /// The lower and upper edge of the baseline; `None` while there is none.
+    pub band: Option<(f64, f64)>,
+    pub is_breach: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Mark {
+    pub at_ms: i64,
+    pub kind: MarkKind,
+    pub service: String,
+    pub words: String,
+}
+
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MarkKind {
+    /// A deployment or another change that Picket did not make.
+    #[default]
+    Change,
+    /// An action of Picket.
+    Action,
+    Undo,
+}
+
+/// A passage of a runbook. The text is Markdown, and must be shown as plain text.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Passage {
+    pub document: String,
+    pub title: String,
+    pub heading: String,
+    pub text: String,
+}
+
+/// A person's answer to "right or wrong?".
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Judgement {
+    pub correct: bool,
+    pub by: String,
+    pub at_ms: i64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct JudgeRequest {
+    pub request_id: String,
+    pub correct: bool,
+    /// The id of the real cause if the diagnosis was wrong; may be empty.
+    pub cause: String,
+}

@@ -1,0 +1,19 @@
+//! The routes of the dashboard and the data that they carry. Server and page both compile this
+//! crate.
+//!
+//! Fields that end in `_ms` and name a point in time are milliseconds since the Unix epoch on the
+//! run clock. All texts are plain text.
+//!
+//! Architecture invariant: this crate depends on serde alone, so that the page stays small.
+
+pub mod agents;
+pub mod approvals;
+pub mod audit;
+pub mod findings;
+pub mod incidents;
+pub mod list;
+pub mod policy;
+pub mod routes;
+pub mod services;
+pub mod status;
+pub mod wire;

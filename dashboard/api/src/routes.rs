@@ -1,0 +1,182 @@
+//! The table of routes, with the role that each needs.
+//!
+//! A list takes a [`crate::list::ListQuery`] and returns a [`crate::list::Page`]. A POST needs the
+//! header `x-picket: 1`. Unless its description says otherwise, it takes a
+//! [`crate::wire::CommandRequest`] and returns a [`crate::wire::CommandResult`].
+
+use serde::{Deserialize, Serialize};
+
+/// Each role may do what the ones before it may.
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    #[default]
+    Viewer,
+    Approver,
+    Operator,
+    Admin,
+}
+
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub struct Route {
+    /// The path. `{id}` stands for the incident, entry, finding, cluster or agent.
+    pub path: &'static str,
+    pub is_post: bool,
+    /// The least role. It must also cover what the request concerns.
+    pub role: Role,
+}
+
+impl Route {
+    /// Returns the path for one id.
+    #[must_use]
+    pub fn of(&self, id: &str) -> String {
+        self.path.replace("{id}", &encode(id))
+    }
+}
+
+const fn get(path: &'static str) -> Route {
+    Route {
+        path,
+        is_post: false,
+        role: Role::Viewer,
+    }
+}
+
+const fn post(path: &'static str, role: Role) -> Route {
+    Route {
+        path,
+        is_post: true,
+        role,
+    }
+}
+
+/// Returns a [`crate::wire::Snapshot`].
+pub const SNAPSHOT: Route = get("/api/snapshot");
+/// Streams the events `snapshot` and `delta`.
+pub const EVENTS: Route = get("/api/events");
+/// Returns [`crate::status::Me`].
+pub const ME: Route = get("/api/me");
+/// Streams the event `status`, a [`crate::status::Status`]. Its last event is `ended` if the
+/// session ends.
+pub const LIVE: Route = get("/api/live");
+/// Returns an [`crate::status::Overview`].
+pub const OVERVIEW: Route = get("/api/overview");
+/// Lists [`crate::wire::Incident`]s, newest first. Open ones (`state=open`, `state=needs_person`)
+/// are listed worst first.
+pub const INCIDENTS: Route = get("/api/incidents");
+/// Returns an [`crate::incidents::IncidentDetail`].
+pub const INCIDENT: Route = get("/api/incidents/{id}");
+/// Takes a [`crate::incidents::JudgeRequest`].
+pub const JUDGE: Route = post("/api/incidents/{id}/judge", Role::Approver);
+/// Lists [`crate::wire::Entry`]s, newest first.
+pub const ENTRIES: Route = get("/api/entries");
+/// Returns an [`crate::wire::Entry`].
+pub const ENTRY: Route = get("/api/entries/{id}");
+pub const APPROVE: Route = post("/api/entries/{id}/approve", Role::Approver);
+pub const DENY: Route = post("/api/entries/{id}/deny", Role::Approver);
+pub const UNDO: Route = post("/api/entries/{id}/undo", Role::Approver);
+pub const STOP: Route = post("/api/stop", Role::Viewer);
+pub const RESUME: Route = post("/api/resume", Role::Operator);
+/// Returns [`crate::approvals::Approvals`].
+pub const APPROVALS: Route = get("/api/approvals");
+pub const APPROVE_REQUEST: Route = post("/api/requests/{id}/approve", Role::Admin);
+pub const DENY_REQUEST: Route = post("/api/requests/{id}/deny", Role::Admin);
+/// Takes a list's query and returns [`crate::findings::Findings`].
+pub const FINDINGS: Route = get("/api/findings");
+/// Returns a [`crate::findings::Finding`].
+pub const FINDING: Route = get("/api/findings/{id}");
+/// Takes an [`crate::findings::AcceptRequest`].
+pub const ACCEPT: Route = post("/api/findings/{id}/accept", Role::Operator);
+/// Returns an array of [`crate::services::Cluster`]s.
+pub const CLUSTERS: Route = get("/api/clusters");
+/// Returns the cluster's whole [`crate::services::Graph`].
+pub const SERVICES: Route = get("/api/clusters/{id}/services");
+pub const GRANT_ASSIST: Route = post("/api/clusters/{id}/grant-assist", Role::Admin);
+pub const REVOKE_ASSIST: Route = post("/api/clusters/{id}/revoke-assist", Role::Admin);
+pub const RESET_BREAKER: Route = post("/api/clusters/{id}/reset-breaker", Role::Operator);
+/// Returns an [`crate::agents::AgentDetail`].
+pub const AGENT: Route = get("/api/agents/{id}");
+/// Takes a [`crate::agents::PhaseRequest`].
+pub const PHASE: Route = post("/api/agents/{id}/phase", Role::Operator);
+/// Takes a list's query and returns a [`crate::agents::ShadowReport`].
+pub const SHADOW: Route = get("/api/agents/{id}/shadow");
+/// Downloads the shadow report.
+pub const SHADOW_CSV: Route = get("/api/agents/{id}/shadow.csv");
+/// Returns a [`crate::policy::PolicyPage`].
+pub const POLICY: Route = get("/api/agents/{id}/policy");
+/// Takes a [`crate::policy::PolicyRequest`] and returns a [`crate::policy::Validation`].
+pub const VALIDATE_POLICY: Route = post("/api/agents/{id}/policy/validate", Role::Viewer);
+/// Takes a [`crate::policy::PolicyRequest`] and returns a [`crate::policy::Preview`].
+pub const PREVIEW_POLICY: Route = post("/api/agents/{id}/policy/preview", Role::Viewer);
+/// Takes a [`crate::policy::PolicyRequest`].
+pub const SAVE_POLICY: Route = post("/api/agents/{id}/policy/save", Role::Admin);
+/// Returns an array of [`crate::policy::PolicyVersion`]s, newest first.
+pub const POLICY_VERSIONS: Route = get("/api/agents/{id}/policy/versions");
+/// Takes `?from=VERSION&to=VERSION` and returns an array of [`crate::wire::Change`]s.
+pub const COMPARE_POLICY: Route = get("/api/agents/{id}/policy/compare");
+/// Lists [`crate::audit::AuditRow`]s, newest first.
+pub const AUDIT: Route = get("/api/audit");
+/// Returns a [`crate::audit::Verification`].
+pub const VERIFY_AUDIT: Route = get("/api/audit/verify");
+/// Downloads the records that a list's query selects.
+pub const AUDIT_CSV: Route = get("/api/audit/export.csv");
+/// Downloads the same records as JSON Lines.
+pub const AUDIT_JSONL: Route = get("/api/audit/export.jsonl");
+
+/// The server refuses every route under `/api/` that is not listed here.
+pub const ROUTES: &[Route] = &[
+    SNAPSHOT,
+    EVENTS,
+    ME,
+    LIVE,
+    OVERVIEW,
+    INCIDENTS,
+    INCIDENT,
+    JUDGE,
+    ENTRIES,
+    ENTRY,
+    APPROVE,
+    DENY,
+    UNDO,
+    STOP,
+    RESUME,
+    APPROVALS,
+    APPROVE_REQUEST,
+    DENY_REQUEST,
+    FINDINGS,
+    FINDING,
+    ACCEPT,
+    CLUSTERS,
+    SERVICES,
+    GRANT_ASSIST,
+    REVOKE_ASSIST,
+    RESET_BREAKER,
+    AGENT,
+    PHASE,
+    SHADOW,
+    SHADOW_CSV,
+    POLICY,
+    VALIDATE_POLICY,
+    PREVIEW_POLICY,
+    SAVE_POLICY,
+    POLICY_VERSIONS,
+    COMPARE_POLICY,
+    AUDIT,
+    VERIFY_AUDIT,
+    AUDIT_CSV,
+    AUDIT_JSONL,
+];
+
+/// Percent-encodes a segment of a path, or a value in a query string.
+#[must_use]
+pub fn encode(text: &str) -> String {
+    let mut encoded = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            encoded.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    encoded
+}

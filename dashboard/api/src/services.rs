@@ -1,0 +1,84 @@
+//! Clusters and their services.
+
+use crate::wire::{ClusterFreshness, Part, Tone, Unattributed};
+use serde::{Deserialize, Serialize};
+
+/// Services and the calls between them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Graph {
+    /// Sorted by id.
+    pub nodes: Vec<Node>,
+    pub edges: Vec<Edge>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Node {
+    /// `CLUSTER/NAMESPACE/NAME`.
+    pub id: String,
+    pub namespace: String,
+    pub name: String,
+    /// Ready and desired pods; `None` if the cluster's API does not show the service.
+    pub pods: Option<(u32, u32)>,
+    pub requests_per_s: Option<f64>,
+    /// True if telemetry shows the service.
+    pub is_measured: bool,
+    pub tone: Tone,
+    /// The state in words: `incident`, `0 of 2 pods ready`; empty if nothing is known to be wrong.
+    pub state: String,
+    /// Its worst open incident.
+    pub incident: Option<String>,
+    /// In an incident's graph: 0 for the service at fault, and the distance for each service that
+    /// depends on it. `None` outside the blast radius.
+    pub hops: Option<u32>,
+}
+
+/// Calls from one node to another.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Edge {
+    /// Index into [`Graph::nodes`].
+    pub caller: u32,
+    pub callee: u32,
+    /// Number of calls seen; 0 if unknown.
+    pub calls: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Cluster {
+    pub name: String,
+    pub tone: Tone,
+    /// The cluster's health in one sentence.
+    pub sentence: String,
+    pub freshness: ClusterFreshness,
+    /// Its observer and actuator.
+    pub parts: Vec<Part>,
+    pub workloads: u32,
+    /// Workloads with fewer ready pods than desired.
+    pub workloads_degraded: u32,
+    pub incidents_open: u32,
+    pub coverage: Vec<Coverage>,
+    pub unattributed: Vec<Unattributed>,
+    /// Why the circuit breaker is open; empty if it is closed.
+    pub breaker: String,
+    /// Who granted Assist without a track record, as a sentence; empty if nobody did.
+    pub assist_grant: String,
+    /// The commands that the caller may send: `grant-assist`, `revoke-assist`, `reset-breaker`.
+    pub can: Vec<String>,
+}
+
+/// How many of a cluster's workloads have one kind of telemetry.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Coverage {
+    /// `Requests`, `Memory and CPU` or `Calls between services`.
+    pub title: String,
+    pub covered: u32,
+    pub of: u32,
+    /// What Picket cannot do without it.
+    pub without: String,
+    /// The first twenty workloads that lack it.
+    pub missing: Vec<String>,
+}

@@ -1,0 +1,80 @@
+//! The top bar, the overview and the signed-in user.
+
+use crate::routes::Role;
+use crate::wire::{Clock, Entry, Freshness, Headline, Incident, Lease, Safety};
+use serde::{Deserialize, Serialize};
+
+/// Who the caller is.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Me {
+    /// The name under which commands are recorded, such as `human:kim`.
+    pub name: String,
+    /// False if the dashboard has no sign-in and acts as one configured user.
+    pub is_signed_in: bool,
+    /// The highest role that the caller has anywhere.
+    pub role: Role,
+    /// True if the caller sees only some clusters, namespaces or agents.
+    pub is_limited: bool,
+    /// A warning for every page, such as an address that others reach without sign-in.
+    pub warning: String,
+    /// The commands that concern the whole mesh and that the caller may send: `stop`, `resume`.
+    pub can: Vec<String>,
+}
+
+/// What every page shows. The live stream sends it as the event `status`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    pub clock: Clock,
+    pub headline: Headline,
+    pub safety: Safety,
+    pub freshness: Freshness,
+    pub counts: Counts,
+    pub versions: Versions,
+}
+
+/// Counts of what the caller sees.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Counts {
+    pub incidents_open: u32,
+    pub incidents_needing_person: u32,
+    /// Actions and requests of admins that wait for an approval.
+    pub approvals: u32,
+    /// Open findings with a saving.
+    pub savings: u32,
+    pub monthly_saving_usd: f64,
+    /// Open findings without a saving.
+    pub risks: u32,
+    pub judgements_due: u32,
+}
+
+/// Each number changes when the caller's data of that kind do. A page then loads them again. The
+/// numbers have no order.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Versions {
+    pub incidents: u32,
+    /// Entries and approvals.
+    pub entries: u32,
+    pub findings: u32,
+    pub agents: u32,
+    pub policy: u32,
+}
+
+/// Whether Picket is safe, what it is doing, and what needs the user.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Overview {
+    pub status: Status,
+    /// The entries that wait for an approval or a review, most urgent first; at most ten.
+    pub needs_you: Vec<Entry>,
+    /// The actions in progress; at most ten.
+    pub acting: Vec<Entry>,
+    /// The actions that ended last; at most five.
+    pub recent: Vec<Entry>,
+    /// Open incidents, worst first; at most ten.
+    pub incidents: Vec<Incident>,
+    pub leases: Vec<Lease>,
+}
