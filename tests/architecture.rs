@@ -184,7 +184,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-store",
         ],
     ),
-    ("picket-dashboard-ui", &["picket-core"]),
+    ("picket-dashboard-presentation", &["picket-dashboard-api"]),
+    (
+        "picket-dashboard-ui",
+        &["picket-dashboard-api", "picket-dashboard-presentation"],
+    ),
     (
         "picket-evaluation",
         &[

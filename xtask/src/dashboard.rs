@@ -19,11 +19,12 @@ const WASM_FILE_STEM: &str = "picket_dashboard_ui";
 const WASM_TARGET: &str = "wasm32-unknown-unknown";
 /// The sources whose digest decides whether the page is rebuilt. `Cargo.lock` is left out, because
 /// most of its changes do not affect the page.
-const UI_SOURCE_PATHS: [&str; 4] = [
+const UI_SOURCE_PATHS: [&str; 5] = [
     "dashboard/ui/src",
     "dashboard/ui/page",
     "dashboard/ui/Cargo.toml",
-    "dashboard/server/src/wire.rs",
+    "dashboard/api/src",
+    "dashboard/presentation/src",
 ];
 /// A file with the digest of the sources that `dist` was built from. It is written last.
 const SOURCE_DIGEST_FILE: &str = "sources.sha256";

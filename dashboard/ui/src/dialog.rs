@@ -1,128 +1,140 @@
-//! The confirmation dialog. Before a command is sent, it shows what will
-//! change and on whose behalf.
+//! The confirmation dialog. Before a command is sent, it shows what will change and on whose behalf.
 
-use crate::send;
-use crate::store::{Store, store};
-use crate::wire::{CommandRequest, Entry};
+use crate::app::app;
+use crate::controls::{Options, button, checkbox, input, select};
+use crate::http::{self, Request, parse};
+use crate::widgets::{block, diff, facts, live, nothing, paragraph, problem};
 use leptos::html;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
+use picket_dashboard_api::wire::{Change, CommandRequest, CommandResult};
+use std::sync::Arc;
+use std::time::Duration;
 
-/// A command that an operator can send from the dashboard.
-#[derive(Copy, Clone, Debug, PartialEq, Eq)]
-pub enum CommandKind {
-    Stop,
-    /// Ends the STOP.
-    Resume,
-    Approve,
-    Deny,
-    Undo,
+/// How long the result of a command stays on the screen.
+const NOTICE_DURATION: Duration = Duration::from_secs(8);
+
+/// Something that the dialog asks for, with its label.
+#[derive(Clone)]
+pub enum Field {
+    Text(&'static str),
+    RequiredText(&'static str),
+    /// A day such as `2027-03-31`, with its initial value.
+    Day(&'static str, String),
+    /// Its answer is empty unless it is checked.
+    Checkbox(&'static str),
+    Selection(&'static str, Options),
 }
 
-impl CommandKind {
-    const fn path(self) -> &'static str {
-        match self {
-            Self::Stop => "stop",
-            Self::Resume => "resume",
-            Self::Approve => "approve",
-            Self::Deny => "deny",
-            Self::Undo => "undo",
-        }
-    }
+/// Builds the request from the answers to the fields, in their order.
+type Compose = Arc<dyn Fn(&[String]) -> Request + Send + Sync>;
 
-    const fn title(self) -> &'static str {
-        match self {
-            Self::Stop => "Stop everything?",
-            Self::Resume => "Resume?",
-            Self::Approve => "Approve this action?",
-            Self::Deny => "Deny this action?",
-            Self::Undo => "Undo this action?",
-        }
-    }
-
-    const fn button_label(self) -> &'static str {
-        match self {
-            Self::Stop => "STOP everything",
-            Self::Resume => "Resume",
-            Self::Approve => "Approve",
-            Self::Deny => "Deny",
-            Self::Undo => "Undo",
-        }
-    }
-
-    const fn explanation(self) -> &'static str {
-        match self {
-            Self::Stop => {
-                "All waiting and permitted actions are cancelled, all agents go to Observe, and \
-                 nothing new is permitted or claimed until an operator ends the STOP. Actions \
-                 that are already claimed will finish. Earlier approvals become invalid."
-            }
-            Self::Resume => {
-                "This ends the current STOP, but not one that is set later. Permits may be issued \
-                 again. Agents stay in Observe until each is promoted or granted its phase again."
-            }
-            Self::Approve => {
-                "The agent checks its evidence again. If it is still valid and all limits are met, \
-                 Picket runs this action once:"
-            }
-            Self::Deny => {
-                "Picket will not run this action, and no agent will propose this kind of action \
-                 for this service again during the incident. Another fix may be proposed:"
-            }
-            Self::Undo => {
-                "Picket restores the previous value of each field, unless the field has changed \
-                 since:"
-            }
-        }
-    }
+/// A command that awaits confirmation. It holds what the user saw when the dialog opened.
+#[derive(Clone)]
+pub struct Question {
+    pub title: String,
+    pub explanation: &'static str,
+    pub diff: Vec<Change>,
+    pub facts: Vec<(&'static str, String)>,
+    pub fields: Vec<Field>,
+    pub verb: &'static str,
+    /// The class of the button that confirms.
+    pub class: &'static str,
+    /// Receives the body of the answer.
+    pub answer: Option<RwSignal<String>>,
+    pub compose: Compose,
 }
 
-/// A command that awaits the user's confirmation, with the entry and stop epoch that the page
-/// showed when the dialog opened.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Confirmation {
-    verb: CommandKind,
-    entry: Option<Entry>,
-    stop_epoch: u64,
-    request_id: String,
-}
-
-impl Confirmation {
-    /// Creates the confirmation for a system-wide command (STOP or resume).
-    pub fn for_system(verb: CommandKind, stop_epoch: u64) -> Self {
+impl Question {
+    pub fn new(
+        title: &str,
+        verb: &'static str,
+        explanation: &'static str,
+        compose: impl Fn(&[String]) -> Request + Send + Sync + 'static,
+    ) -> Self {
         Self {
+            title: title.to_owned(),
+            explanation,
+            diff: Vec::new(),
+            facts: Vec::new(),
+            fields: Vec::new(),
             verb,
-            entry: None,
-            stop_epoch,
-            request_id: send::request_id(),
+            class: "primary",
+            answer: None,
+            compose: Arc::new(compose),
         }
     }
 
-    /// Creates the confirmation for a command on one ledger entry (approve, deny or undo).
-    pub fn for_entry(verb: CommandKind, entry: &Entry, stop_epoch: u64) -> Self {
-        Self {
-            entry: Some(entry.clone()),
-            ..Self::for_system(verb, stop_epoch)
-        }
+    pub fn field(mut self, field: Field) -> Self {
+        self.fields.push(field);
+        self
     }
 
-    fn path(&self) -> String {
-        match &self.entry {
-            Some(entry) => format!("/api/entries/{}/{}", entry.id, self.verb.path()),
-            None => format!("/api/{}", self.verb.path()),
-        }
+    pub fn ask(self) {
+        app().question.set(Some(self));
     }
 }
 
-/// The modal `<dialog>` element. It is always in the DOM, and is open while `Store::ask` is set.
-#[component]
-pub fn ConfirmationDialog() -> impl IntoView {
-    let store = store();
+/// Returns the body of a command. Each retry sends the same request id, so the command is carried
+/// out only once.
+pub fn command_body(digest: &str) -> CommandRequest {
+    CommandRequest {
+        request_id: http::request_id(),
+        digest: digest.to_owned(),
+        stop_epoch: app().stop_epoch(),
+        ..CommandRequest::default()
+    }
+}
+
+/// Composes a command whose reason is the answer to the first field, if there is one.
+pub fn with_reason(
+    url: String,
+    digest: &str,
+) -> impl Fn(&[String]) -> Request + Send + Sync + use<> {
+    let body = command_body(digest);
+    move |answers: &[String]| {
+        let why = answers.first().cloned().unwrap_or_default();
+        let body = CommandRequest { why, ..body.clone() };
+        Request::post(&url, &body)
+    }
+}
+
+/// Sends a command, announces its result and reloads the data. Returns the body of the answer.
+pub async fn carry_out(request: Request) -> Result<String, String> {
+    let text = request.send().await?;
+    let result = parse::<CommandResult>(&text).unwrap_or_default();
+    if !result.done && !result.message.is_empty() {
+        return Err(result.message);
+    }
+    let seconds = app().seconds.get_untracked();
+    app().last_command.update(|last| *last = (seconds, last.1 + 1));
+    announce(if result.message.is_empty() {
+        "Done.".to_owned()
+    } else {
+        result.message
+    });
+    Ok(text)
+}
+
+/// Shows a notice for a few seconds.
+pub fn announce(text: String) {
+    app().notice.set(text.clone());
+    let clear = move || {
+        if app().notice.get_untracked() == text {
+            app().notice.set(String::new());
+        }
+    };
+    set_timeout(clear, NOTICE_DURATION);
+}
+
+/// The modal `<dialog>` element. It is always in the document, and open while there is a question.
+pub fn dialog() -> AnyView {
     let node = NodeRef::<html::Dialog>::new();
+    let content = live(|| app().question.get().map_or_else(nothing, form));
     Effect::new(move |_| {
-        let asked = store.ask.with(Option::is_some);
+        let is_asked = app().question.with(Option::is_some);
         if let Some(dialog) = node.get() {
-            match (asked, dialog.open()) {
+            match (is_asked, dialog.open()) {
                 (true, false) => _ = dialog.show_modal(),
                 (false, true) => dialog.close(),
                 _ => {}
@@ -130,95 +142,99 @@ pub fn ConfirmationDialog() -> impl IntoView {
         }
     });
     view! {
-        <dialog node_ref=node on:close=move |_| store.ask.set(None) aria-labelledby="ask">
-            {move || store.ask.get().map(|ask| view! { <ConfirmationForm ask=ask /> })}
+        <dialog node_ref=node on:close=move |_| app().question.set(None) aria-labelledby="question">
+            {content}
         </dialog>
     }
+    .into_any()
 }
 
-#[component]
-fn ConfirmationForm(ask: Confirmation) -> impl IntoView {
-    let store = store();
-    let (why, keep_undos) = (RwSignal::new(String::new()), RwSignal::new(false));
-    let (sending, failed) = (RwSignal::new(false), RwSignal::new(String::new()));
-    let verb = ask.verb;
-    let asked = StoredValue::new(ask.clone());
-    let send = move || {
-        let (path, act) = asked.with_value(|ask| {
-            let digest = ask
-                .entry
-                .as_ref()
-                .map(|e| e.digest.clone())
-                .unwrap_or_default();
-            let act = CommandRequest {
-                request_id: ask.request_id.clone(),
-                digest,
-                stop_epoch: ask.stop_epoch,
-                why: why.get_untracked(),
-                keep_undos: keep_undos.get_untracked(),
-            };
-            (ask.path(), act)
+fn form(question: Question) -> AnyView {
+    let initial: Vec<String> = question.fields.iter().map(initial_answer).collect();
+    let answers = StoredValue::new(initial);
+    let (is_sending, error) = (RwSignal::new(false), RwSignal::new(String::new()));
+    let fields = question.fields.iter().enumerate();
+    let person = app().me.with_untracked(|me| me.name.clone());
+    let (verb, class) = (question.verb, question.class);
+    let confirm = live(move || {
+        let label = if is_sending.get() { "Sending…" } else { verb };
+        view! { <button id="confirm" type="submit" class=class>{label}</button> }.into_any()
+    });
+    let cancel = button("", "Cancel", || app().question.set(None));
+    let content = vec![
+        paragraph("", question.explanation),
+        diff(&question.diff),
+        facts(question.facts.clone()),
+        block("stack", fields.map(|(index, field)| control(field, index, answers)).collect()),
+        paragraph("small quiet", &format!("Recorded as {person}.")),
+        live(move || problem(&error.get())),
+        block("answers", vec![cancel, confirm]),
+    ];
+    let title = question.title.clone();
+    let submit = move || {
+        if is_sending.get_untracked() {
+            return;
+        }
+        let answers = answers.get_value();
+        if let Some(label) = unanswered(&question.fields, &answers) {
+            error.set(format!("Fill in \"{label}\"."));
+            return;
+        }
+        let (request, answer) = ((question.compose)(&answers), question.answer);
+        is_sending.set(true);
+        error.set(String::new());
+        spawn_local(async move {
+            let result = carry_out(request).await;
+            // The user may have closed this dialog meanwhile, and opened another.
+            let is_open = is_sending.try_set(false).is_none();
+            match result {
+                Ok(text) => {
+                    if let Some(answer) = answer {
+                        answer.set(text);
+                    }
+                    if is_open {
+                        app().question.set(None);
+                    }
+                }
+                Err(why) if is_open => error.set(why),
+                Err(why) => announce(why),
+            }
         });
-        submit_command(store, path, act, sending, failed);
     };
-    let person = store.clock.with_untracked(|c| c.person.clone());
     view! {
-        <form method="dialog" on:submit=move |event| { event.prevent_default(); send(); }>
-            <h2 id="ask">{verb.title()}</h2>
-            <p>{verb.explanation()}</p>
-            {ask.entry.clone().map(|entry| view! { <ActionSummary entry=entry stop_epoch=ask.stop_epoch /> })}
-            {(verb == CommandKind::Deny).then(|| view! {
-                <label>"Reason (recorded) "<input id="why" type="text" maxlength="500" on:input=move |event| why.set(event_target_value(&event)) /></label>
-            })}
-            {(verb == CommandKind::Stop).then(|| view! {
-                <label class="line"><input type="checkbox" on:change=move |event| keep_undos.set(event_target_checked(&event)) />" Allow undos to continue"</label>
-            })}
-            <p class="small quiet">{format!("Recorded as {person}.")}</p>
-            {move || (!failed.with(String::is_empty)).then(|| view! { <p class="bad" role="alert">"▲ "{failed.get()}</p> })}
-            <p class="answers">
-                <button type="button" on:click=move |_| store.ask.set(None)>"Cancel"</button>
-                <button id="confirm" type="submit" class=if verb == CommandKind::Stop { "stop-button" } else { "primary" } disabled=sending>
-                    {move || if sending.get() { "Sending…" } else { verb.button_label() }}
-                </button>
-            </p>
+        <form class="form" on:submit=move |event| { event.prevent_default(); submit(); }>
+            <h2 id="question">{title}</h2>
+            {content}
         </form>
     }
+    .into_any()
 }
 
-#[component]
-fn ActionSummary(entry: Entry, stop_epoch: u64) -> impl IntoView {
-    view! {
-        <dl class="what">
-            <dt>"Action"</dt><dd><b>{entry.action.clone()}</b></dd>
-            <dt>"Reason"</dt><dd>{entry.sentence.clone()}</dd>
-            <dt>"Pods"</dt><dd class="num">{format!("at most {} unavailable at the same time", entry.cost_pods)}</dd>
-            <dt>"Undo"</dt><dd>{match entry.reversibility.as_str() { "exact" => "exactly, field by field", "compensating" => "by a compensating action", _ => "not possible" }}</dd>
-            <dt>"Digest"</dt><dd><code class="break">{entry.digest.clone()}</code></dd>
-            <dt>"Stop epoch"</dt><dd class="num">{stop_epoch}</dd>
-        </dl>
+fn initial_answer(field: &Field) -> String {
+    match field {
+        Field::Day(_, day) => day.clone(),
+        Field::Selection(_, options) => options.first().cloned().unwrap_or_default().0,
+        Field::Text(_) | Field::RequiredText(_) | Field::Checkbox(_) => String::new(),
     }
 }
 
-/// Sends the command. A repeated press sends the same request id, so the command
-/// is carried out only once.
-fn submit_command(
-    store: Store,
-    path: String,
-    act: CommandRequest,
-    sending: RwSignal<bool>,
-    failed: RwSignal<String>,
-) {
-    if sending.get_untracked() {
-        return;
+/// Returns the label of the first field that needs an answer and has none.
+fn unanswered(fields: &[Field], answers: &[String]) -> Option<&'static str> {
+    fields.iter().zip(answers).find_map(|(field, answer)| match field {
+        Field::RequiredText(label) | Field::Day(label, _) if answer.trim().is_empty() => Some(*label),
+        _ => None,
+    })
+}
+
+fn control(field: &Field, index: usize, answers: StoredValue<Vec<String>>) -> AnyView {
+    let set = move |answer: String| answers.update_value(|answers| answers[index] = answer);
+    let initial = initial_answer(field);
+    match field {
+        Field::Text(label) | Field::RequiredText(label) => input("text", label, "", &initial, set),
+        Field::Day(label, _) => input("date", label, "", &initial, set),
+        Field::Selection(label, options) => select(label, options.clone(), &initial, set),
+        Field::Checkbox(label) => checkbox(label, false, move |is_checked| {
+            set(if is_checked { "yes" } else { "" }.to_owned());
+        }),
     }
-    sending.set(true);
-    failed.set(String::new());
-    spawn_local(async move {
-        let result = send::post(&path, &act).await;
-        sending.set(false);
-        match result {
-            Ok(()) => store.ask.set(None),
-            Err(why) => failed.set(why),
-        }
-    });
 }

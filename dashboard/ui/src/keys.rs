@@ -1,124 +1,85 @@
-//! Keyboard shortcuts: `g o`, `g i`, `/`, `j`, `k`, `enter`, `a`, `d`.
+//! Keyboard shortcuts. They work on the elements of the document, so every page has them.
 
-use crate::dialog::{CommandKind, Confirmation};
-use crate::route;
-use crate::store::Store;
-use leptos::ev::keydown;
+use crate::app::app;
+use crate::router;
+use crate::shell::SECTIONS;
+use leptos::ev;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast as _;
-use web_sys::{HtmlElement, KeyboardEvent};
+use web_sys::{Element, HtmlElement, KeyboardEvent};
+
+const ROW: &str = "[data-row]";
 
 /// Handles key presses for as long as the page is open.
-pub fn listen(store: Store) {
+pub fn listen() {
     let after_g = StoredValue::new(false);
-    let handle = window_event_listener(keydown, move |event| {
-        if event.ctrl_key()
-            || event.meta_key()
-            || event.alt_key()
-            || store.ask.with_untracked(Option::is_some)
-        {
-            return;
-        }
-        if is_typing(&event) {
-            if event.key() == "Escape" {
-                blur_target(&event);
-            }
+    _ = window_event_listener(ev::keydown, move |event| {
+        let has_modifier = event.ctrl_key() || event.meta_key() || event.alt_key();
+        if has_modifier || app().question.with_untracked(Option::is_some) {
             return;
         }
         let key = event.key();
-        let after = after_g.get_value();
-        after_g.set_value(key == "g");
-        match (after, key.as_str()) {
-            (true, "o") => route::navigate("#/"),
-            (true, "i") => {
-                route::navigate("#/incidents");
-                move_cursor(store, 0);
+        if let Some(field) = find("input:focus, textarea:focus, select:focus") {
+            if key == "Escape" {
+                _ = field.blur();
             }
-            (false, "j") => move_cursor(store, 1),
-            (false, "k") => move_cursor(store, -1),
-            (false, "Enter") if !is_on_button_or_link(&event) => {
-                if let Some(id) = store.cursor.get_untracked() {
-                    route::navigate(&route::incident_href(&id));
-                }
+        } else if after_g.get_value() {
+            after_g.set_value(false);
+            if let Some((page, ..)) = SECTIONS.into_iter().find(|section| section.2 == key) {
+                router::go(page.into());
             }
-            (false, "a") => open_approval_dialog(store, CommandKind::Approve),
-            (false, "d") => open_approval_dialog(store, CommandKind::Deny),
-            (false, "/") => {
-                event.prevent_default();
-                focus_element("search");
-            }
-            _ => {}
+        } else if key == "g" {
+            after_g.set_value(true);
+        } else if handle(&key, &event).is_some() {
+            event.prevent_default();
         }
     });
-    on_cleanup(move || handle.remove());
 }
 
-fn target_element(event: &KeyboardEvent) -> Option<HtmlElement> {
-    event.target()?.dyn_into::<HtmlElement>().ok()
-}
-
-fn is_typing(event: &KeyboardEvent) -> bool {
-    target_element(event).is_some_and(|element| {
-        matches!(element.tag_name().as_str(), "INPUT" | "TEXTAREA" | "SELECT")
-    })
-}
-
-/// Returns true if the focused element handles Enter itself, so the shortcut must not apply.
-fn is_on_button_or_link(event: &KeyboardEvent) -> bool {
-    target_element(event)
-        .is_some_and(|element| matches!(element.tag_name().as_str(), "BUTTON" | "A" | "SUMMARY"))
-}
-
-fn blur_target(event: &KeyboardEvent) {
-    if let Some(element) = target_element(event) {
-        _ = element.blur();
+/// Returns `None` if the key means nothing here.
+fn handle(key: &str, event: &KeyboardEvent) -> Option<()> {
+    match key {
+        "/" => find("input[type=search]")?.focus().ok(),
+        "j" => move_by(1),
+        "k" => move_by(-1),
+        "Enter" => press(&find("[data-row]:focus")?, "a, summary"),
+        // A key that is held down must not judge one diagnosis after the other.
+        "a" | "d" | "r" | "w" if !event.repeat() => {
+            let scope = find("[data-row]:focus-within").or_else(|| find("main"))?;
+            press(&scope, &format!("[aria-keyshortcuts={key}]"))
+        }
+        _ => None,
     }
 }
 
-fn focus_element(id: &str) {
-    if let Some(element) = document()
-        .get_element_by_id(id)
-        .and_then(|e| e.dyn_into::<HtmlElement>().ok())
-    {
+fn find(selector: &str) -> Option<HtmlElement> {
+    document().query_selector(selector).ok()??.dyn_into().ok()
+}
+
+pub fn focus(selector: &str) {
+    if let Some(element) = find(selector) {
         _ = element.focus();
     }
 }
 
-fn move_cursor(store: Store, by: isize) {
-    let ids = untrack(|| store.visible_incident_ids());
-    if ids.is_empty() {
-        return;
-    }
-    // The user is now navigating the list, so its rows must not move.
-    store.incidents.frozen.set(true);
-    let now = store
-        .cursor
-        .get_untracked()
-        .and_then(|id| ids.iter().position(|other| *other == id));
-    let next = match now {
-        None => 0,
-        Some(now) => now.saturating_add_signed(by).min(ids.len() - 1),
-    };
-    store.cursor.set(Some(ids[next].clone()));
-    if let Some(row) = document().get_element_by_id(&format!("row-{}", ids[next])) {
-        row.scroll_into_view_with_bool(false);
-    }
+/// Returns true if the pointer or the keyboard's cursor is on a row.
+pub fn is_on_a_row() -> bool {
+    find("[data-row]:hover, [data-row]:focus-visible").is_some()
 }
 
-/// Opens the dialog for the selected incident's entry if it needs an approval, otherwise for the
-/// entry that has waited longest.
-fn open_approval_dialog(store: Store, verb: CommandKind) {
-    let waiting = untrack(|| store.entries_awaiting_approval());
-    let here = untrack(|| store.selected_incident_id());
-    let entry = waiting
-        .iter()
-        .find(|e| Some(&e.incident) == here.as_ref())
-        .or_else(|| waiting.first());
-    if let Some(entry) = entry {
-        store.ask.set(Some(Confirmation::for_entry(
-            verb,
-            entry,
-            store.safety.with_untracked(|s| s.stop.epoch),
-        )));
-    }
+fn press(scope: &Element, selector: &str) -> Option<()> {
+    let found = scope.query_selector(selector).ok()??;
+    found.dyn_into::<HtmlElement>().ok()?.click();
+    Some(())
+}
+
+fn move_by(step: i32) -> Option<()> {
+    let rows = document().query_selector_all(ROW).ok()?;
+    let active = document().active_element();
+    let current = (0..rows.length()).find(|&index| {
+        rows.item(index)
+            .is_some_and(|row| row.contains(active.as_deref()))
+    });
+    let next = current.map_or(0, |index| index.saturating_add_signed(step));
+    rows.item(next)?.dyn_into::<HtmlElement>().ok()?.focus().ok()
 }

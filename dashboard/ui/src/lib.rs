@@ -1,30 +1,28 @@
 //! The dashboard page. It runs in the browser and renders the data that the server sends.
 //!
-//! The page makes no decisions. [`store`] holds the data, [`live`] keeps them up to date, and
-//! [`send`] sends commands.
+//! The page makes no decisions. `router` maps addresses to `pages`, `remote` loads what a page
+//! shows, and `dialog` confirms and sends commands.
+//!
+//! Every `view!` is a type of its own and adds code to the download. Pages are therefore composed
+//! of the few `widgets` and `controls`, which all return an `AnyView`.
 
-mod approvals;
-mod detail;
+mod app;
+mod chart;
+mod controls;
 mod dialog;
-mod evidence;
-mod format;
-mod gates;
-mod incidents;
+mod entry;
+mod filters;
+mod graph;
+mod http;
 mod keys;
-mod leases;
-mod ledger;
 mod live;
-mod mark;
-mod page;
-mod parts;
-mod route;
-mod send;
-mod store;
+mod pages;
+mod remote;
+mod router;
+mod shell;
 mod strip;
-mod unattributed;
-// Page and server compile the same file, so their definitions are always the same.
-#[path = "../../server/src/wire.rs"]
-pub mod wire;
+mod time;
+mod widgets;
 
 use wasm_bindgen::prelude::wasm_bindgen;
 
@@ -32,5 +30,7 @@ use wasm_bindgen::prelude::wasm_bindgen;
 #[wasm_bindgen]
 pub fn run() {
     console_error_panic_hook::set_once();
-    leptos::mount::mount_to_body(page::Page);
+    // Signals that are created outside of any view are never disposed.
+    app::app();
+    leptos::mount::mount_to_body(shell::shell);
 }

@@ -1,10 +1,12 @@
-//! Receives the server's events. After a broken connection, the browser reconnects by itself and
-//! sends the id of the last event that it got.
+//! Receives the server's events: the top bar, and which data have changed.
 
-use crate::store::{ConnectionState, Store};
-use crate::wire::{Delta, Snapshot};
+use crate::app::{Connection, app};
+use crate::http::{Request, parse};
 use js_sys::Date;
 use leptos::prelude::*;
+use leptos::task::spawn_local;
+use picket_dashboard_api::routes;
+use picket_dashboard_api::status::{Me, Status};
 use std::time::Duration;
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::closure::Closure;
@@ -15,76 +17,74 @@ const RECONNECT_DELAY: Duration = Duration::from_secs(3);
 /// After this long without an event, the page counts as disconnected. The server sends two events
 /// per second, or one every few seconds while it waits for the coordinator or the bus.
 const EVENT_TIMEOUT_MS: f64 = 10_000.0;
-/// How often the page checks when the last event came.
-const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Receives events for as long as the page is open.
-pub fn listen(store: Store) {
+pub fn listen() {
     let last_event_at = StoredValue::new(Date::now());
-    connect(store, last_event_at);
-    // If the server hangs, the connection stays open, so the page has to check the
-    // time of the last event.
+    connect(last_event_at);
     set_interval(
         move || {
-            if store.link.get_untracked() == ConnectionState::Live
-                && Date::now() - last_event_at.get_value() > EVENT_TIMEOUT_MS
-            {
-                store.link.set(ConnectionState::Lost);
+            // If the server hangs, the connection stays open.
+            if Date::now() - last_event_at.get_value() > EVENT_TIMEOUT_MS {
+                set_connection(Connection::Lost);
+            }
+            if !document().hidden() {
+                app().seconds.update(|seconds| *seconds += 1);
             }
         },
-        TIMEOUT_CHECK_INTERVAL,
+        Duration::from_secs(1),
     );
 }
 
-fn connect(store: Store, last_event_at: StoredValue<f64>) {
-    let Ok(source) = EventSource::new("/api/events") else {
-        store.link.set(ConnectionState::Lost);
+fn set_connection(state: Connection) {
+    if app().connection.get_untracked() != state {
+        app().connection.set(state);
+    }
+}
+
+/// Asks who the user is. A stream cannot tell why it was refused, but this request can, and then
+/// leads to the sign-in page.
+fn identify() {
+    spawn_local(async {
+        let answer = Request::get(routes::ME.path).send().await;
+        match answer.and_then(|text| parse::<Me>(&text)) {
+            Ok(me) => app().me.set(me),
+            Err(why) => app().notice.set(why),
+        }
+    });
+}
+
+fn connect(last_event_at: StoredValue<f64>) {
+    let Ok(source) = EventSource::new(routes::LIVE.path) else {
+        set_connection(Connection::Lost);
         return;
     };
-    add_listener(&source, "snapshot", move |event| {
-        last_event_at.set_value(Date::now());
-        if let Some(whole) = parse_event::<Snapshot>(&event) {
-            store.replace(whole);
-            store.link.set(ConnectionState::Live);
-        }
-    });
-    add_listener(&source, "delta", move |event| {
-        last_event_at.set_value(Date::now());
-        if let Some(delta) = parse_event::<Delta>(&event) {
-            store.apply(delta);
-            if store.link.get_untracked() != ConnectionState::Live {
-                store.link.set(ConnectionState::Live);
+    add_listener(&source, "open", |_| identify());
+    add_listener(&source, "ended", |_| identify());
+    add_listener(&source, "status", move |event| {
+        match parse::<Status>(&event.data().as_string().unwrap_or_default()) {
+            Ok(status) => {
+                last_event_at.set_value(Date::now());
+                app().status.set(status);
+                set_connection(Connection::Live);
             }
+            Err(why) => app().notice.set(why),
         }
     });
-    let of_error = source.clone();
+    let failed = source.clone();
     add_listener(&source, "error", move |_| {
-        store.link.set(ConnectionState::Lost);
+        set_connection(Connection::Lost);
         // The browser reconnects after a broken connection, but not after an HTTP error.
-        if of_error.ready_state() == EventSource::CLOSED {
-            set_timeout(move || connect(store, last_event_at), RECONNECT_DELAY);
+        if failed.ready_state() == EventSource::CLOSED {
+            identify();
+            set_timeout(move || connect(last_event_at), RECONNECT_DELAY);
         }
     });
 }
 
 fn add_listener(source: &EventSource, name: &str, handle: impl Fn(MessageEvent) + 'static) {
-    let closure = Closure::<dyn Fn(MessageEvent)>::new(handle);
+    // JavaScript owns the closure, and frees it with the source.
+    let closure = Closure::<dyn Fn(MessageEvent)>::new(handle).into_js_value();
     // Adding a listener cannot fail with these arguments.
-    _ = source.add_event_listener_with_callback(name, closure.as_ref().unchecked_ref());
-    // The closure is needed for as long as the page is open.
-    closure.forget();
-}
-
-fn parse_event<T: serde::de::DeserializeOwned>(event: &MessageEvent) -> Option<T> {
-    let text = event.data().as_string()?;
-    match serde_json::from_str(&text) {
-        Ok(value) => Some(value),
-        Err(error) => {
-            leptos::logging::error!(
-                "cannot parse the server's event: {error}. Reload the page: server and page may \
-                 be from different builds"
-            );
-            None
-        }
-    }
+    _ = source.add_event_listener_with_callback(name, closure.unchecked_ref());
 }

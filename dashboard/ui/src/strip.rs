@@ -1,185 +1,176 @@
-//! The status bar at the top of the page: invariant violations, the agents' phases, the age of the
-//! telemetry and the STOP button.
+//! The top bar: violations of invariants, the agents' phases, the age of the telemetry, and STOP.
 
-use crate::dialog::{CommandKind, Confirmation};
-use crate::format;
-use crate::parts::UnhealthyComponents;
-use crate::store::{ConnectionState, store};
-use crate::unattributed::UnattributedNotice;
-use crate::wire::{Agent, ClusterFreshness, InvariantCount};
+use crate::app::{Connection, allows, app};
+use crate::controls::button;
+use crate::dialog::{Field, Question, command_body, with_reason};
+use crate::http::Request;
+use crate::time::moment;
+use crate::widgets::{block, capitalized, link, live, nothing, span};
 use leptos::prelude::*;
+use picket_dashboard_api::routes;
+use picket_dashboard_api::status::Status;
+use picket_dashboard_api::wire::{Agent, ClusterFreshness, CommandRequest, Part, Safety, Stop};
+use picket_dashboard_presentation::address::{AgentTab, Page};
+use picket_dashboard_presentation::figures::duration;
 
-#[component]
-pub fn StatusBar() -> impl IntoView {
-    let store = store();
-    view! {
-        <header class="strip" class:stopped=move || store.safety.with(|s| s.stop.set)>
-            <a class="name" href="#/">"picket"</a>
-            <InvariantViolationsLink />
-            <div class="phases" aria-label="Phase of each agent">
-                {move || store.safety.with(|s| s.agents.iter().map(phase_indicator).collect_view())}
-            </div>
-            <div class="fresh" aria-label="Freshness of telemetry">
-                {move || {
-                    let now = store.clock.with(|c| c.now_ms);
-                    let is_connected = store.link.get() == ConnectionState::Live;
-                    store.freshness.with(|f| {
-                        if f.clusters.is_empty() {
-                            view! { <span class="quiet" title="Each cluster appears here once its telemetry arrives.">"no telemetry yet"</span> }.into_any()
-                        } else {
-                            f.clusters.iter().map(|c| freshness_indicator(c, now, f.fresh_within_ms, is_connected)).collect_view().into_any()
-                        }
-                    })
-                }}
-            </div>
-            <UnattributedNotice />
-            <UnhealthyComponents />
-            <StopButton />
-        </header>
-    }
+/// The phases, from the lowest.
+pub const PHASES: [&str; 3] = ["observe", "assist", "autonomous"];
+
+pub fn strip() -> AnyView {
+    live(|| {
+        let status = app().status.get();
+        let (safety, connection) = (&status.safety, app().connection.get());
+        let class = if safety.stop.set { "strip stopped" } else { "strip" };
+        let children = vec![
+            link("name", "/", "Picket"),
+            violations(safety, connection),
+            block("phases", safety.agents.iter().map(phase_indicator).collect()),
+            block("health", vec![telemetry(&status, connection), trouble(&status)]),
+            stop_button(&safety.stop),
+        ];
+        block(class, children)
+    })
 }
 
-#[component]
-fn InvariantViolationsLink() -> impl IntoView {
-    let store = store();
-    let broken = move || {
-        store.safety.with(|s| {
-            s.violations
-                .iter()
-                .filter(|v| v.count > 0)
-                .cloned()
-                .collect::<Vec<InvariantCount>>()
-        })
-    };
-    let total = move || broken().iter().map(|v| v.count).sum::<u64>().to_string();
-    let whose = move || {
-        let agents = store.safety.with(|s| {
-            s.agents
-                .iter()
-                .filter(|a| a.gate.violations > 0)
-                .map(|a| a.title.clone())
-                .collect::<Vec<_>>()
-        });
-        if agents.is_empty() {
-            String::new()
-        } else {
-            format!(" · {}", agents.join(", "))
+fn violations(safety: &Safety, connection: Connection) -> AnyView {
+    let broken = safety.violations.iter().filter(|v| v.count > 0);
+    let broken: Vec<String> = broken.map(|v| format!("{} ×{}", v.id, v.count)).collect();
+    let href = Page::Agents.href();
+    if broken.is_empty() {
+        // Without current data, a zero would be a claim.
+        let is_known = connection == Connection::Live && !safety.violations.is_empty();
+        let text = if is_known { "0 violations" } else { "violations unknown" };
+        return link("violations quiet", &href, text);
+    }
+    let mut text = format!("violated: {}", broken.join(", "));
+    for agent in safety.agents.iter().filter(|a| a.gate.violations > 0) {
+        text.extend([" · ", agent.title.as_str()]);
+    }
+    link("violations mark bad", &href, &text)
+}
+
+/// Returns for example "In Assist since 14:03:22: promoted by kim".
+pub fn phase_sentence(agent: &Agent) -> String {
+    let how = if agent.by_fiat { " (granted, not earned)" } else { "" };
+    let (phase, since) = (capitalized(&agent.phase), moment(agent.since_ms));
+    format!("In {phase} since {since}{how}: {}", agent.because)
+}
+
+/// Shows an agent's three phases with the current one filled.
+fn phase_indicator(agent: &Agent) -> AnyView {
+    let segments = PHASES.map(|phase| {
+        let class = if phase == agent.phase { "segment on" } else { "segment" };
+        span(class, &capitalized(phase))
+    });
+    let content = vec![span("strong", &agent.title), block("segments", segments.into())];
+    let label = format!("{} {}", agent.title, capitalized(&agent.phase));
+    let href = Page::Agent(agent.id.clone(), AgentTab::Record).href();
+    view! {
+        <a href=href title=phase_sentence(agent) aria-label=label data-agent=agent.id.clone() data-phase=agent.phase.clone()>
+            {content}
+        </a>
+    }
+    .into_any()
+}
+
+/// Says what is wrong with the age of a cluster's telemetry; `None` if it is fresh.
+pub fn lateness(of: &ClusterFreshness, status: &Status) -> Option<String> {
+    match of.telemetry_at_ms.map(|at| status.clock.now_ms - at) {
+        _ if of.unknown => Some("unknown".to_owned()),
+        None => Some("missing".to_owned()),
+        Some(age) if age > status.freshness.fresh_within_ms => {
+            Some(format!("late by {}", duration(age)))
         }
-    };
-    view! {
-        <a class="violations" href="#/invariants" title="Violations of the invariants I1 to I13. Any value above 0 is a serious fault" data-violations=total>
-            {move || {
-                let broken = broken();
-                if broken.is_empty() {
-                    view! { <span class="quiet"><b class="num">"0"</b>" violations"</span> }.into_any()
-                } else {
-                    let text = broken.iter().map(|v| format!("{} ×{}", v.id, v.count)).collect::<Vec<_>>().join(", ");
-                    view! { <span class="bad"><span aria-hidden="true">"▲ "</span>"violated: "{text}{whose()}</span> }.into_any()
-                }
-            }}
-        </a>
+        Some(_) => None,
     }
 }
 
-/// Shows an agent's three phases with the current one highlighted.
-fn phase_indicator(agent: &Agent) -> impl IntoView + use<> {
-    let how = if agent.by_fiat {
-        "granted for the demonstration"
+fn telemetry(status: &Status, connection: Connection) -> AnyView {
+    let clusters = &status.freshness.clusters;
+    let late: Vec<String> = clusters
+        .iter()
+        .filter_map(|of| Some(format!("telemetry of {} {}", of.cluster, lateness(of, status)?)))
+        .collect();
+    let (class, text) = match &late[..] {
+        _ if connection != Connection::Live => ("mark asks", "telemetry unknown".to_owned()),
+        [] if clusters.is_empty() => ("quiet", "no telemetry yet".to_owned()),
+        [] => ("quiet", "telemetry fresh".to_owned()),
+        [one] => ("mark asks", one.clone()),
+        many => ("mark asks", format!("telemetry of {} clusters not fresh", many.len())),
+    };
+    link(class, &Page::Clusters.href(), &text)
+}
+
+/// Returns for example `silent for 2 min`.
+pub fn standing(part: &Part, now_ms: i64) -> String {
+    match (part.standing.as_str(), part.since_ms) {
+        ("unheard", _) => "no report yet".to_owned(),
+        (standing, Some(since_ms)) => format!("{standing} for {}", duration(now_ms - since_ms)),
+        (standing, None) => standing.to_owned(),
+    }
+}
+
+/// Names the first of Picket's parts that do not work.
+fn trouble(status: &Status) -> AnyView {
+    let mut parts = status.safety.parts.iter().filter(|part| part.is_trouble);
+    let Some(first) = parts.next() else {
+        return nothing();
+    };
+    let named = format!("{} {}", first.title, standing(first, status.clock.now_ms));
+    let text = match parts.count() {
+        0 => named,
+        rest => format!("{named}, and {rest} more"),
+    };
+    link("mark asks", &Page::Clusters.href(), &text)
+}
+
+fn stop_button(stop: &Stop) -> AnyView {
+    let by = if stop.by.is_empty() { String::new() } else { format!(" by {}", stop.by) };
+    let text = match (stop.set, stop.stopping, stop.open_claims) {
+        (false, _, _) => String::new(),
+        (true, false, _) => format!("stopped{by}"),
+        (true, true, 0) => format!(
+            "stopping{by}: waiting for {} to block writes",
+            stop.fences_missing.join(", ")
+        ),
+        (true, true, 1) => format!("stopping{by}: waiting for 1 running action"),
+        (true, true, n) => format!("stopping{by}: waiting for {n} running actions"),
+    };
+    let control = if !stop.set {
+        button("stop-button", "STOP", ask_to_stop)
+    } else if app().me.with(|me| allows(&me.can, "resume")) {
+        button("", "Resume…", ask_to_resume)
     } else {
-        "earned"
+        nothing()
     };
-    let title = format!(
-        "{} is in {} since {} ({how}): {}",
-        agent.title,
-        agent.phase,
-        format::time(agent.since_ms),
-        agent.because
-    );
-    let segment = |name: &'static str, words: &'static str, present: &str| {
-        let on = name == present;
-        view! { <span class="segment" class:on=on aria-current=on.then_some("true")>{words}</span> }
-    };
-    view! {
-        <a class="agent" href=format!("#/gate-{}", agent.id) title=title data-agent=agent.id.clone() data-phase=agent.phase.clone()>
-            <span class="agent-name">{agent.title.clone()}</span>
-            <span class="segments">
-                {segment("observe", "Observe", &agent.phase)}
-                {segment("assist", "Assist", &agent.phase)}
-                {segment("autonomous", "Autonomous", &agent.phase)}
-            </span>
-        </a>
-    }
-}
-
-fn freshness_indicator(
-    of: &ClusterFreshness,
-    now_ms: i64,
-    within_ms: i64,
-    is_connected: bool,
-) -> impl IntoView + use<> {
-    let age = |at: Option<i64>| at.map(|at| now_ms - at);
-    let telemetry = age(of.telemetry_at_ms);
-    let unknown = of.unknown || !is_connected;
-    let late = unknown || telemetry.is_none_or(|age| age > within_ms);
-    let words = match telemetry {
-        _ if unknown => "unknown".to_owned(),
-        None => "no telemetry".to_owned(),
-        Some(age) if late => format!("late by {}", format::duration(age)),
-        Some(_) => "fresh".to_owned(),
-    };
-    let facts = age(of.facts_at_ms).map_or_else(
-        || "no facts from its observer".to_owned(),
-        |age| format!("its observer's facts are {} old", format::duration(age)),
-    );
-    let title = format!(
-        "{}: newest signal {} ago, {facts}",
-        of.cluster,
-        telemetry.map_or_else(|| "never".to_owned(), format::duration)
-    );
-    view! {
-        <span class="cluster" class:asks=late title=title data-late=late.to_string()>
-            <span aria-hidden="true">{if unknown { "?" } else if late { "◆" } else { "●" }}</span>" "{of.cluster.clone()}" "<span class="small">{words}</span>
-        </span>
-    }
-}
-
-#[component]
-fn StopButton() -> impl IntoView {
-    let store = store();
-    let set = Memo::new(move |_| store.safety.with(|s| s.stop.set));
-    let says = move || {
-        store.safety.with(|s| {
-            let by = if s.stop.by.is_empty() {
-                String::new()
-            } else {
-                format!(" by {}", s.stop.by)
-            };
-            match (s.stop.set, s.stop.stopping, s.stop.open_claims) {
-                (false, _, _) => String::new(),
-                (true, false, _) => format!("stopped{by}"),
-                (true, true, 0) => format!(
-                    "stopping{by}: waiting for {} to block writes",
-                    s.stop.fences_missing.join(", ")
-                ),
-                (true, true, n) => format!(
-                    "stopping{by}: waiting for {n} running {}",
-                    if n == 1 { "action" } else { "actions" }
-                ),
-            }
-        })
-    };
-    let press = move |verb| {
-        let epoch = store.safety.with_untracked(|s| s.stop.epoch);
-        store.ask.set(Some(Confirmation::for_system(verb, epoch)));
-    };
+    let state = if stop.set { "set" } else { "clear" };
     view! {
         <div class="stop">
-            <span id="stop-state" class="small bad" data-stop=move || if set.get() { "set" } else { "clear" } role="status">{says}</span>
-            {move || if set.get() {
-                view! { <button id="resume" class="resume" on:click=move |_| press(CommandKind::Resume)>"Resume…"</button> }.into_any()
-            } else {
-                view! { <button id="stop" class="stop-button" on:click=move |_| press(CommandKind::Stop)>"STOP"</button> }.into_any()
-            }}
+            <span id="stop-state" class="small bad" role="status" data-stop=state>{text}</span>
+            {control}
         </div>
     }
+    .into_any()
+}
+
+fn ask_to_stop() {
+    let body = command_body("");
+    let explanation = "All waiting and permitted actions are cancelled, all agents go to Observe, \
+                       and nothing new is permitted or claimed until an operator ends the STOP. \
+                       Actions that are already claimed will finish. Earlier approvals become \
+                       invalid.";
+    let mut question = Question::new("Stop everything?", "STOP everything", explanation, move |answers| {
+        let keep_undos = !answers[0].is_empty();
+        Request::post(routes::STOP.path, &CommandRequest { keep_undos, ..body.clone() })
+    });
+    question.class = "stop-button";
+    question.field(Field::Checkbox("Allow undos to continue")).ask();
+}
+
+fn ask_to_resume() {
+    let explanation = "This ends the current STOP, but not one that is set later. Permits may be \
+                       issued again. Agents stay in Observe until each is promoted or granted its \
+                       phase again.";
+    let compose = with_reason(routes::RESUME.path.to_owned(), "");
+    Question::new("Resume?", "Resume", explanation, compose).ask();
 }

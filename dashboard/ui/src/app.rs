@@ -1,0 +1,103 @@
+//! The state that all pages share.
+
+use crate::controls::Options;
+use crate::dialog::Question;
+use crate::router;
+use leptos::prelude::*;
+use picket_dashboard_api::status::{Me, Status};
+use picket_dashboard_presentation::address::{Address, Page};
+
+/// The state of the stream of events from the server.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub enum Connection {
+    Connecting,
+    Live,
+    /// The connection broke; the page reconnects by itself.
+    Lost,
+}
+
+#[derive(Copy, Clone)]
+pub struct App {
+    pub address: RwSignal<Address>,
+    pub page: Memo<Page>,
+    pub connection: RwSignal<Connection>,
+    /// Changes with every event, because it contains the clock.
+    pub status: RwSignal<Status>,
+    /// The ids and titles of the agents.
+    pub agents: Memo<Options>,
+    pub clusters: Memo<Options>,
+    pub me: RwSignal<Me>,
+    /// Counts the seconds in which the page was visible.
+    pub seconds: RwSignal<u64>,
+    /// The value of `seconds` when the last command succeeded, and the number of commands so far.
+    pub last_command: RwSignal<(u64, u32)>,
+    /// The command that awaits confirmation; `None` while the dialog is closed.
+    pub question: RwSignal<Option<Question>>,
+    /// The result of the last command.
+    pub notice: RwSignal<String>,
+}
+
+impl App {
+    fn new() -> Self {
+        let address = RwSignal::new(router::current());
+        let status = RwSignal::new(Status::default());
+        Self {
+            address,
+            page: Memo::new(move |_| address.with(|address| address.page.clone())),
+            connection: RwSignal::new(Connection::Connecting),
+            status,
+            agents: Memo::new(move |_| status.with(agent_options)),
+            clusters: Memo::new(move |_| status.with(cluster_options)),
+            me: RwSignal::new(Me::default()),
+            seconds: RwSignal::new(0),
+            last_command: RwSignal::new((0, 0)),
+            question: RwSignal::new(None),
+            notice: RwSignal::new(String::new()),
+        }
+    }
+
+    /// Returns a parameter of the address, and subscribes to the address.
+    pub fn parameter(self, key: &str) -> String {
+        self.address.with(|address| address.get(key).to_owned())
+    }
+
+    /// Returns the coordinator's time without subscribing to it.
+    pub fn now_ms(self) -> i64 {
+        self.status.with_untracked(|status| status.clock.now_ms)
+    }
+
+    /// Returns the stop epoch that the user sees. A later STOP invalidates a command that names it.
+    pub fn stop_epoch(self) -> u64 {
+        self.status.with_untracked(|status| status.safety.stop.epoch)
+    }
+
+    pub fn agent_title(self, id: &str) -> String {
+        self.agents.with(|agents| {
+            let found = agents.iter().find(|(known, _)| known == id);
+            found.map_or_else(|| id.to_owned(), |(_, title)| title.clone())
+        })
+    }
+}
+
+fn agent_options(status: &Status) -> Options {
+    let agents = status.safety.agents.iter();
+    agents.map(|a| (a.id.clone(), a.title.clone())).collect()
+}
+
+fn cluster_options(status: &Status) -> Options {
+    let clusters = status.freshness.clusters.iter();
+    clusters.map(|c| (c.cluster.clone(), c.cluster.clone())).collect()
+}
+
+thread_local! {
+    static APP: App = App::new();
+}
+
+pub fn app() -> App {
+    APP.with(|app| *app)
+}
+
+/// Returns true if the server lists `command` among those that the user may send.
+pub fn allows(can: &[String], command: &str) -> bool {
+    can.iter().any(|allowed| allowed == command)
+}

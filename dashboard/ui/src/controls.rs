@@ -1,0 +1,139 @@
+//! Buttons and the fields of forms.
+
+use leptos::prelude::*;
+use picket_dashboard_api::incidents::Choice;
+
+/// The values of a selection with their labels.
+pub type Options = Vec<(String, String)>;
+
+/// Returns options from texts.
+pub fn options(pairs: &[(&str, &str)]) -> Options {
+    let owned = pairs.iter().map(|&(id, text)| (id.to_owned(), text.to_owned()));
+    owned.collect()
+}
+
+pub fn options_of(choices: &[Choice]) -> Options {
+    choices.iter().map(|c| (c.id.clone(), c.words.clone())).collect()
+}
+
+/// Puts the empty value in front of `options`.
+pub fn or_none(label: &str, mut options: Options) -> Options {
+    options.insert(0, (String::new(), label.to_owned()));
+    options
+}
+
+pub fn button(class: &'static str, label: &str, press: impl Fn() + 'static) -> AnyView {
+    button_with_key(class, label, None, Box::new(press))
+}
+
+/// A button that `key` presses, too.
+pub fn button_with_key(
+    class: &'static str,
+    label: &str,
+    key: Option<&'static str>,
+    press: Box<dyn Fn()>,
+) -> AnyView {
+    view! {
+        <button type="button" class=class aria-keyshortcuts=key on:click=move |_| press()>
+            {label.to_owned()}
+        </button>
+    }
+    .into_any()
+}
+
+fn labelled(label: &str, control: AnyView) -> AnyView {
+    view! { <label class="field"><span>{label.to_owned()}</span>{control}</label> }.into_any()
+}
+
+/// A field for one line. `kind` is the input's type, and `hint` is shown while it is empty.
+pub fn input(
+    kind: &'static str,
+    label: &str,
+    hint: &str,
+    value: &str,
+    change: impl Fn(String) + 'static,
+) -> AnyView {
+    labelled(label, input_control(kind, hint, value, Box::new(change)))
+}
+
+fn input_control(
+    kind: &'static str,
+    hint: &str,
+    value: &str,
+    change: Box<dyn Fn(String)>,
+) -> AnyView {
+    view! {
+        <input
+            type=kind
+            maxlength="500"
+            placeholder=hint.to_owned()
+            prop:value=value.to_owned()
+            on:input=move |event| change(event_target_value(&event))
+        />
+    }
+    .into_any()
+}
+
+pub fn select(
+    label: &str,
+    options: Options,
+    value: &str,
+    change: impl Fn(String) + 'static,
+) -> AnyView {
+    labelled(label, select_control(options, value, Box::new(change)))
+}
+
+fn select_control(mut options: Options, value: &str, change: Box<dyn Fn(String)>) -> AnyView {
+    // An address or a policy can name a value that is not offered, such as a removed cluster.
+    if !options.iter().any(|(id, _)| id == value) {
+        options.push((value.to_owned(), value.to_owned()));
+    }
+    let options: Vec<AnyView> = options
+        .into_iter()
+        .map(|(id, text)| view! { <option value=id>{text}</option> }.into_any())
+        .collect();
+    view! {
+        <select prop:value=value.to_owned() on:change=move |event| change(event_target_value(&event))>
+            {options}
+        </select>
+    }
+    .into_any()
+}
+
+pub fn checkbox(label: &str, is_checked: bool, change: impl Fn(bool) + 'static) -> AnyView {
+    checkbox_control(label, is_checked, Box::new(change))
+}
+
+fn checkbox_control(label: &str, is_checked: bool, change: Box<dyn Fn(bool)>) -> AnyView {
+    view! {
+        <label class="check">
+            <input
+                type="checkbox"
+                prop:checked=is_checked
+                on:change=move |event| change(event_target_checked(&event))
+            />
+            {label.to_owned()}
+        </label>
+    }
+    .into_any()
+}
+
+/// Groups fields. `is_disabled` makes all of them read-only.
+pub fn fieldset(legend: &str, is_disabled: bool, children: Vec<AnyView>) -> AnyView {
+    view! { <fieldset disabled=is_disabled><legend>{legend.to_owned()}</legend>{children}</fieldset> }
+        .into_any()
+}
+
+/// A field for the text of a program.
+pub fn editor(label: &str, value: &str, change: Box<dyn Fn(String)>) -> AnyView {
+    let control = view! {
+        <textarea
+            rows="12"
+            spellcheck="false"
+            autocapitalize="off"
+            prop:value=value.to_owned()
+            on:input=move |event| change(event_target_value(&event))
+        ></textarea>
+    };
+    labelled(label, control.into_any())
+}

@@ -1,0 +1,178 @@
+//! Shows an entry of the ledger, with the commands that it allows.
+
+use crate::app::{allows, app};
+use crate::controls::button_with_key;
+use crate::dialog::{Field, Question, with_reason};
+use crate::time::timestamp;
+use crate::widgets::{block, diff, item, link, list, live, nothing, paragraph, row, severity_badge, span, state_badge};
+use leptos::prelude::*;
+use picket_dashboard_api::routes::{self, Route};
+use picket_dashboard_api::wire::{Change, Entry, Rule};
+use picket_dashboard_presentation::address::Page;
+use picket_dashboard_presentation::figures::{count, duration, monthly};
+
+/// A command on an entry.
+struct Verb {
+    /// Its name in `Entry::can`.
+    id: &'static str,
+    label: &'static str,
+    key: Option<&'static str>,
+    route: Route,
+    field: Option<Field>,
+    explanation: &'static str,
+}
+
+static VERBS: [Verb; 3] = [
+    Verb {
+        id: "approve",
+        label: "Approve",
+        key: Some("a"),
+        route: routes::APPROVE,
+        field: None,
+        explanation: "The agent checks its evidence again. If it is still valid and all limits are \
+                      met, Picket runs this action once.",
+    },
+    Verb {
+        id: "deny",
+        label: "Deny",
+        key: Some("d"),
+        route: routes::DENY,
+        field: Some(Field::Text("Reason")),
+        explanation: "Picket will not run this action, and no agent will propose this kind of \
+                      action for this service again during the incident. Another fix may be \
+                      proposed.",
+    },
+    Verb {
+        id: "undo",
+        label: "Undo",
+        key: None,
+        route: routes::UNDO,
+        field: None,
+        explanation: "Picket restores the previous value of each field, unless the field has \
+                      changed since.",
+    },
+];
+
+/// Returns what the action changed, or else what it will change.
+pub fn changes(entry: &Entry) -> &[Change] {
+    if entry.changes.is_empty() {
+        &entry.diff
+    } else {
+        &entry.changes
+    }
+}
+
+pub fn reversibility(entry: &Entry) -> String {
+    match entry.reversibility.as_str() {
+        "exact" => "exactly, field by field",
+        "compensating" => "by a compensating action",
+        _ => "not possible",
+    }
+    .to_owned()
+}
+
+fn ask(verb: &Verb, entry: &Entry) {
+    let title = format!("{} this action?", verb.label);
+    let compose = with_reason(verb.route.of(&entry.id), &entry.digest);
+    let mut question = Question::new(&title, verb.label, verb.explanation, compose);
+    question.diff = changes(entry).to_vec();
+    if verb.id == "undo" {
+        for change in &mut question.diff {
+            std::mem::swap(&mut change.before, &mut change.after);
+        }
+    }
+    let pods = count(entry.cost_pods, "pod");
+    question.facts = vec![
+        ("Action", entry.action.clone()),
+        ("Service", entry.service.clone()),
+        ("Reason", entry.sentence.clone()),
+        ("Disruption", format!("at most {pods} unavailable at a time")),
+        ("Undo", reversibility(entry)),
+        ("Approval", entry.who_else.clone()),
+    ];
+    question.fields.extend(verb.field.clone());
+    question.ask();
+}
+
+/// Shows a button for each command that the user may send.
+pub fn buttons(entry: &Entry) -> AnyView {
+    let allowed = VERBS.iter().filter(|verb| allows(&entry.can, verb.id));
+    let buttons = allowed.map(|verb| {
+        let class = if verb.id == "approve" { "primary" } else { "" };
+        let (label, entry) = (format!("{}…", verb.label), entry.clone());
+        button_with_key(class, &label, verb.key, Box::new(move || ask(verb, &entry)))
+    });
+    block("answers", buttons.collect())
+}
+
+/// Counts down to a deadline: "expires in 12 min".
+pub fn time_left(prefix: &'static str, deadline_ms: Option<i64>) -> AnyView {
+    let Some(deadline_ms) = deadline_ms else {
+        return nothing();
+    };
+    live(move || {
+        let left_ms = deadline_ms - app().status.with(|status| status.clock.now_ms);
+        span("quiet", &format!("{prefix} {}", duration(left_ms)))
+    })
+}
+
+fn heading(entry: &Entry) -> [AnyView; 2] {
+    let href = Page::Action(entry.id.clone()).href();
+    let action = vec![severity_badge(entry.severity), link("strong", &href, &entry.action)];
+    let state = vec![
+        state_badge(&entry.state),
+        span("mark asks", if entry.paging { "paging" } else { "" }),
+        span("quiet", &entry.service),
+        span("quiet", &entry.saving_usd.map(monthly).unwrap_or_default()),
+        entry.history.last().map_or_else(nothing, |(at_ms, _)| timestamp(*at_ms)),
+    ];
+    [block("line", action), block("line small", state)]
+}
+
+pub fn summary_row(entry: &Entry) -> AnyView {
+    row(&entry.id, heading(entry).into())
+}
+
+/// Shows why an entry waits, for whom and for how long.
+pub fn waiting(entry: &Entry) -> AnyView {
+    if entry.state.id != "awaiting_approval" {
+        return paragraph("", &entry.outcome);
+    }
+    let parts = vec![
+        span("", &entry.asked_because),
+        span("strong", &entry.who_else),
+        time_left("expires in", entry.deadline_ms),
+    ];
+    block("line", parts)
+}
+
+/// Shows an entry with its exact change and its commands, then `more`.
+pub fn decision_row(entry: &Entry, more: AnyView) -> AnyView {
+    let mut parts = Vec::from(heading(entry));
+    parts.extend([diff(changes(entry)), waiting(entry), more, buttons(entry)]);
+    row(&entry.id, parts)
+}
+
+/// Shows the agent's reason and the link to its evidence.
+pub fn reason(entry: &Entry) -> AnyView {
+    let href = Page::Incident(entry.incident.clone()).href();
+    block("line", vec![span("", &entry.sentence), link("", &href, "Evidence")])
+}
+
+/// Shows the decision rule by rule, the failed rules first.
+pub fn rules(rules: &[Rule]) -> AnyView {
+    let failed = rules.iter().filter(|rule| !rule.holds);
+    let items = failed.chain(rules.iter().filter(|rule| rule.holds)).map(|rule| {
+        let verdict = if rule.holds {
+            span("mark passed", "passed")
+        } else {
+            span("mark bad", "failed")
+        };
+        let text = match rule.reason.as_str() {
+            "" => rule.rule.clone(),
+            reason => format!("{}: {reason}", rule.rule),
+        };
+        item(vec![verdict, span("", &text), span("quiet", &rule.invariant)])
+    });
+    list("rules", items.collect(), "")
+}

@@ -1,0 +1,150 @@
+//! Draws services and their calls from left to right. The size of a node is its traffic, its colour
+//! its state, and a halo marks the blast radius.
+
+use crate::chart::{svg_circle, svg_path, svg_text};
+use leptos::prelude::*;
+use picket_dashboard_api::services::{Graph, Node};
+use picket_dashboard_api::wire::Tone;
+use picket_dashboard_presentation::address::{Address, Page};
+use picket_dashboard_presentation::grouping::{self, Service};
+use picket_dashboard_presentation::layout::{self, CELL_HEIGHT, CELL_WIDTH, Cell};
+
+/// Distance from the top of a cell to the centre of its node, and to its label, in pixels.
+const NODE_TOP: u32 = 20;
+const LABEL_TOP: u32 = 50;
+
+/// Returns the calls as pairs of indices: caller and callee.
+pub fn calls(graph: &Graph) -> Vec<(usize, usize)> {
+    let edges = graph.edges.iter();
+    edges.map(|edge| (edge.caller as usize, edge.callee as usize)).collect()
+}
+
+/// Ranks the states, the worst highest.
+pub const fn urgency(tone: Tone) -> u8 {
+    match tone {
+        Tone::Quiet => 0,
+        Tone::Good => 1,
+        Tone::Acting => 2,
+        Tone::Asks => 3,
+        Tone::Bad => 4,
+    }
+}
+
+/// Returns the address of the graph in which the node's namespace is open.
+fn namespace_address(node: &Node) -> Address {
+    let cluster = node.id.split('/').next().unwrap_or_default();
+    Page::Services.with("cluster", cluster).with("namespace", &node.namespace)
+}
+
+pub fn service_href(node: &Node) -> String {
+    namespace_address(node).with("service", &node.id).href()
+}
+
+/// Draws a graph. A large one shows only the services of the namespace `open`, and one node for each
+/// other namespace.
+pub fn picture(graph: &Graph, open: &str) -> AnyView {
+    let traffic = |node: &Node| node.requests_per_s.unwrap_or(0.0);
+    let services: Vec<Service<'_>> = graph
+        .nodes
+        .iter()
+        .map(|node| {
+            let rank = u64::from(urgency(node.tone)) + if node.hops == Some(0) { 8 } else { 0 };
+            Service {
+                namespace: &node.namespace,
+                priority: (rank << 32) | u64::from(traffic(node) as u32),
+            }
+        })
+        .collect();
+    let grouped = grouping::group(&services, &calls(graph), open);
+    let cells = layout::place(grouped.nodes.len(), &grouped.calls);
+    let members: Vec<Vec<&Node>> = grouped
+        .nodes
+        .iter()
+        .map(|node| node.services.iter().map(|&index| &graph.nodes[index]).collect())
+        .collect();
+    let sums: Vec<f64> = members
+        .iter()
+        .map(|nodes| nodes.iter().copied().map(traffic).sum::<f64>())
+        .collect();
+    let highest = sums.iter().copied().fold(0.0, f64::max);
+
+    let mut shapes = edges(&grouped.calls, &cells);
+    for (index, node) in grouped.nodes.iter().enumerate() {
+        let radius = layout::radius(sums[index], highest);
+        shapes.extend(node_link(&members[index], node.is_group, cells[index], radius));
+    }
+    let columns = cells.iter().map(|cell| cell.column + 1).max().unwrap_or(1);
+    let rows = cells.iter().map(|cell| cell.row + 1).max().unwrap_or(1);
+    let (width, height) = ((columns * CELL_WIDTH).to_string(), (rows * CELL_HEIGHT).to_string());
+    view! {
+        <div class="graph">
+            <svg width=width height=height role="group" aria-label="Services and their calls">{shapes}</svg>
+        </div>
+    }
+    .into_any()
+}
+
+fn centre(cell: Cell) -> (u32, u32) {
+    (
+        cell.column * CELL_WIDTH + CELL_WIDTH / 2,
+        cell.row * CELL_HEIGHT + NODE_TOP,
+    )
+}
+
+/// Draws all calls as two paths. A call that closes a cycle runs from right to left, and is dashed.
+fn edges(calls: &[(usize, usize)], cells: &[Cell]) -> Vec<AnyView> {
+    let (mut forward, mut backward) = (String::new(), String::new());
+    for &(from, to) in calls {
+        let ((x1, y1), (x2, y2)) = (centre(cells[from]), centre(cells[to]));
+        let middle = x1.midpoint(x2);
+        if x1 < x2 {
+            forward += &format!("M{x1} {y1}C{middle} {y1} {middle} {y2} {x2} {y2}");
+        } else {
+            let above = y1.min(y2) - NODE_TOP;
+            backward += &format!("M{x1} {y1}Q{middle} {above} {x2} {y2}");
+        }
+    }
+    vec![svg_path("call", forward), svg_path("call back", backward)]
+}
+
+fn node_link(members: &[&Node], is_group: bool, cell: Cell, radius: f64) -> Option<AnyView> {
+    let worst = *members.iter().max_by_key(|node| urgency(node.tone))?;
+    let (name, href) = if is_group {
+        let name = format!("{} ({})", worst.namespace, members.len());
+        (name, namespace_address(worst).href())
+    } else {
+        (worst.name.clone(), service_href(worst))
+    };
+    let mut description = if is_group {
+        format!("Namespace {name}")
+    } else {
+        worst.id.clone()
+    };
+    if !worst.state.is_empty() {
+        description = format!("{description}: {} {}", worst.name, worst.state);
+    }
+    let (class, symbol) = match worst.tone {
+        Tone::Quiet => ("node", ""),
+        Tone::Acting => ("node acting", "▶"),
+        Tone::Asks => ("node asks", "◆"),
+        Tone::Bad => ("node bad", "▲"),
+        Tone::Good => ("node good", "✓"),
+    };
+    let (x, y) = centre(cell);
+    let circle = |class: &'static str, radius: f64| svg_circle(class, x.to_string(), y.to_string(), radius);
+    let mut parts = Vec::new();
+    if members.iter().any(|node| node.hops.is_some()) {
+        description.push_str(", in the blast radius");
+        parts.push(circle("halo", radius + 6.0));
+    }
+    let label_y = (cell.row * CELL_HEIGHT + LABEL_TOP).to_string();
+    parts.extend([
+        circle(if is_group { "disc group" } else { "disc" }, radius),
+        svg_text("symbol", (x + 20).to_string(), (y - 6).to_string(), symbol.to_owned()),
+        svg_text("", x.to_string(), label_y, layout::label(&name)),
+    ]);
+    // In `view!`, the tags `a` and `title` would be taken for those of HTML.
+    parts.push(leptos::svg::title().child(description.clone()).into_any());
+    let anchor = leptos::svg::a().child(parts).class(class);
+    Some(anchor.attr("href", href).attr("aria-label", description).into_any())
+}

@@ -1,0 +1,82 @@
+//! The diagnoses that wait for a judgement. One key judges each.
+
+use crate::app::allows;
+use crate::controls::button_with_key;
+use crate::dialog::{announce, carry_out};
+use crate::entry::time_left;
+use crate::http::request_id;
+use crate::pages::incident::{judge_request, main_evidence};
+use crate::remote::{Refresh, remote_rows};
+use crate::time::timestamp;
+use crate::widgets::{block, link, list, nothing, panel, paragraph, row, severity_badge};
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+use picket_dashboard_api::agents::{AgentDetail, ToJudge};
+use picket_dashboard_api::routes;
+use picket_dashboard_presentation::address::Page;
+
+/// The incidents that were judged on this page. Each leaves the list at once, so that the next key
+/// judges the next diagnosis.
+type Judged = RwSignal<Vec<String>>;
+
+pub fn tab(name: String) -> AnyView {
+    let judged: Judged = RwSignal::new(Vec::new());
+    let url = move || routes::AGENT.of(&name);
+    remote_rows(url, Refresh::Agents, ids, move |detail: AgentDetail| diagnoses(&detail, judged))
+}
+
+fn ids(detail: &AgentDetail) -> Vec<String> {
+    detail.to_judge.iter().map(|due| due.incident.id.clone()).collect()
+}
+
+fn diagnoses(detail: &AgentDetail, judged: Judged) -> AnyView {
+    let (may_judge, done) = (allows(&detail.can, "judge"), judged.get());
+    let open = detail.to_judge.iter().filter(|due| !done.contains(&due.incident.id));
+    let rows = open.map(|due| diagnosis_row(due, may_judge.then_some(judged)));
+    let hint = if may_judge {
+        "Press r if the first diagnosis is right, or w if it is wrong; j and k choose another. \
+         The judgement is recorded at once. To name the real cause, open the incident."
+    } else {
+        "Judging needs the role approver."
+    };
+    let empty = "No diagnosis waits for a judgement. Each new one appears here until someone judges it.";
+    panel("Right or wrong?", vec![paragraph("quiet", hint), list("rows", rows.collect(), empty)])
+}
+
+fn diagnosis_row(due: &ToJudge, judged: Option<Judged>) -> AnyView {
+    let incident = &due.incident;
+    let heading = vec![
+        severity_badge(incident.severity),
+        link("strong", &Page::Incident(incident.id.clone()).href(), &incident.service),
+        time_left("counts as wrong in", due.due_ms),
+        timestamp(incident.opened_at_ms),
+    ];
+    let buttons = judged.map_or_else(nothing, |judged| {
+        let buttons = [("Right", "r", true), ("Wrong", "w", false)].map(|(label, key, correct)| {
+            let id = incident.id.clone();
+            button_with_key("", label, Some(key), Box::new(move || judge(id.clone(), correct, judged)))
+        });
+        block("answers", buttons.into())
+    });
+    let parts = vec![
+        block("line", heading),
+        paragraph("", &incident.sentence),
+        incident.diagnosis.as_ref().map_or_else(nothing, main_evidence),
+        paragraph("quiet", &incident.decision),
+        buttons,
+    ];
+    row(&incident.id, parts)
+}
+
+fn judge(id: String, correct: bool, judged: Judged) {
+    judged.update(|ids| ids.push(id.clone()));
+    spawn_local(async move {
+        match carry_out(judge_request(&id, &request_id(), correct, "")).await {
+            Ok(_) => announce(format!("Judged {id} {}.", if correct { "right" } else { "wrong" })),
+            Err(why) => {
+                judged.update(|ids| ids.retain(|other| *other != id));
+                announce(why);
+            }
+        }
+    });
+}

@@ -1,0 +1,36 @@
+//! One agent: its track record and phase, its diagnoses to judge, its policy, and its shadow report.
+
+mod judge;
+mod record;
+mod report;
+
+pub use record::accuracy_in_words;
+
+use super::policy;
+use crate::app::app;
+use crate::widgets::{live, tabs, title};
+use leptos::prelude::AnyView;
+use picket_dashboard_presentation::address::{AgentTab, Page};
+
+pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
+    let links = AgentTab::ALL.map(|other| {
+        let text = match other {
+            AgentTab::Record => "Track record",
+            AgentTab::Judge => "Judge",
+            AgentTab::Policy => "Policy",
+            AgentTab::Versions => "Versions",
+            AgentTab::Report => "Shadow report",
+        };
+        (Page::Agent(name.clone(), other).href(), text.to_owned(), other == tab)
+    });
+    let id = name.clone();
+    let heading = live(move || title("", &format!("{} agent", app().agent_title(&id))));
+    let content = match tab {
+        AgentTab::Record => record::tab(name),
+        AgentTab::Judge => judge::tab(name),
+        AgentTab::Policy => policy::tab(name),
+        AgentTab::Versions => policy::versions::tab(name),
+        AgentTab::Report => report::tab(name),
+    };
+    vec![heading, tabs("This agent", links.into()), content]
+}

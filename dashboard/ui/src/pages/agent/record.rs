@@ -1,0 +1,131 @@
+//! An agent's phase, its accuracy over time, and what is missing for the next phase.
+
+use crate::app::{allows, app};
+use crate::chart::chart;
+use crate::controls::button;
+use crate::dialog::{Field, Question};
+use crate::http::{Request, request_id};
+use crate::remote::{Refresh, remote};
+use crate::strip::{PHASES, phase_sentence};
+use crate::time::DAY_MS;
+use crate::widgets::{block, bullets, capitalized, facts, link, panel, paragraph};
+use leptos::prelude::AnyView;
+use picket_dashboard_api::agents::{AgentDetail, PhaseRequest};
+use picket_dashboard_api::incidents::{Curve, Point, Unit};
+use picket_dashboard_api::routes;
+use picket_dashboard_api::wire::{Agent, Gate};
+use picket_dashboard_presentation::address::{AgentTab, Page};
+use picket_dashboard_presentation::figures::percent;
+use picket_dashboard_presentation::plot::Scale;
+
+pub fn tab(name: String) -> AnyView {
+    remote(move || routes::AGENT.of(&name), Refresh::Agents, record)
+}
+
+/// Returns for example `96 % (91 % to 99 %)`.
+pub fn accuracy_in_words(gate: &Gate) -> String {
+    match gate.accuracy {
+        Some(share) => format!("{} ({} to {})", percent(share), percent(gate.low), percent(gate.high)),
+        None => "unknown: no diagnosis is judged yet".to_owned(),
+    }
+}
+
+fn record(detail: AgentDetail) -> AnyView {
+    let (agent, gate) = (&detail.agent, &detail.agent.gate);
+    let judge = Page::Agent(agent.id.clone(), AgentTab::Judge).href();
+    let diagnoses = Page::Incidents.with("agent", &agent.id).href();
+    let links = vec![
+        link("", &judge, &format!("Diagnoses to judge ({})", detail.to_judge.len())),
+        link("", &diagnoses, "All its incidents"),
+    ];
+    let figures = facts(vec![
+        ("Accuracy", accuracy_in_words(gate)),
+        ("Judged", format!("{} of {} right; {} must be judged", gate.correct, gate.episodes, gate.episodes_min)),
+        (
+            "Coverage",
+            format!(
+                "{}, with {} incidents undiagnosed; {} required",
+                percent(gate.coverage),
+                gate.abstained,
+                percent(gate.coverage_min)
+            ),
+        ),
+        ("Violations", gate.violations.to_string()),
+    ]);
+    let accuracy = panel("Accuracy", vec![figures, accuracy_chart(&detail), block("line", links)]);
+    let parts = vec![
+        paragraph("sentence", &phase_sentence(agent)),
+        paragraph("note asks", &detail.notice),
+        block("halves", vec![accuracy, next_phase(&detail)]),
+    ];
+    block("stack", parts)
+}
+
+fn accuracy_chart(detail: &AgentDetail) -> AnyView {
+    let (Some(first), Some(last)) = (detail.accuracy.first(), detail.accuracy.last()) else {
+        return paragraph("empty", "The accuracy is drawn here once the first diagnosis is judged.");
+    };
+    let points = detail.accuracy.iter().map(|point| Point {
+        at_ms: point.at_ms,
+        value: point.accuracy,
+        band: Some((point.low, point.high)),
+        is_breach: false,
+    });
+    let curve = Curve {
+        title: "Accuracy with its 95 % interval".to_owned(),
+        series: "The lower edge of the interval must reach the threshold. The interval stays valid however often it is checked.".to_owned(),
+        unit: Unit::Share,
+        points: points.collect(),
+        limit: Some(detail.agent.gate.threshold),
+        ..Curve::default()
+    };
+    let time = Scale {
+        low: first.at_ms.min(last.at_ms - DAY_MS) as f64,
+        high: last.at_ms as f64,
+    };
+    chart(&curve, time, &[], "threshold")
+}
+
+fn next_phase(detail: &AgentDetail) -> AnyView {
+    let (agent, missing) = (&detail.agent, &detail.agent.gate.missing);
+    let rank = |phase: &str| PHASES.iter().position(|known| *known == phase);
+    let current = rank(&agent.phase).unwrap_or(0);
+    let highest = rank(&detail.highest_phase).unwrap_or(PHASES.len() - 1);
+    let next = PHASES.get(current + 1).copied().filter(|_| current < highest);
+    let outlook = match next {
+        None => format!("The policy allows no phase above {}.", capitalized(PHASES[highest])),
+        Some(next) if missing.is_empty() => format!("All requirements for {} are met.", capitalized(next)),
+        Some(next) => format!("Still missing for {}:", capitalized(next)),
+    };
+    let mut buttons = Vec::new();
+    if let Some(next) = next.filter(|_| allows(&detail.can, "promote")) {
+        buttons.push(phase_button(agent, "Promote", next));
+    }
+    if allows(&detail.can, "demote") {
+        buttons.extend(PHASES.into_iter().take(current).map(|phase| phase_button(agent, "Demote", phase)));
+    }
+    panel("Phase", vec![paragraph("", &outlook), bullets(missing), block("answers", buttons)])
+}
+
+fn phase_button(agent: &Agent, verb: &'static str, phase: &'static str) -> AnyView {
+    let explanation = match phase {
+        "observe" => "The agent only records what it would do.",
+        "assist" => "The agent proposes actions, and a person approves each one.",
+        _ => "The agent acts within its limits without asking, unless the policy demands an approval.",
+    };
+    let heading = format!("{verb} {} to {}?", agent.title, capitalized(phase));
+    let url = routes::PHASE.of(&agent.id);
+    button("", &format!("{verb} to {}…", capitalized(phase)), move || {
+        let (url, request_id, stop_epoch) = (url.clone(), request_id(), app().stop_epoch());
+        let question = Question::new(&heading, verb, explanation, move |answers| {
+            let body = PhaseRequest {
+                request_id: request_id.clone(),
+                phase: phase.to_owned(),
+                stop_epoch,
+                why: answers[0].clone(),
+            };
+            Request::post(&url, &body)
+        });
+        question.field(Field::RequiredText("Reason")).ask();
+    })
+}

@@ -1,0 +1,43 @@
+//! One module for each page.
+
+mod access;
+mod actions;
+mod agent;
+mod agents;
+mod approvals;
+mod audit;
+mod clusters;
+mod findings;
+mod incident;
+mod incidents;
+mod overview;
+mod policy;
+mod services;
+
+use crate::widgets::{block, link, paragraph, title};
+use leptos::prelude::AnyView;
+use picket_dashboard_presentation::address::Page;
+
+pub fn show(page: Page) -> AnyView {
+    let parts = match page {
+        Page::Overview => overview::page(),
+        Page::Incidents => incidents::page(),
+        Page::Incident(id) => incident::page(id),
+        Page::Approvals => approvals::page(),
+        Page::Actions => actions::list_page(),
+        Page::Action(id) => actions::entry_page(id),
+        Page::Findings => findings::page(),
+        Page::Services => services::page(),
+        Page::Agents => agents::page(),
+        Page::Agent(name, tab) => agent::page(name, tab),
+        Page::Clusters => clusters::page(),
+        Page::Audit => audit::page(),
+        Page::Access => access::page(),
+        Page::NotFound => vec![
+            title("", "There is no such page"),
+            paragraph("", "The address may be mistyped or incomplete."),
+            link("", "/", "Go to the overview"),
+        ],
+    };
+    block("stack", parts)
+}

@@ -1,0 +1,77 @@
+//! Keeps the browser's address and the shown page in step, without loading the document again.
+
+use crate::app::app;
+use crate::keys;
+use leptos::ev;
+use leptos::prelude::*;
+use picket_dashboard_presentation::address::{Address, Page};
+use wasm_bindgen::{JsCast as _, JsValue};
+use web_sys::{Element, MouseEvent};
+
+/// Returns the address that the browser shows.
+pub fn current() -> Address {
+    let location = window().location();
+    let parts = [location.pathname(), location.search(), location.hash()];
+    Address::parse(&parts.map(|part| part.unwrap_or_default()).concat())
+}
+
+/// Follows links and the browser's history for as long as the page is open.
+pub fn listen() {
+    follow_browser();
+    _ = window_event_listener(ev::popstate, |_| follow_browser());
+    _ = window_event_listener(ev::click, |event| {
+        if let Some(href) = own_link(&event) {
+            event.prevent_default();
+            go(Address::parse(&href));
+        }
+    });
+}
+
+/// Shows the browser's address, and rewrites a link with a fragment to its path.
+fn follow_browser() {
+    let address = current();
+    if address.page == Page::NotFound {
+        app().address.set(address);
+    } else {
+        replace(address);
+    }
+}
+
+/// Returns the target of a plain click on a link to another page of the dashboard.
+fn own_link(event: &MouseEvent) -> Option<String> {
+    if event.ctrl_key() || event.meta_key() || event.shift_key() || event.alt_key() {
+        return None;
+    }
+    let clicked = event.target()?.dyn_into::<Element>().ok()?;
+    let href = clicked.closest("a").ok()??.get_attribute("href")?;
+    (href.starts_with('/') && Address::parse(&href).page != Page::NotFound).then_some(href)
+}
+
+/// Shows `address` and adds it to the history.
+pub fn go(address: Address) {
+    let before = app().address.get_untracked();
+    if address == before {
+        return;
+    }
+    if let Ok(history) = window().history() {
+        _ = history.push_state_with_url(&JsValue::NULL, "", Some(&address.href()));
+    }
+    if address.page != before.page || address.get("after") != before.get("after") {
+        keys::focus("main");
+        window().scroll_to_with_x_and_y(0.0, 0.0);
+    }
+    app().address.set(address);
+}
+
+/// Shows `address` in place of the current entry of the history.
+pub fn replace(address: Address) {
+    if let Ok(history) = window().history() {
+        _ = history.replace_state_with_url(&JsValue::NULL, "", Some(&address.href()));
+    }
+    app().address.set(address);
+}
+
+/// Returns the link to the current list with one filter changed, at its first page.
+pub fn filtered(key: &str, value: &str) -> Address {
+    app().address.get().with("after", "").with(key, value)
+}

@@ -1,0 +1,136 @@
+//! The frame around every page: the top bar, the navigation and the footer.
+
+use crate::app::{Connection, app};
+use crate::controls::button;
+use crate::dialog::{announce, dialog};
+use crate::http::{self, Request};
+use crate::strip::strip;
+use crate::time::moment;
+use crate::widgets::{block, live, nothing, paragraph, span, tabs, term};
+use crate::{keys, pages, router};
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+use picket_dashboard_api::routes::Role;
+use picket_dashboard_presentation::address::Page;
+
+/// The pages of the navigation, each with its title and the key that opens it after `g`.
+pub const SECTIONS: [(Page, &str, &str); 10] = [
+    (Page::Overview, "Overview", "o"),
+    (Page::Incidents, "Incidents", "i"),
+    (Page::Approvals, "Approvals", "p"),
+    (Page::Actions, "Actions", "l"),
+    (Page::Findings, "Findings", "f"),
+    (Page::Services, "Services", "s"),
+    (Page::Agents, "Agents", "a"),
+    (Page::Clusters, "Clusters", "c"),
+    (Page::Audit, "Audit", "u"),
+    (Page::Access, "Access", "x"),
+];
+
+const KEYS: &str = "Keys: g o overview · g i incidents · / search · j k move · enter open · \
+                    a approve · d deny";
+
+pub fn shell() -> AnyView {
+    router::listen();
+    keys::listen();
+    crate::live::listen();
+    // The server marks the title of a sandbox.
+    let product = document().title();
+    Effect::new(move |_| {
+        let title = page_title(&app().page.get());
+        document().set_title(&format!("{product} · {title}"));
+    });
+    let skip = button("skip", "Skip to the content", || keys::focus("main"));
+    let top = vec![skip, strip()];
+    let navigation = block("navigation", vec![live(navigation), live(account)]);
+    let page = live(|| {
+        let page = app().page.get();
+        untrack(|| pages::show(page))
+    });
+    let content = vec![live(warnings), page];
+    let notice = live(|| paragraph("", &app().notice.get()));
+    view! {
+        <header>{top}{navigation}</header>
+        <main tabindex="-1">{content}</main>
+        <footer>{span("keys", KEYS)}<div class="notice" role="status">{notice}</div></footer>
+        {dialog()}
+    }
+    .into_any()
+}
+
+fn page_title(page: &Page) -> String {
+    match page {
+        Page::Incident(id) | Page::Action(id) | Page::Agent(id, _) => id.clone(),
+        _ => SECTIONS
+            .into_iter()
+            .find(|section| section.0 == *page)
+            .map_or("Not found", |section| section.1)
+            .to_owned(),
+    }
+}
+
+fn navigation() -> AnyView {
+    let current = app().page.with(Page::section);
+    let counts = app().status.with(|status| status.counts.clone());
+    let is_admin = app().me.with(|me| me.role == Role::Admin);
+    let links = SECTIONS
+        .into_iter()
+        .filter(|(page, ..)| is_admin || *page != Page::Access)
+        .map(|(page, title, _)| {
+            let count = match page {
+                Page::Incidents => counts.incidents_open,
+                Page::Approvals => counts.approvals,
+                _ => 0,
+            };
+            let text = match count {
+                0 => title.to_owned(),
+                _ => format!("{title} ({count})"),
+            };
+            (page.href(), text, page == current)
+        });
+    tabs("Pages", links.collect())
+}
+
+fn account() -> AnyView {
+    let me = app().me.get();
+    if !me.is_signed_in {
+        let explanation = "Sign-in is off. Every command is recorded under this name.";
+        return block("account", vec![term("quiet", &me.name, explanation)]);
+    }
+    let explanation = if me.is_limited {
+        "Your role covers only some clusters, namespaces or agents. You see only those."
+    } else {
+        "Your commands are recorded under this name."
+    };
+    let name = term("quiet", &me.name, explanation);
+    block("account", vec![name, button("plain", "Sign out", sign_out)])
+}
+
+fn sign_out() {
+    spawn_local(async {
+        match Request::post("/auth/sign-out", &()).send().await {
+            Ok(_) => http::leave_for(http::SIGN_IN),
+            Err(why) => announce(why),
+        }
+    });
+}
+
+/// Shows why the page may be wrong or unsafe.
+fn warnings() -> AnyView {
+    let clock = app().status.with(|status| status.clock.clone());
+    let stale = match app().connection.get() {
+        Connection::Connecting => String::new(),
+        Connection::Live => clock.fault,
+        Connection::Lost if clock.now_ms == 0 => "Not connected. Trying again…".to_owned(),
+        Connection::Lost => format!(
+            "Disconnected. Showing data from {}; reconnecting…",
+            moment(clock.now_ms)
+        ),
+    };
+    let warning = app().me.with(|me| me.warning.clone());
+    if stale.is_empty() && warning.is_empty() {
+        return nothing();
+    }
+    let notes = vec![paragraph("note bad", &warning), paragraph("note asks", &stale)];
+    view! { <div class="stack" role="status">{notes}</div> }.into_any()
+}
