@@ -58,7 +58,7 @@ pub struct CauseProfile {
     /// Returns false if the evidence names the cause but is too weak to act on.
     pub has_enough_evidence: fn(RemedyTarget<'_>, &Incident) -> bool,
     /// Returns why the remedy would not work, given the affected object. The diagnosis appends "so
-    /// I change nothing" to the text.
+    /// Picket changes nothing" to the text.
     pub obstacle: fn(&Readings, Option<&str>) -> Option<String>,
     /// Returns why a person must decide. The diagnosis appends the same words.
     pub left_to_person: fn(&ServiceId, &Incident, &DiagnosisContext) -> Option<String>,

@@ -43,6 +43,7 @@ mod words;
 pub use catalogue::{Catalogue, CauseProfile};
 pub use document::{KnowledgeError, parse_document};
 pub use engine::{EngineSettings, EvidenceEngine};
+pub use passages::{DocumentChunk, split_into_passages};
 pub use picket_knowledge::{embed_hash, redact, terms};
 pub use rank::{RankedService, rank_services};
 pub use retrieve::Retriever;

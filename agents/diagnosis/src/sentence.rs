@@ -9,8 +9,11 @@ use picket_core::diagnosis::Abstention;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 
-/// Returns the summary of a diagnosis with a cause, for example `checkout slowed because …; I
-/// propose to …`.
+/// A less probable cause appears only in the ranking, not in the sentence.
+const NAMED_GUESS_MIN: f64 = 0.5;
+
+/// Returns the summary of a diagnosis with a cause, for example `checkout slowed because ….
+/// Proposed fix: …`.
 #[must_use]
 pub fn describe_cause(
     incident: &Incident,
@@ -20,26 +23,26 @@ pub fn describe_cause(
     why_not: Option<&str>,
     takes_all: bool,
 ) -> String {
-    let outcome = match action {
-        Some(action) if takes_all => {
-            format!(
-                "I propose to {}, which stops all its pods at once because of its update strategy",
-                action.sentence()
-            )
-        }
-        Some(action) => format!("I propose to {}", action.sentence()),
-        None if protected => "Picket may not change it, so I leave it to its owners".to_owned(),
-        None if why_not.is_some() => {
-            format!("{}, so I change nothing", why_not.unwrap_or_default())
-        }
-        None if chosen.profile.remedies.is_empty() => {
-            "there is no remedy for it in the catalogue, so I change nothing".to_owned()
-        }
-        None => {
-            "the readings needed to compute a remedy are missing, so I change nothing".to_owned()
-        }
+    let found = describe_harm_and_cause(incident, chosen);
+    let Some(action) = action else {
+        let why = match why_not {
+            _ if protected => {
+                return format!("{found}. Picket may not change it, and leaves it to its owners.");
+            }
+            Some(why) => why,
+            None if chosen.profile.remedies.is_empty() => {
+                "there is no remedy for it in the catalogue"
+            }
+            None => "the readings needed to compute a remedy are missing",
+        };
+        return format!("{found}; {why}, so Picket changes nothing.");
     };
-    format!("{}; {outcome}.", describe_harm_and_cause(incident, chosen))
+    let risk = if takes_all {
+        ", which stops all its pods at once because of its update strategy"
+    } else {
+        ""
+    };
+    format!("{found}. Proposed fix: {}{risk}.", action.sentence())
 }
 
 /// Returns the sentence for a cause that was found but is not acted on, for the reason `why`.
@@ -49,7 +52,7 @@ pub(crate) fn describe_withheld_action(
     why: &str,
 ) -> String {
     format!(
-        "{}; I change nothing: {why}.",
+        "{}. Picket changes nothing: {why}.",
         describe_harm_and_cause(incident, chosen)
     )
 }
@@ -81,7 +84,7 @@ pub fn describe_abstention(
         );
     }
     let (subject, harm) = describe_harm(incident, &incident.service);
-    let best = best.map(|b| {
+    let best = best.filter(|b| b.probability >= NAMED_GUESS_MIN).map(|b| {
         format!(
             "{} on {} is the best candidate at {:.0} %",
             b.profile.description,
@@ -90,12 +93,7 @@ pub fn describe_abstention(
         )
     });
     let reason = match why {
-        Abstention::UnknownCause => {
-            format!(
-                "nothing in the catalogue explains it{}; an operator should investigate",
-                best.map(|b| format!(" ({b})")).unwrap_or_default()
-            )
-        }
+        Abstention::UnknownCause => return format!("{subject} {harm}. Cause unknown."),
         Abstention::LowConfidence { percent } => {
             format!(
                 "{}, and the calibrated confidence of {percent} % is too low",
@@ -116,7 +114,7 @@ pub fn describe_abstention(
         Abstention::Contradicted { why } => format!("the best explanation is contradicted: {why}"),
         Abstention::SelfHealing { why } => format!("it may resolve by itself: {why}"),
         Abstention::Stale => "the evidence is too old to act on".to_owned(),
-        Abstention::AwaitingOpinion => "models are still reviewing my diagnosis".to_owned(),
+        Abstention::AwaitingOpinion => "models are still reviewing the diagnosis".to_owned(),
         Abstention::TooEarly { why } => why.clone(),
         Abstention::LeftToPerson => "there is no remedy for it in the catalogue".to_owned(),
         Abstention::Offered { cause, action } => {
@@ -126,12 +124,12 @@ pub fn describe_abstention(
             );
             let action = action.sentence();
             return format!(
-                "{subject} {harm}, probably because {cause}; I am not sure, so I propose to \
-                 {action} only with approval."
+                "{subject} {harm}, probably because {cause}. Proposed fix, only with approval: \
+                 {action}."
             );
         }
     };
-    format!("{subject} {harm}; I change nothing, because {reason}.")
+    format!("{subject} {harm}. Picket changes nothing, because {reason}.")
 }
 
 /// Returns the name of the affected service and a description of the impact. If `service` shows no

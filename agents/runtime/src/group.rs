@@ -1,5 +1,6 @@
 //! Runs several agents on one detector per cluster.
 
+mod curves;
 mod findings;
 
 use crate::agent::{Agent, StepInputs};

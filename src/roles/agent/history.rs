@@ -5,9 +5,11 @@ use crate::roles::store::client::{query_store, read_stored_findings, retry, send
 use picket_agent_runtime::{AgentGroup, IncidentCase};
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
+use picket_core::incident_curves::IncidentCurves;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
+use picket_core::telemetry_coverage::TelemetryCoverage;
 use picket_core::time::Timestamp;
 use picket_detection::{Detector, LearnedServiceState};
 use picket_nats::JetStreamBus;
@@ -28,6 +30,11 @@ const BASELINE_UPLOADS_PER_STEP_MAX: usize = 25;
 /// the default interval.
 const METRIC_UPLOAD_AGE_MAX_MS: i64 = 29 * 60_000;
 const INCIDENT_LOOKUP_DEADLINE: Duration = Duration::from_secs(120);
+/// Time between two uploads of an incident's curves. The store appends the new points.
+const CURVE_UPLOAD_INTERVAL_MS: i64 = 15_000;
+/// Maximum number of incidents whose curves one step uploads, to keep the step short.
+const CURVE_UPLOADS_PER_STEP_MAX: usize = 4;
+const COVERAGE_INTERVAL_MS: i64 = 60_000;
 
 pub struct HistorySync {
     bus: JetStreamBus,
@@ -43,6 +50,9 @@ pub struct HistorySync {
     /// occurrences.
     looked_up: BTreeMap<IncidentId, String>,
     lookup: JoinSet<(IncidentId, Option<String>)>,
+    /// When each incident's curves were last recorded, and the time of its diagnosis then.
+    recorded: BTreeMap<IncidentId, (Timestamp, Option<Timestamp>)>,
+    curves: JoinSet<()>,
 }
 
 impl HistorySync {
@@ -65,6 +75,8 @@ impl HistorySync {
             clusters: BTreeMap::new(),
             looked_up: BTreeMap::new(),
             lookup: JoinSet::new(),
+            recorded: BTreeMap::new(),
+            curves: JoinSet::new(),
         })
     }
 
@@ -91,6 +103,7 @@ impl HistorySync {
             let outbox = self.clusters.entry(cluster.clone()).or_default();
             if self.writes_measures {
                 outbox.upload_metric_summaries(&self.bus, detector);
+                outbox.publish_coverage(&self.bus, cluster, detector, now);
             }
             // Save only after the stored baselines are loaded. Otherwise newly learned baselines
             // would overwrite weeks of history.
@@ -98,11 +111,54 @@ impl HistorySync {
                 outbox.send_baselines(&self.bus, self.agent, detector, now);
             }
         }
+        if is_idle(&mut self.curves) {
+            let due = self.take_due_curves(agents.cases().collect(), now);
+            self.upload_curves(due.iter().filter_map(|id| agents.curves_of(id)).collect());
+        }
         self.start_incident_lookup(agents.cases().collect());
         match self.lookup.try_join_next() {
             Some(Ok((id, text))) => agents.attach_incident_history(&id, text).await,
             _ => Ok(()),
         }
+    }
+
+    /// Returns the incidents whose curves have waited longest. An episode can last for months, so it
+    /// is recorded only when it is diagnosed.
+    fn take_due_curves(
+        &mut self,
+        cases: BTreeMap<&IncidentId, &IncidentCase>,
+        now: Timestamp,
+    ) -> Vec<IncidentId> {
+        self.recorded.retain(|id, _| cases.contains_key(id));
+        let mut due = Vec::new();
+        for (id, case) in cases {
+            let diagnosed_at = case.diagnosis.as_ref().map(|diagnosis| diagnosis.at);
+            let (last, is_episode) = (self.recorded.get(id).copied(), case.incident.is_episode());
+            let is_due = last.is_none_or(|(at, known)| {
+                let is_first_diagnosis = known.is_none() && diagnosed_at.is_some();
+                is_first_diagnosis || (!is_episode && now.since_ms(at) >= CURVE_UPLOAD_INTERVAL_MS)
+            });
+            if is_due {
+                due.push((is_episode, last, id.clone(), diagnosed_at));
+            }
+        }
+        due.sort_unstable();
+        due.truncate(CURVE_UPLOADS_PER_STEP_MAX);
+        for (_, _, id, diagnosed_at) in &due {
+            self.recorded.insert(id.clone(), (now, *diagnosed_at));
+        }
+        due.into_iter().map(|(_, _, id, _)| id).collect()
+    }
+
+    fn upload_curves(&mut self, curves: Vec<IncidentCurves>) {
+        if curves.is_empty() {
+            return;
+        }
+        let (bus, question) = (self.bus.clone(), |curves| StoreRequest::PutCurves {
+            curves,
+        });
+        self.curves
+            .spawn(async move { send_records(&bus, "store curves", curves, question).await });
     }
 
     /// Asks the store for earlier occurrences of the newest incident that has not been looked up
@@ -131,9 +187,34 @@ struct ClusterUploads {
     baselines: JoinSet<()>,
     next_save: Timestamp,
     unsaved: Vec<ServiceId>,
+    coverage: JoinSet<()>,
+    next_coverage: Timestamp,
 }
 
 impl ClusterUploads {
+    fn publish_coverage(
+        &mut self,
+        bus: &JetStreamBus,
+        cluster: &ClusterName,
+        detector: &Detector,
+        now: Timestamp,
+    ) {
+        let has_looked = detector.last_window_end().is_some();
+        if !has_looked || now < self.next_coverage || !is_idle(&mut self.coverage) {
+            return;
+        }
+        self.next_coverage = now.plus_ms(COVERAGE_INTERVAL_MS);
+        let measure = |service| (service, detector.readings(service, now));
+        let coverage = TelemetryCoverage::new(cluster, detector.services().map(measure), now);
+        let (bus, topic) = (bus.clone(), coverage.topic());
+        let value = serde_json::to_vec(&coverage).expect("serialization cannot fail");
+        self.coverage.spawn(async move {
+            if let Err(error) = bus.put(&topic, value).await {
+                tracing::debug!(%error, "failed to publish the telemetry coverage");
+            }
+        });
+    }
+
     fn upload_metric_summaries(&mut self, bus: &JetStreamBus, detector: &Detector) {
         let Some(closed) = detector
             .last_window_end()

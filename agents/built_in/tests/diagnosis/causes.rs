@@ -35,7 +35,7 @@ fn assert_cause(
                     "an action must cite a runbook"
                 );
                 assert!(
-                    diagnosis.sentence.contains("I propose to"),
+                    diagnosis.sentence.contains("Proposed fix: "),
                     "{}",
                     diagnosis.sentence
                 );
@@ -248,7 +248,7 @@ fn diagnoses_slow_dependency_without_proposing_an_action() {
     let (diagnosis, remedy) = assert_cause(&scene, Cause::SlowDependency, "db");
     assert_eq!(remedy, None);
     assert!(
-        diagnosis.sentence.contains("I change nothing"),
+        diagnosis.sentence.contains("Picket changes nothing"),
         "{}",
         diagnosis.sentence
     );
@@ -436,7 +436,7 @@ fn raises_memory_limit_of_oom_killed_container() {
     assert!(
         diagnosis
             .sentence
-            .contains("it is unknown which one was killed, so I change nothing"),
+            .contains("it is unknown which one was killed, so Picket changes nothing"),
         "{}",
         diagnosis.sentence
     );
@@ -451,7 +451,7 @@ fn mistyped_limit_is_reported_not_raised() {
     assert!(
         diagnosis
             .sentence
-            .contains("500M or 500Mi was probably meant, so I change nothing"),
+            .contains("500M or 500Mi was probably meant, so Picket changes nothing"),
         "{}",
         diagnosis.sentence
     );

@@ -72,7 +72,7 @@ fn named_cause_is_diagnosed_with_its_remedy() {
         diagnosis.sentence,
         format!(
             "cart deviates (stale cache) because cart no longer refreshes its cache (the cache is \
-             3 hours old); I propose to {}.",
+             3 hours old). Proposed fix: {}.",
             action.sentence()
         )
     );

@@ -82,7 +82,7 @@ impl IncidentCase {
     fn summary(&self) -> String {
         let shown = self.diagnosis.as_ref().map(|d| d.sentence.as_str());
         let sentence = match (self.wait, &self.update) {
-            (Some(Wait::Evidence), _) => "I waited for it to recover, but it has not.",
+            (Some(Wait::Evidence), _) => "Picket waited for it to recover, but it has not.",
             (_, Some(update)) => update,
             (_, None) => shown.unwrap_or("not diagnosed yet"),
         };

@@ -23,7 +23,7 @@ const CHANGE_LOOKBACK_REPORTS: i64 = 3;
 impl ClusterView {
     /// Returns the changes that telemetry reported, plus the rollouts of these services that only
     /// the cluster's API shows.
-    pub(super) fn changes_since(
+    pub(crate) fn changes_since(
         &self,
         services: &[ServiceId],
         since: Timestamp,
@@ -36,6 +36,11 @@ impl ClusterView {
             changes.extend(rollout.filter(|rollout| rollout.at >= since));
         }
         changes
+    }
+
+    /// Returns the services that depend on `service`, with their distance.
+    pub(crate) fn dependants(&self, service: &ServiceId) -> BTreeMap<ServiceId, u32> {
+        self.graph.dependants(service)
     }
 
     /// Adds what the cluster's API says about the service, for the reader of the incident. The text

@@ -159,7 +159,7 @@ fn waits_for_models_and_asks_once() {
         );
         assert_eq!(waiting.opinions[0].stance, ModelAgreement::Pending);
         assert!(
-            !waiting.sentence.contains("I propose"),
+            !waiting.sentence.contains("Proposed fix"),
             "{}",
             waiting.sentence
         );
@@ -253,14 +253,14 @@ fn backs_off_from_failing_server() {
 
 #[test]
 fn summary_keeps_full_change_description_while_waiting_for_models() {
-    let what = "revision 7 (hotfix); I propose to merge";
+    let what = "revision 7 (hotfix). Proposed fix: merge";
     let mut scene = bad_deployment_scene();
     scene.context.changes[0].what = what.to_owned();
     let model = model_with_fixed_answer("slow", "bad_deployment", "pricing", "rollback");
     model.answers.store(false, Ordering::SeqCst);
     let sentence = diagnose_with_models(&scene, &[&model]).sentence;
     assert!(
-        sentence.contains(&format!("{what}); I change nothing")),
+        sentence.contains(&format!("{what}). Picket changes nothing")),
         "{sentence}"
     );
 }

@@ -1,0 +1,162 @@
+//! Records the curves of an incident from the detector's series.
+
+use super::AgentGroup;
+use crate::cluster::ClusterView;
+use crate::{AgentProfile, IncidentCase, documents_of};
+use picket_core::anomaly::Symptom;
+use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::ids::{IncidentId, ServiceId};
+use picket_core::incident::Incident;
+use picket_core::incident_curves::{CURVES_MAX, CitedPassage, Curve, IncidentCurves, select_cited};
+use picket_core::time::Timestamp;
+use picket_detection::{Detector, SeriesView};
+use picket_diagnosis::split_into_passages;
+
+/// A curve begins this many points before the first symptom.
+const POINTS_BEFORE_ONSET: usize = 60;
+const CHANGE_LOOKBACK_MS: i64 = 10 * 60_000;
+/// The band reaches this many standard deviations from the baseline.
+const BAND_SIGMA: f64 = 3.0;
+/// The curves of the incident's own service that are recorded even if they do not deviate.
+const BASIC_SYMPTOMS: [Symptom; 5] = [
+    Symptom::LatencyHigh,
+    Symptom::ErrorRateHigh,
+    Symptom::MemoryHigh,
+    Symptom::CpuHigh,
+    Symptom::TrafficHigh,
+];
+
+impl<B, C, D, P, N> AgentGroup<B, C, D, P, N> {
+    /// Returns what the detector still has of an incident, or `None` if no agent knows it.
+    #[must_use]
+    pub fn curves_of(&self, id: &IncidentId) -> Option<IncidentCurves> {
+        self.agents.iter().find_map(|agent| {
+            let case = agent.cases.get(id)?;
+            let view = self.clusters.get(&case.incident.service.cluster)?;
+            Some(record(&agent.profile, case, view))
+        })
+    }
+}
+
+fn record(profile: &AgentProfile, case: &IncidentCase, view: &ClusterView) -> IncidentCurves {
+    let (incident, diagnosis) = (&case.incident, case.diagnosis.as_ref());
+    let at_fault = match diagnosis.map(|diagnosis| &diagnosis.verdict) {
+        Some(Verdict::Cause { service, .. }) => service,
+        _ => &incident.service,
+    };
+    let mut services = incident.services.clone();
+    if !services.contains(at_fault) {
+        services.push(at_fault.clone());
+    }
+    let mut changes = view.changes_since(&services, incident.onset.plus_ms(-CHANGE_LOOKBACK_MS));
+    changes.retain(|change| services.contains(&change.service));
+    let mut blast_radius = vec![(at_fault.clone(), 0)];
+    blast_radius.extend(view.dependants(at_fault));
+    let mut bounded = IncidentCurves::default();
+    bounded.extend(IncidentCurves {
+        incident: incident.id.clone(),
+        opened_at: incident.opened_at,
+        curves: select_curves(incident, &view.detector),
+        changes,
+        blast_radius,
+        passages: diagnosis.map_or_else(Vec::new, |found| cited_passages(profile, found)),
+    });
+    bounded
+}
+
+/// Returns the series that deviate, those of the incident's own service first. Its basic series
+/// fill half of the room at most, so that later symptoms still find some.
+fn select_curves(incident: &Incident, detector: &Detector) -> Vec<Curve> {
+    let mut curves = Vec::new();
+    for service in incident.services.iter().take(CURVES_MAX) {
+        let deviates = |series: &SeriesView| {
+            let mut own = incident.anomalies.iter().filter(|a| a.service == *service);
+            own.any(|a| {
+                a.series == series.name
+                    || (a.symptom == series.symptom && a.peer.is_none())
+                    || (a.symptom, series.symptom) == (Symptom::OomKilled, Symptom::MemoryHigh)
+                    || (a.symptom, series.symptom) == (Symptom::OverRequested, Symptom::CpuHigh)
+            })
+        };
+        let all = detector.series_of(service);
+        let deviating = all.iter().filter(|series| deviates(series));
+        curves.extend(deviating.filter_map(|series| to_curve(service, series, incident.onset)));
+    }
+    let own = detector.series_of(&incident.service);
+    for symptom in BASIC_SYMPTOMS {
+        let is_known = |one: &Curve| one.service == incident.service && one.symptom == symptom;
+        if curves.len() < CURVES_MAX / 2 && !curves.iter().any(is_known) {
+            let series = own.iter().find(|series| series.symptom == symptom);
+            curves.extend(series.and_then(|s| to_curve(&incident.service, s, incident.onset)));
+        }
+    }
+    curves
+}
+
+fn to_curve(service: &ServiceId, series: &SeriesView, onset: Timestamp) -> Option<Curve> {
+    let before = series.points.partition_point(|(at, _)| *at < onset);
+    let points = &series.points[before.saturating_sub(POINTS_BEFORE_ONSET)..];
+    let mut gaps: Vec<_> = points
+        .windows(2)
+        .map(|two| two[1].0.since_ms(two[0].0))
+        .collect();
+    gaps.sort_unstable();
+    let band = series.expected.zip(series.sigma).map(|(usual, sigma)| {
+        let reach = BAND_SIGMA * sigma;
+        ((usual - reach).max(0.0) as f32, (usual + reach) as f32)
+    });
+    (!points.is_empty()).then(|| Curve {
+        service: service.clone(),
+        series: series.name.clone(),
+        symptom: series.symptom,
+        band: band.filter(|(low, high)| low.is_finite() && high.is_finite()),
+        step_ms: gaps.get(gaps.len() / 2).copied().unwrap_or(0),
+        points: points
+            .iter()
+            .map(|(at, value)| (*at, *value as f32))
+            .collect(),
+    })
+}
+
+/// Returns the cited passages of the agent's own runbooks. The store adds those of the team.
+fn cited_passages(profile: &AgentProfile, diagnosis: &Diagnosis) -> Vec<CitedPassage> {
+    if diagnosis.documents.is_empty() {
+        return Vec::new();
+    }
+    let documents = documents_of(std::slice::from_ref(profile)).unwrap_or_default();
+    let mut cited = Vec::new();
+    for document in documents
+        .iter()
+        .filter(|one| diagnosis.documents.contains(&one.id))
+    {
+        let chunks = split_into_passages(0, document).into_iter();
+        let passages = chunks.map(|chunk| CitedPassage {
+            document: document.id.clone(),
+            title: document.title.clone(),
+            heading: chunk.heading,
+            text: chunk.text,
+        });
+        cited.extend(select_cited(diagnosis, passages.collect()));
+    }
+    cited
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn curve_begins_before_the_onset_and_has_the_baseline() {
+        let series = SeriesView {
+            name: "latency".to_owned(),
+            symptom: Symptom::LatencyHigh,
+            points: (0..300).map(|n| (Timestamp(n * 5_000), 40.0)).collect(),
+            expected: Some(40.0),
+            sigma: Some(20.0),
+        };
+        let service = ServiceId::new("east", "shop", "cart");
+        let curve = to_curve(&service, &series, Timestamp(1_000_000)).unwrap();
+        assert_eq!(curve.points[0].0, Timestamp(700_000));
+        assert_eq!((curve.band, curve.step_ms), (Some((0.0, 100.0)), 5_000));
+    }
+}
