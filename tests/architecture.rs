@@ -240,6 +240,7 @@ const PURE_CRATES: &[&str] = &[
 ];
 /// The external crates that the pure crates may use.
 const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
+    "base64",
     "cedar-policy",
     "ed25519-dalek",
     "flate2",

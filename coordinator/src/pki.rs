@@ -1,4 +1,4 @@
-//! Creates the certificates of all components and the key that signs permits.
+//! Creates the certificates of all components, and the keys that sign permits and Picket tokens.
 
 use ed25519_dalek::{SigningKey, VerifyingKey};
 use picket_core::ids::Principal;
@@ -14,6 +14,12 @@ use std::path::{Path, PathBuf};
 
 const DEMO_CA_NAME: &str = "picket demonstration CA";
 const PRODUCTION_CA_NAME: &str = "picket CA";
+/// The only host name in the certificate of the sign-in process.
+pub const SIGN_IN_HOST_NAME: &str = "sign-in.picket";
+/// The key that signs Picket tokens. Only the sign-in process may have it.
+pub const TOKEN_SIGNING_KEY_FILE: &str = "token-signing.key";
+/// The key that verifies Picket tokens. Every node needs it.
+pub const TOKEN_VERIFYING_KEY_FILE: &str = "token-verify.pub";
 
 /// Why the files cannot be created or read.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +42,7 @@ pub enum PkiError {
     },
     #[error("{} does not contain an Ed25519 key of 64 hexadecimal digits", .0.display())]
     Key(PathBuf),
-    #[error("cannot generate the permit-signing key: the system's random number generator failed")]
+    #[error("cannot generate a signing key: the system's random number generator failed")]
     Randomness,
     #[error("the CA is not a valid certificate: {0}")]
     NoCertificate(String),
@@ -189,6 +195,9 @@ fn issue_certificate(
     let certificate = certificate_params(principal, hosts)
         .and_then(|p| p.signed_by(&key, issuer))
         .map_err(failed)?;
+    if *principal == Principal::SignIn {
+        create_key_pair(dir, TOKEN_SIGNING_KEY_FILE, TOKEN_VERIFYING_KEY_FILE)?;
+    }
     let stem = principal.file_stem();
     write_with_mode(
         &dir.join(format!("{stem}.key")),
@@ -224,19 +233,19 @@ pub fn cluster_id(ca_pem: &str) -> Result<String, PkiError> {
 }
 
 fn create_signing_key(dir: &Path) -> Result<(), PkiError> {
+    create_key_pair(dir, "permit-signing.key", "permit-verify.pub")
+}
+
+fn create_key_pair(dir: &Path, private: &str, public: &str) -> Result<(), PkiError> {
     let mut seed = [0; 32];
     rustls::crypto::ring::default_provider()
         .secure_random
         .fill(&mut seed)
         .map_err(|_| PkiError::Randomness)?;
     let signing = SigningKey::from_bytes(&seed);
+    write_with_mode(&dir.join(private), hex::encode(seed).as_bytes(), 0o600)?;
     write_with_mode(
-        &dir.join("permit-signing.key"),
-        hex::encode(seed).as_bytes(),
-        0o600,
-    )?;
-    write_with_mode(
-        &dir.join("permit-verify.pub"),
+        &dir.join(public),
         hex::encode(signing.verifying_key().to_bytes()).as_bytes(),
         0o644,
     )
@@ -252,15 +261,22 @@ fn certificate_params(
     principal: &Principal,
     hosts: &[String],
 ) -> Result<CertificateParams, rcgen::Error> {
-    // Only the certificates of nodes are valid for servers.
-    let mut params = if let Principal::Node(id) = principal {
-        let mut names = vec![
-            node_host_name(*id),
-            "localhost".to_owned(),
-            "127.0.0.1".to_owned(),
-            "::1".to_owned(),
-        ];
-        names.extend(hosts.iter().cloned());
+    let server_names = match principal {
+        Principal::Node(id) => {
+            let mut names = vec![
+                node_host_name(*id),
+                "localhost".to_owned(),
+                "127.0.0.1".to_owned(),
+                "::1".to_owned(),
+            ];
+            names.extend(hosts.iter().cloned());
+            Some(names)
+        }
+        // With any other name, it could pose as a node.
+        Principal::SignIn => Some(vec![SIGN_IN_HOST_NAME.to_owned()]),
+        _ => None,
+    };
+    let mut params = if let Some(names) = server_names {
         let mut params = CertificateParams::new(names)?;
         params.extended_key_usages = vec![
             ExtendedKeyUsagePurpose::ServerAuth,
@@ -342,6 +358,25 @@ pub fn read_signing_key(dir: &Path) -> Result<SigningKey, PkiError> {
 /// Returns an error if `permit-verify.pub` is missing or invalid.
 pub fn read_verifying_key(dir: &Path) -> Result<VerifyingKey, PkiError> {
     let path = dir.join("permit-verify.pub");
+    VerifyingKey::from_bytes(&read_hex_key(&path)?).map_err(|_| PkiError::Key(path))
+}
+
+/// Reads the key that the sign-in process signs tokens with. It is made with the certificate of
+/// [`Principal::SignIn`].
+///
+/// # Errors
+/// Returns an error if the file is missing or invalid.
+pub fn read_token_signing_key(dir: &Path) -> Result<SigningKey, PkiError> {
+    let seed = read_hex_key(&dir.join(TOKEN_SIGNING_KEY_FILE))?;
+    Ok(SigningKey::from_bytes(&seed))
+}
+
+/// Reads the key that verifies tokens.
+///
+/// # Errors
+/// Returns an error if the file is missing or invalid.
+pub fn read_token_verifying_key(dir: &Path) -> Result<VerifyingKey, PkiError> {
+    let path = dir.join(TOKEN_VERIFYING_KEY_FILE);
     VerifyingKey::from_bytes(&read_hex_key(&path)?).map_err(|_| PkiError::Key(path))
 }
 

@@ -8,14 +8,15 @@ use std::path::PathBuf;
 /// Certificates and keys.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PkiCommand {
-    /// Create a CA, a certificate for each role, and the key that signs permits.
+    /// Create a CA, a certificate for each role, and the keys that sign permits and tokens.
     Init {
         /// Output directory, which must be empty or new.
         dir: PathBuf,
         /// Comma-separated cluster names. Each gets an observer and an actuator certificate.
         #[arg(long, value_delimiter = ',', required = true)]
         clusters: Vec<String>,
-        /// Comma-separated names of the users who may approve actions and set STOP.
+        /// Comma-separated names of the users who get a certificate. Each is an admin until `picket
+        /// role grant` narrows the role.
         #[arg(long, value_delimiter = ',', default_value = "operator")]
         people: Vec<String>,
         /// Number of coordinator nodes.
@@ -37,7 +38,7 @@ pub enum PkiCommand {
         /// Directory created by `picket pki init`. Must contain ca.key.
         dir: PathBuf,
         /// Identities to issue certificates for: node:N, human:NAME, observer:CLUSTER,
-        /// actuator:CLUSTER, agent:NAME, dashboard, gateway.
+        /// actuator:CLUSTER, agent:NAME, dashboard, gateway, sign-in, notifier, recorder.
         #[arg(required = true)]
         principals: Vec<Principal>,
         /// Comma-separated host names and IP addresses of the coordinator nodes.
@@ -87,7 +88,8 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
             }
             let message = format!(
                 "{} certificates and the permit key are in {}; keep ca.key and permit-signing.key \
-                 only on the coordinator's machines",
+                 only on the coordinator's machines, and token-signing.key only with the sign-in \
+                 process",
                 principals.len(),
                 dir.display()
             );
@@ -110,6 +112,10 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
                     Principal::Agent(agent) if !agent.is_built_in() => {
                         "; this agent is not built in, and can propose only after `picket agent \
                          register`"
+                    }
+                    Principal::SignIn => {
+                        "; keep token-signing.key only with the sign-in process, and copy \
+                         token-verify.pub to every coordinator node and the dashboard"
                     }
                     _ => "",
                 };
@@ -168,6 +174,12 @@ fn all_principals(nodes: u64, clusters: &[String], people: &[String]) -> Vec<Pri
         principals.push(Principal::Actuator(cluster.as_str().into()));
     }
     principals.extend(people.iter().cloned().map(Principal::Human));
-    principals.extend([Principal::Dashboard, Principal::Gateway]);
+    principals.extend([
+        Principal::Dashboard,
+        Principal::Gateway,
+        Principal::SignIn,
+        Principal::Notifier,
+        Principal::Recorder,
+    ]);
     principals
 }

@@ -1,6 +1,7 @@
 //! Calls to the coordinator. Each call has a deadline and is retried on other nodes
 //! under the same request id.
 
+use crate::access::OnBehalfOf;
 use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, tls_connector_for_commands};
 use crate::errors::FailedAttempt;
 use crate::identity;
@@ -54,6 +55,7 @@ pub struct ClientConfig {
 #[derive(Clone)]
 pub struct CoordinatorClient {
     inner: Arc<SharedClientState>,
+    user: Option<Arc<OnBehalfOf>>,
 }
 
 impl std::fmt::Debug for CoordinatorClient {
@@ -163,7 +165,19 @@ impl CoordinatorClient {
                 jitter,
                 once,
             }),
+            user: None,
         })
+    }
+
+    /// Returns a client that shares this one's connections, and sends commands and reads as a user.
+    /// Only the dashboard and the sign-in process may forward a token, and only the notifier may
+    /// name a chat user.
+    #[must_use]
+    pub fn on_behalf_of(&self, user: OnBehalfOf) -> Self {
+        Self {
+            inner: self.inner.clone(),
+            user: Some(Arc::new(user)),
+        }
     }
 
     /// Creates a client for `principal` from a directory made by `picket`'s PKI command, with a
@@ -239,6 +253,10 @@ impl CoordinatorClient {
     /// Records that the request got its answer. The coordinator may then drop its cached answer, so
     /// the id must not be used again.
     pub(crate) fn mark_answered(&self, id: RequestId) {
+        // The coordinator keeps answers by principal, and the batch belongs to the certificate.
+        if self.user.is_some() {
+            return;
+        }
         if let Some(forget) = self.inner.once.record_answer(id) {
             let client = self.clone();
             // A failure is harmless: the coordinator also drops cached answers when they expire.
@@ -337,11 +355,21 @@ impl CoordinatorClient {
         let route = &self.inner.route;
         let url = format!("{}{}", route.url(node), call.path());
         let request = match call {
-            ApiCall::Submit { text, .. } => {
+            ApiCall::Submit { text, .. } if self.user.is_none() => {
                 return self.attempt_command(text, name, node, timeout).await;
             }
+            // Only HTTP has room for a user's credentials.
+            ApiCall::Submit { text, .. } => self.inner.http.post(url).body(text.clone()),
             ApiCall::ChangeMembers(body) => self.inner.http.post(url).json(body),
             ApiCall::Read { query, .. } => self.inner.http.get(url).query(query),
+        };
+        let request = match &self.user {
+            Some(user) => user.add_headers(request).map_err(|error| FailedAttempt {
+                error,
+                retry: false,
+                maybe_done: false,
+            })?,
+            None => request,
         };
         let on_error = |e: reqwest::Error| {
             route.record_failure(node, Instant::now());

@@ -46,6 +46,7 @@ impl FailedAttempt {
             maybe_done: false,
         };
         match status {
+            401 => permanent(PortError::missing_permission(what, why)),
             404 => permanent(PortError::NotFound { what }),
             409 => permanent(PortError::Conflict { what }),
             429 => Self {

@@ -1,6 +1,7 @@
 //! Client library for the coordinator, over mutual TLS. Commands are sent as JSON in frames; all
-//! other calls use HTTP. The certificate identifies the caller.
+//! other calls use HTTP. The certificate identifies the caller, unless the client acts for a user.
 
+mod access;
 mod agents;
 mod backup;
 mod client;
@@ -13,6 +14,7 @@ mod once;
 mod route;
 mod watch;
 
+pub use access::OnBehalfOf;
 pub use client::{ClientConfig, CoordinatorClient};
 pub use guard::{LeaseGuard, LeaseOptions, Loss};
 pub use watch::{LedgerWatch, WatchEvent};

@@ -42,8 +42,12 @@ impl RuleLevel {
     /// Operators register agents, whose manifests decide what they may propose. Refusals are stored
     /// as codes with arguments.
     pub const SEVENTH: Self = Self(7);
+    /// Roles decide what users may do, and users without a certificate can send commands. Admins
+    /// grant Assist, and some changes can need two of them. Replicas elect the active one. Each
+    /// agent has limits of its own.
+    pub const EIGHTH: Self = Self(8);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::SEVENTH;
+    pub const NEWEST: Self = Self::EIGHTH;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.

@@ -124,6 +124,8 @@ pub const fn describe_limit(rule: LimitRule) -> &'static str {
         LimitRule::LastReadyPod => "the workload keeps a ready pod",
         LimitRule::NotPossible => "the cluster accepts the change",
         LimitRule::NotNeeded => "the problem still exists",
+        LimitRule::Role => "your role allows it",
+        LimitRule::Unconfirmed => "you have confirmed it at sign-in",
     }
 }
 

@@ -1,6 +1,7 @@
 //! Commands to the coordinator, and its answers. The sender is not part of a command; it comes from
-//! the certificate.
+//! the certificate or the token.
 
+use crate::access::AccessChange;
 use crate::action::Digest;
 use crate::claim::{ClaimConfirmation, ClaimRequest};
 use crate::facts::ClusterFacts;
@@ -64,7 +65,8 @@ pub enum LeasePriority {
     Savings,
 }
 
-/// The commands of the coordinator. Each description starts with the permitted sender.
+/// The commands of the coordinator. Each description starts with the permitted sender. "Human" is
+/// a user whose role allows the command (docs/roles.md).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "command", rename_all = "snake_case")]
 pub enum Command {
@@ -302,6 +304,8 @@ pub enum Command {
     /// Human: registers an agent, or replaces its manifest. A new agent starts in Observe, and a
     /// wider manifest returns its agent there.
     RegisterAgent { manifest: Box<AgentManifest> },
+    /// Human: changes roles or grants of Assist, or answers a request for a second admin.
+    ChangeAccess { change: Box<AccessChange> },
 }
 
 /// What the coordinator answers to a proposal.
@@ -375,6 +379,8 @@ pub enum Answer {
     Done,
     /// The command was refused.
     Refused { violations: Vec<Violation> },
+    /// The command takes effect only if another admin confirms the request with this id.
+    AwaitingSecondAdmin { request: String },
 }
 
 /// A change of the ledger.
@@ -535,7 +541,7 @@ pub struct Proposer {
 /// A request with its sender, as the log contains it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AttributedRequest {
-    /// Taken from the sender's certificate.
+    /// Taken from the sender's certificate or token.
     pub principal: Principal,
     pub request: Request,
     /// The leader that proposed the request; `None` for a single node without Raft.

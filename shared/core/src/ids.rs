@@ -1,5 +1,6 @@
 //! Names and identifiers. Each has its own type, so that they cannot be confused.
 
+use crate::access::User;
 use crate::name::open_names;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
@@ -136,7 +137,8 @@ open_names! {
     }
 }
 
-/// The identity of a caller, taken from its mutual-TLS certificate and never from a message.
+/// The identity of a caller, taken from its mutual-TLS certificate or from a verified token, and
+/// never from a command.
 #[derive(
     Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -149,7 +151,7 @@ pub enum Principal {
     Observer(ClusterName),
     /// The actuator of one cluster.
     Actuator(ClusterName),
-    /// A human user.
+    /// A person with a certificate: an admin, unless a binding narrows the role.
     Human(String),
     /// A coordinator node (Raft traffic, timer ticks).
     Node(u64),
@@ -157,6 +159,20 @@ pub enum Principal {
     Dashboard,
     /// The gateway: may read the clock.
     Gateway,
+    /// The sign-in process. It may read, and names the first admin.
+    SignIn,
+    /// The notifier. It may read, and acts only on behalf of a chat user.
+    Notifier,
+    /// The recorder: may read.
+    Recorder,
+    /// A user on whose behalf the dashboard or the notifier calls. No certificate names one.
+    User(Box<User>),
+}
+
+impl From<User> for Principal {
+    fn from(user: User) -> Self {
+        Self::User(Box::new(user))
+    }
 }
 
 impl fmt::Display for Principal {
@@ -169,6 +185,10 @@ impl fmt::Display for Principal {
             Self::Node(id) => write!(f, "node:{id}"),
             Self::Dashboard => f.write_str("dashboard"),
             Self::Gateway => f.write_str("gateway"),
+            Self::SignIn => f.write_str("sign-in"),
+            Self::Notifier => f.write_str("notifier"),
+            Self::Recorder => f.write_str("recorder"),
+            Self::User(user) => write!(f, "{user}"),
         }
     }
 }
@@ -200,7 +220,7 @@ impl std::str::FromStr for Principal {
         let unknown = || {
             format!(
                 "`{text}` names no principal (agent:NAME, observer:CLUSTER, actuator:CLUSTER, \
-                 human:NAME, node:N, dashboard, gateway)"
+                 human:NAME, node:N, dashboard, gateway, sign-in, notifier, recorder)"
             )
         };
         match text.split_once(':') {
@@ -215,6 +235,9 @@ impl std::str::FromStr for Principal {
             Some(("node", id)) => id.parse().map(Self::Node).map_err(|_| unknown()),
             None if text == "dashboard" => Ok(Self::Dashboard),
             None if text == "gateway" => Ok(Self::Gateway),
+            None if text == "sign-in" => Ok(Self::SignIn),
+            None if text == "notifier" => Ok(Self::Notifier),
+            None if text == "recorder" => Ok(Self::Recorder),
             _ => Err(unknown()),
         }
     }
@@ -235,10 +258,14 @@ mod tests {
             Principal::Node(3),
             Principal::Dashboard,
             Principal::Gateway,
+            Principal::SignIn,
+            Principal::Notifier,
+            Principal::Recorder,
         ] {
             assert_eq!(principal.to_string().parse(), Ok(principal));
         }
         assert!("agent:Root".parse::<Principal>().is_err());
+        assert!("user:kim".parse::<Principal>().is_err());
         assert!("human:".parse::<Principal>().is_err());
     }
 

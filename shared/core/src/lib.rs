@@ -3,6 +3,7 @@
 //! Architecture invariant: this crate reads no clock, draws no random number and does no I/O. Time
 //! is an argument.
 
+pub mod access;
 pub mod action;
 pub mod alert;
 pub mod anomaly;

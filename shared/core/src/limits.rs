@@ -184,6 +184,10 @@ pub enum LimitRule {
     NotPossible,
     /// The problem that the action addresses has ended.
     NotNeeded,
+    /// The sender's role does not allow the command.
+    Role,
+    /// The sender must confirm at the sign-in process, and send the command with a new request id.
+    Unconfirmed,
 }
 
 impl LimitRule {

@@ -1,10 +1,12 @@
 //! The autonomy phases of an agent, and the requirements for promotion (docs/autonomy.md).
 
 use crate::episodes::EpisodeGroups;
+use crate::ids::ClusterName;
 use crate::limits::{Message, Wording};
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// How much an agent may do by itself.
@@ -87,6 +89,30 @@ pub struct PhaseState {
     /// Stated probabilities and their outcomes, for calibration.
     #[serde(default)]
     pub reliability: crate::calibration::Reliability,
+    /// The clusters in which an admin has granted Assist without a track record.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub assist_in: BTreeMap<ClusterName, AssistGrant>,
+}
+
+impl PhaseState {
+    /// Returns the agent's phase in a cluster, before the caps of the policy.
+    #[must_use]
+    pub fn phase_in(&self, cluster: &ClusterName) -> Phase {
+        if self.assist_in.contains_key(cluster) {
+            self.phase.max(Phase::Assist)
+        } else {
+            self.phase
+        }
+    }
+}
+
+/// An admin's grant of Assist to one agent in one cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AssistGrant {
+    pub by: String,
+    /// When it was granted, on the coordinator's clock.
+    pub since: Timestamp,
+    pub why: String,
 }
 
 /// A diagnosis that an operator must judge. It counts as wrong after the deadline.

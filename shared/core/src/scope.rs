@@ -1,6 +1,6 @@
 //! The resources that a lease can cover (scopes), and their fencing tokens.
 
-use crate::ids::{ClusterName, ServiceId};
+use crate::ids::{ClusterName, Principal, ServiceId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -19,9 +19,23 @@ pub enum Scope {
     Cluster(ClusterName),
     /// An external resource, such as a repository or an account: `ext:SYSTEM/ID`.
     External(String, String),
+    /// The right to be the one active replica of a process: `election:PRINCIPAL`. It locks nothing
+    /// in a cluster, and only that principal can lease it.
+    Election(String),
 }
 
 impl Scope {
+    /// Returns the scope with which the replicas of this principal elect the active one.
+    #[must_use]
+    pub fn election(principal: &Principal) -> Self {
+        Self::Election(principal.to_string())
+    }
+
+    #[must_use]
+    pub const fn is_election(&self) -> bool {
+        matches!(self, Self::Election(_))
+    }
+
     /// Returns the scope that an action on this service needs.
     #[must_use]
     pub fn of(service: &ServiceId) -> Self {
@@ -35,6 +49,7 @@ impl fmt::Display for Scope {
             Self::Namespace(cluster, namespace) => write!(f, "ns:{cluster}/{namespace}"),
             Self::Cluster(cluster) => write!(f, "cluster:{cluster}"),
             Self::External(system, id) => write!(f, "ext:{system}/{id}"),
+            Self::Election(principal) => write!(f, "election:{principal}"),
         }
     }
 }
@@ -62,6 +77,7 @@ impl TryFrom<String> for Scope {
             }
             ("ext", Some((system, id))) => Ok(Self::External(system.to_owned(), id.to_owned())),
             ("cluster", None) => Ok(Self::Cluster(rest.into())),
+            ("election", _) => Ok(Self::Election(rest.to_owned())),
             _ => Err(bad()),
         }
     }

@@ -7,6 +7,7 @@ pub use tenure::{Granted, Tenure, Terms};
 
 use crate::client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command, LeasePriority};
+use picket_core::ids::Principal;
 use picket_core::limits::Violation;
 use picket_core::ports::{Coordinator as _, PortError, PortResult};
 use picket_core::scope::{FencingToken, Scope};
@@ -46,6 +47,13 @@ impl LeaseOptions {
             ttl_ms: 60_000,
             terms: Terms::default(),
         }
+    }
+
+    /// Returns options for the lease that makes one replica of `principal` the active one. With
+    /// [`LeaseGuard::queue`], the others wait until it ends.
+    #[must_use]
+    pub fn election(principal: &Principal) -> Self {
+        Self::new(vec![Scope::election(principal)])
     }
 }
 

@@ -16,6 +16,7 @@ pub fn scope_key(prefix: &str, scope: &Scope) -> String {
         Scope::Namespace(cluster, namespace) => ("ns", vec![cluster.as_str(), namespace]),
         Scope::Cluster(cluster) => ("cluster", vec![cluster.as_str()]),
         Scope::External(system, id) => ("ext", vec![system.as_str(), id]),
+        Scope::Election(principal) => ("election", vec![principal.as_str()]),
     };
     let mut key = format!("{prefix}/{kind}");
     for part in parts {

@@ -1,0 +1,144 @@
+//! What one caller may see and do.
+
+use super::{AccessScope, CallerKind, Permission, Role, Target};
+use crate::coordination::{CoordinatorStatus, LedgerEntry};
+use crate::ids::{AgentKind, ClusterName, IncidentId};
+use crate::scope::Scope;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Replaces a text that may name a workload outside the reader's scope.
+const HIDDEN: &str = "(outside the scope of your role)";
+
+/// One role of a caller.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Grant {
+    pub role: Role,
+    pub scope: AccessScope,
+}
+
+/// The roles of one caller. [`super::Bindings::access_of`] computes them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Access {
+    /// The caller as records name it, such as `user:kim`.
+    pub who: String,
+    pub kind: CallerKind,
+    /// Empty if the caller has no access. The caller sees what the scope of any of them shows.
+    pub grants: Vec<Grant>,
+}
+
+impl Access {
+    /// Returns the caller's highest role in any scope.
+    #[must_use]
+    pub fn role(&self) -> Option<Role> {
+        self.grants.iter().map(|grant| grant.role).max()
+    }
+
+    /// Returns true if one of the caller's roles has the permission for the whole target.
+    #[must_use]
+    pub fn may(&self, permission: Permission, target: &Target) -> bool {
+        self.kind.can_have(permission)
+            && self.grants.iter().any(|grant| {
+                grant.role >= permission.role()
+                    && match permission {
+                        Permission::Stop => true,
+                        Permission::Read => grant.scope.shows(target),
+                        _ => grant.scope.covers(target),
+                    }
+            })
+    }
+
+    /// Returns true if the caller has the permission for at least one target.
+    #[must_use]
+    pub fn may_somewhere(&self, permission: Permission) -> bool {
+        self.kind.can_have(permission) && self.role() >= Some(permission.role())
+    }
+
+    /// Returns true if the caller may read a record about the target. A record without a namespace
+    /// needs a role for all namespaces, and one without a cluster a role for all clusters.
+    #[must_use]
+    pub fn sees(&self, target: &Target) -> bool {
+        self.may(Permission::Read, target)
+    }
+
+    #[must_use]
+    pub fn sees_entry(&self, entry: &LedgerEntry) -> bool {
+        self.sees(&Target::entry(entry))
+    }
+
+    /// Returns true if the caller may know the cluster's name and health.
+    #[must_use]
+    pub fn sees_cluster(&self, cluster: &ClusterName) -> bool {
+        let mut grants = self.grants.iter();
+        grants.any(|grant| grant.scope.has_cluster(cluster))
+    }
+
+    /// Returns true if the caller may know the agent's phase and track record.
+    #[must_use]
+    pub fn sees_agent(&self, agent: AgentKind) -> bool {
+        self.grants.iter().any(|grant| grant.scope.has_agent(agent))
+    }
+
+    /// Returns true if the caller may read the policy, whose caps, freezes and rules can name any
+    /// workload.
+    #[must_use]
+    pub fn sees_policy(&self) -> bool {
+        self.sees(&Target::mesh())
+    }
+
+    /// Returns true if nothing is hidden from the caller.
+    #[must_use]
+    pub fn sees_everything(&self) -> bool {
+        let mut grants = self.grants.iter();
+        grants.any(|grant| grant.scope.covers(&Target::mesh()))
+    }
+
+    /// Removes what the caller may not see. STOP and the counts of violations stay, because they
+    /// concern everyone. `sees_incident` decides about the diagnoses that wait for a verdict.
+    pub fn filter_status(
+        &self,
+        status: &mut CoordinatorStatus,
+        sees_incident: impl Fn(AgentKind, &IncidentId) -> bool,
+    ) {
+        if self.sees_everything() {
+            return;
+        }
+        status.phases.retain(|agent, _| self.sees_agent(*agent));
+        for (agent, view) in &mut status.phases {
+            let grants = &mut view.state.assist_in;
+            grants.retain(|cluster, _| self.sees_cluster(cluster));
+            if !self.sees(&Target::mesh().of_agent(*agent)) {
+                view.state.because = HIDDEN.to_owned();
+                let due = &mut view.judgements_due;
+                due.retain(|due| sees_incident(*agent, &due.incident));
+            }
+        }
+        let leases = &mut status.leases;
+        leases.retain(|lease| self.sees(&Target::from(&lease.scope)));
+        status.leases_total = status.leases.len() as u64;
+        let sees = |cluster: &ClusterName| self.sees_cluster(cluster);
+        status.facts_age_ms.retain(|cluster, _| sees(cluster));
+        status.actuator_epochs.retain(|cluster, _| sees(cluster));
+        status.breakers.retain(|cluster, _| sees(cluster));
+        status.stop.fences_confirmed.retain(sees);
+        status.stop.fences_missing.retain(sees);
+        for (cluster, breaker) in &mut status.breakers {
+            if !self.sees(&Target::cluster(cluster)) {
+                breaker.why = HIDDEN.to_owned();
+            }
+        }
+        if !self.sees(&Target::mesh()) {
+            status.restore = None;
+        }
+    }
+}
+
+impl From<&Scope> for Target {
+    fn from(scope: &Scope) -> Self {
+        match scope {
+            Scope::Namespace(cluster, namespace) => Self::namespace(cluster, namespace),
+            Scope::Cluster(cluster) => Self::cluster(cluster),
+            Scope::External(..) | Scope::Election(_) => Self::mesh(),
+        }
+    }
+}
