@@ -180,6 +180,15 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-coordinator-client",
         ],
     ),
+    (
+        "picket-sign-in",
+        &[
+            "picket-core",
+            "picket-files",
+            "picket-http",
+            "picket-coordinator-client",
+        ],
+    ),
     ("picket-dashboard-ui", &["picket-core"]),
     (
         "picket-evaluation",

@@ -8,6 +8,7 @@ mod models;
 mod protected;
 mod reference;
 mod sandbox;
+mod sign_in;
 mod timing;
 mod validate;
 
@@ -20,6 +21,7 @@ pub use models::{ModelPrice, ModelServer, Models, provider_of};
 pub use protected::Protected;
 pub use reference::render_reference_page;
 pub use sandbox::SANDBOX_PREFIX;
+pub use sign_in::{IdentityProvider, SignInSettings, is_private};
 pub use timing::Timing;
 pub use validate::ConfigProblem;
 
@@ -57,6 +59,9 @@ section! {
         timing: Timing = Timing::default(),
         /// Where decisions and incidents are kept, and for how long.
         store: StoreSettings = StoreSettings::default(),
+        /// How users sign in to the dashboard.
+        #[serde(skip_serializing_if = "SignInSettings::is_default")]
+        sign_in: SignInSettings = SignInSettings::default(),
         /// Addresses and credentials of Picket's components.
         mesh: Mesh = Mesh::default(),
     }

@@ -225,6 +225,7 @@ impl Config {
         }));
         found.extend(self.observability.collector_problem(&self.mesh));
         found.extend(self.mesh.sandbox_problem());
+        found.extend(self.sign_in.problems(&self.mesh));
         self.diagnostics.models.check(&mut found);
         self.timing.check(
             i64::from(locks.ttl_seconds) * 1000,

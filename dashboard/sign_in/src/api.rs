@@ -1,0 +1,83 @@
+//! The paths and messages of the sign-in process. Browsers and the command line reach them through
+//! the dashboard's address.
+
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// The dashboard forwards every request whose path starts with this.
+pub const PREFIX: &str = "/auth/";
+/// GET shows the page that signs a user in; `?next=PATH` is where the browser goes afterwards.
+pub const SIGN_IN: &str = "/auth/sign-in";
+/// POST ends the caller's session.
+pub const SIGN_OUT: &str = "/auth/sign-out";
+/// Where the provider sends the browser back to.
+pub const CALLBACK: &str = "/auth/callback";
+/// The page on which a local user chooses a password. The one-time code follows `#`, which browsers
+/// do not send, so that it reaches no proxy's log.
+pub const SET_PASSWORD: &str = "/auth/set-password";
+/// GET returns the caller's [`Session`].
+pub const SESSION: &str = "/auth/api/session";
+/// GET lists [`User`]s, POST takes a [`NewUser`], and DELETE with `?name=` removes one.
+pub const USERS: &str = "/auth/api/users";
+/// GET lists [`ServiceToken`]s, POST takes a [`NewServiceToken`], and DELETE with `?name=` revokes
+/// one.
+pub const TOKENS: &str = "/auth/api/tokens";
+
+/// The name in the certificate of the sign-in process, whatever its address.
+pub const HOST_NAME: &str = "sign-in.picket";
+/// Maximum size of a request's body.
+pub const BODY_BYTES_MAX: usize = 16 * 1024;
+
+/// Who sent a request.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Session {
+    /// The name of the user or service.
+    pub name: String,
+    pub is_service: bool,
+    pub groups: Vec<String>,
+    /// When the session or service token ends, in real time.
+    pub expires_at: Timestamp,
+    /// A short-lived Picket token for the coordinator.
+    pub token: String,
+}
+
+/// A local user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct User {
+    pub name: String,
+    pub groups: Vec<String>,
+    /// False until the user has opened the one-time link.
+    pub has_password: bool,
+    pub created_by: String,
+}
+
+/// Adds a local user. The answer is a [`Secret`] with the one-time link.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewUser {
+    pub name: String,
+    pub groups: Vec<String>,
+    /// Replaces the password of an existing user instead.
+    pub reset: bool,
+}
+
+/// A service token, without its secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceToken {
+    pub name: String,
+    pub expires_at: Timestamp,
+    pub created_by: String,
+}
+
+/// Creates a service token. The answer is a [`Secret`] with the token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewServiceToken {
+    pub name: String,
+    pub lifetime_ms: i64,
+}
+
+/// A link or token that is shown once.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Secret {
+    pub secret: String,
+    pub expires_at: Timestamp,
+}

@@ -1,0 +1,230 @@
+//! Settings of the sign-in process.
+
+use super::{ConfigProblem, Mesh, Span};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// How users sign in to the dashboard (docs/sign-in.md).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct SignInSettings {
+    /// True if users must sign in, which needs a running `picket sign-in`. A provider turns sign-in
+    /// on, too.
+    pub enabled: bool,
+    /// Where the dashboard reaches the sign-in process, `host:port`. Defaults to `127.0.0.1:7010`.
+    pub address: String,
+    /// Address on which the sign-in process listens; empty for `address`.
+    pub listen: String,
+    /// The dashboard's address in a browser, such as `https://picket.example.com`; empty for
+    /// `http://` and `mesh.dashboard_listen`.
+    pub dashboard_url: String,
+    /// How long a session lasts after signing in, 5m to 30d. Defaults to `8h`.
+    pub session_lifetime: Span,
+    /// False to allow only the provider's users. Defaults to `true`.
+    pub local_users: bool,
+    /// The OpenID Connect provider.
+    pub provider: IdentityProvider,
+}
+
+impl Default for SignInSettings {
+    fn default() -> Self {
+        Self {
+            enabled: false,
+            address: "127.0.0.1:7010".to_owned(),
+            listen: String::new(),
+            dashboard_url: String::new(),
+            session_lifetime: Span::from_s(8 * 3600),
+            local_users: true,
+            provider: IdentityProvider::default(),
+        }
+    }
+}
+
+/// An OpenID Connect provider.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct IdentityProvider {
+    /// The provider's issuer URL; empty for no provider.
+    pub issuer: String,
+    /// Picket's client id at the provider.
+    pub client_id: String,
+    /// File with the client secret; empty for a public client.
+    pub client_secret_file: String,
+    /// PEM file of the provider's CA; empty to use the system trust store.
+    pub ca_file: String,
+    /// Scopes to request in addition to `openid`. Defaults to `email` and `profile`, and `groups`
+    /// if the provider offers it.
+    pub scopes: Vec<String>,
+    /// The claim with the user's name. Defaults to `email`.
+    pub name_claim: String,
+    /// The claim with the user's groups; dots lead into nested claims. Defaults to `groups`.
+    pub groups_claim: String,
+    /// False for a provider that cannot ask a user to sign in again. A second approval then relies
+    /// on the user's session at the provider. Defaults to `true`.
+    pub reauthenticate: bool,
+}
+
+impl Default for IdentityProvider {
+    fn default() -> Self {
+        Self {
+            issuer: String::new(),
+            client_id: String::new(),
+            client_secret_file: String::new(),
+            ca_file: String::new(),
+            scopes: Vec::new(),
+            name_claim: "email".to_owned(),
+            groups_claim: "groups".to_owned(),
+            reauthenticate: true,
+        }
+    }
+}
+
+impl SignInSettings {
+    /// Returns true if users must sign in.
+    #[must_use]
+    pub fn is_on(&self) -> bool {
+        self.enabled || self.has_provider()
+    }
+
+    #[must_use]
+    pub fn has_provider(&self) -> bool {
+        !self.provider.issuer.is_empty()
+    }
+
+    /// Returns the dashboard's address in a browser, without a final slash.
+    #[must_use]
+    pub fn public_url(&self, mesh: &Mesh) -> String {
+        match self.dashboard_url.trim_end_matches('/') {
+            "" => format!("http://{}", mesh.dashboard_listen),
+            url => url.to_owned(),
+        }
+    }
+
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(super) fn problems(&self, mesh: &Mesh) -> Vec<ConfigProblem> {
+        let has_port = |address: &str| {
+            let parts = address.rsplit_once(':');
+            parts.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+        };
+        let (provider, url) = (&self.provider, self.public_url(mesh));
+        let is_origin = url.split_once("://").is_some_and(|(scheme, host)| {
+            matches!(scheme, "http" | "https")
+                && !host.is_empty()
+                && !host.contains(['/', '?', '#', '@', ' '])
+        });
+        let checks = [
+            (has_port(&self.address), "address", "must be host:port"),
+            (
+                self.listen.is_empty() || has_port(&self.listen),
+                "listen",
+                "must be host:port",
+            ),
+            (
+                !self.is_on() || (is_origin && is_private(&url)),
+                "dashboard_url",
+                "must be the https:// address at which users open the dashboard, without a path; \
+                 http:// is allowed only for localhost",
+            ),
+            (
+                (300_000..=30 * 86_400_000).contains(&self.session_lifetime.ms()),
+                "session_lifetime",
+                "must be between 5m and 30d",
+            ),
+            (
+                self.local_users || self.has_provider(),
+                "local_users",
+                "is false, but there is no provider, so nobody could sign in",
+            ),
+            (
+                if self.has_provider() {
+                    is_private(&provider.issuer)
+                } else {
+                    provider.client_id.is_empty()
+                },
+                "provider.issuer",
+                "must be the provider's https:// URL; http:// is allowed only for localhost",
+            ),
+            (
+                !self.has_provider() || !provider.client_id.is_empty(),
+                "provider.client_id",
+                "must be Picket's client id at the provider",
+            ),
+            (
+                !provider.name_claim.is_empty(),
+                "provider.name_claim",
+                "must name a claim, such as email",
+            ),
+        ];
+        let failed = checks.into_iter().filter(|(holds, ..)| !holds);
+        failed
+            .map(|(_, key, why)| ConfigProblem::new(&format!("sign_in.{key}"), why))
+            .collect()
+    }
+}
+
+/// Returns true if traffic to `url` is encrypted or stays on this machine.
+#[must_use]
+pub fn is_private(url: &str) -> bool {
+    let Some(rest) = url.strip_prefix("http://") else {
+        return url.starts_with("https://");
+    };
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let host = match authority.rsplit_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() => host,
+        _ => authority,
+    };
+    let ip = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+    host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_https_and_loopback_are_private() {
+        for url in [
+            "https://picket.example",
+            "http://localhost",
+            "http://127.0.0.1:8080/x",
+            "http://[::1]:8080",
+            "http://[::1]",
+        ] {
+            assert!(is_private(url), "{url}");
+        }
+        for url in [
+            "http://picket.example",
+            "http://0.0.0.0:8080",
+            "http://localhost.example:80",
+            "http://localhost:80@picket.example",
+            "localhost",
+        ] {
+            assert!(!is_private(url), "{url}");
+        }
+    }
+
+    #[test]
+    fn sign_in_off_loopback_needs_https() {
+        let mesh = Mesh {
+            dashboard_listen: "0.0.0.0:8080".to_owned(),
+            ..Mesh::default()
+        };
+        let keys = |enabled, url: &str| -> Vec<String> {
+            let settings = SignInSettings {
+                enabled,
+                dashboard_url: url.to_owned(),
+                ..SignInSettings::default()
+            };
+            let problems = settings.problems(&mesh);
+            problems.into_iter().map(|problem| problem.key).collect()
+        };
+        assert!(keys(false, "").is_empty());
+        assert!(keys(true, "https://picket.example/").is_empty());
+        for url in ["", "http://picket.example", "https://example.com/picket"] {
+            assert_eq!(keys(true, url), ["sign_in.dashboard_url"], "{url}");
+        }
+    }
+}
