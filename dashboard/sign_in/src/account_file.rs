@@ -1,0 +1,85 @@
+//! Keeps the accounts in a file that only its owner can read.
+
+use crate::accounts::Accounts;
+use crate::failure::Failure;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub(crate) struct AccountFile {
+    path: PathBuf,
+    accounts: Mutex<Accounts>,
+}
+
+impl AccountFile {
+    /// Reads the file. A damaged file is an error, because an empty one would offer a new first
+    /// admin.
+    pub(crate) fn open(path: PathBuf) -> Result<Self, Failure> {
+        let read = match fs::read(&path) {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| error.to_string()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Accounts::default()),
+            Err(error) => Err(error.to_string()),
+        };
+        let accounts = read.map_err(|why| {
+            Failure::unavailable(format!(
+                "{} cannot be read ({why}); restore it, or remove it to start without local users \
+                 and service tokens",
+                path.display()
+            ))
+        })?;
+        Ok(Self {
+            path,
+            accounts: Mutex::new(accounts),
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Accounts> {
+        self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Accounts) -> T) -> T {
+        read(&self.lock())
+    }
+
+    /// Applies a change. It takes effect only if it succeeds and reaches the disk.
+    pub(crate) fn change<T>(
+        &self,
+        change: impl FnOnce(&mut Accounts) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let mut accounts = self.lock();
+        let mut changed = Accounts::clone(&accounts);
+        let result = change(&mut changed)?;
+        let json = serde_json::to_vec(&changed).map_err(io::Error::from);
+        json.and_then(|json| write_private_file(&self.path, &json))
+            .map_err(|error| {
+                tracing::error!(file = %self.path.display(), %error, "cannot save the accounts");
+                Failure::unavailable(format!(
+                    "The sign-in process cannot write to its disk ({error}). Nothing was changed."
+                ))
+            })?;
+        *accounts = changed;
+        Ok(result)
+    }
+}
+
+/// Replaces a file atomically with one that only its owner can read.
+///
+/// # Errors
+/// Returns an error if the folder does not exist or cannot be written to.
+pub fn write_private_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let unfinished = path.with_extension("new");
+    // A file that a crash left behind could have another mode.
+    _ = fs::remove_file(&unfinished);
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&unfinished)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&unfinished, path)?;
+    path.parent()
+        .map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+}

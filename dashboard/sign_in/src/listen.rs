@@ -1,0 +1,89 @@
+//! Accepts connections. The TLS handshake identifies the peer before any request is read.
+
+use axum::Router;
+use axum::body::Body;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use picket_core::ids::Principal;
+use rustls::pki_types::CertificateDer;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
+use tower::ServiceExt as _;
+
+/// Further connections wait in the kernel's queue.
+const CONNECTIONS_MAX: usize = 512;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Also closes idle connections. It is longer than the time for which the client keeps them.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Returns the principal that a verified certificate names.
+pub type Identify = fn(&CertificateDer<'_>) -> Option<Principal>;
+
+/// Serves `router` to the dashboard and to users with a certificate, until the future is dropped.
+pub async fn serve(
+    listener: TcpListener,
+    mut tls: rustls::ServerConfig,
+    identify: Identify,
+    router: Router,
+) -> Infallible {
+    tls.alpn_protocols = vec![b"http/1.1".to_vec()];
+    let acceptor = TlsAcceptor::from(Arc::new(tls));
+    let mut connections = JoinSet::new();
+    loop {
+        let has_room = connections.len() < CONNECTIONS_MAX;
+        let accepted = tokio::select! {
+            Some(_) = connections.join_next() => continue,
+            accepted = listener.accept(), if has_room => accepted,
+        };
+        match accepted {
+            Ok((stream, _)) => {
+                let served = serve_connection(stream, acceptor.clone(), identify, router.clone());
+                connections.spawn(async move {
+                    if let Err(why) = served.await {
+                        tracing::debug!(why, "a connection ended");
+                    }
+                });
+            }
+            Err(error) => {
+                tracing::warn!(%error, "a connection could not be accepted");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
+    }
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    acceptor: TlsAcceptor,
+    identify: Identify,
+    router: Router,
+) -> Result<(), String> {
+    stream.set_nodelay(true).map_err(|e| e.to_string())?;
+    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream))
+        .await
+        .map_err(|_| "the handshake timed out".to_owned())?
+        .map_err(|e| format!("the handshake failed: {e}"))?;
+    let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
+    let peer = match certificates.first().and_then(identify) {
+        Some(peer @ (Principal::Dashboard | Principal::Human(_))) => peer,
+        _ => return Err("the peer is neither the dashboard nor a user".to_owned()),
+    };
+    let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(peer.clone());
+        router.clone().oneshot(request.map(Body::new))
+    });
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADER_TIMEOUT);
+    builder
+        .serve_connection(TokioIo::new(stream), service)
+        .await
+        .map_err(|e| e.to_string())
+}

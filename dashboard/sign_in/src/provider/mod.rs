@@ -1,0 +1,243 @@
+//! The client of an OpenID Connect provider: the authorization code flow with PKCE.
+
+mod id_token;
+
+use crate::accounts::Identity;
+use crate::secret;
+use id_token::Expected;
+use picket_core::config::{IdentityProvider, is_private};
+use picket_core::time::Timestamp;
+use picket_files::TokenFile;
+use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::{RequestBuilder, Url};
+use serde::Deserialize;
+use serde_json::Value;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(8);
+const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// Anybody can start a sign-in. Without a cache, each start would cause a call to the provider.
+const METADATA_LIFETIME_MS: i64 = 5 * 60_000;
+
+/// The values that tie the provider's answer to one sign-in.
+pub(crate) struct Challenge {
+    pub state: String,
+    pub nonce: String,
+    pub verifier: String,
+    /// If set, the user must sign in at the provider after this time, even with a session there.
+    pub again_since: Option<Timestamp>,
+}
+
+#[derive(Clone, Deserialize)]
+struct Metadata {
+    issuer: String,
+    authorization_endpoint: String,
+    token_endpoint: String,
+    jwks_uri: String,
+    userinfo_endpoint: Option<String>,
+    #[serde(default)]
+    scopes_supported: Vec<String>,
+    #[serde(default)]
+    token_endpoint_auth_methods_supported: Vec<String>,
+}
+
+/// Errors are causes that complete "Signing in with the provider failed:".
+pub(crate) struct Provider {
+    settings: IdentityProvider,
+    redirect_uri: String,
+    client_secret: Option<TokenFile>,
+    http: reqwest::Client,
+    metadata: Mutex<Option<(Timestamp, Metadata)>>,
+}
+
+impl Provider {
+    /// Makes no call, so that local users can sign in while the provider is down.
+    pub(crate) fn new(settings: &IdentityProvider, redirect_uri: String) -> Result<Self, String> {
+        let issuer = Url::parse(&settings.issuer)
+            .map_err(|error| format!("sign_in.provider.issuer: {error}"))?;
+        let mut http = picket_http::client_for(&issuer).timeout(CALL_TIMEOUT);
+        if !settings.ca_file.is_empty() {
+            let file = &settings.ca_file;
+            let pem = picket_files::read_text(file).map_err(|error| error.to_string());
+            let authorities = pem
+                .and_then(|pem| picket_http::ca_certificates(pem.as_bytes()))
+                .map_err(|why| format!("sign_in.provider.ca_file: {file}: {why}"))?;
+            http = http.tls_certs_only(authorities);
+        }
+        let client_secret = match settings.client_secret_file.as_str() {
+            "" => None,
+            file => Some(
+                TokenFile::open(file)
+                    .map_err(|error| format!("sign_in.provider.client_secret_file: {error}"))?,
+            ),
+        };
+        Ok(Self {
+            settings: settings.clone(),
+            redirect_uri,
+            client_secret,
+            http: http.build().map_err(picket_http::describe_error)?,
+            metadata: Mutex::new(None),
+        })
+    }
+
+    /// Returns the name under which users know the provider.
+    pub(crate) fn host(&self) -> &str {
+        self.settings.issuer.split('/').nth(2).unwrap_or_default()
+    }
+
+    /// Returns where to send the browser.
+    pub(crate) async fn authorization_url(
+        &self,
+        challenge: &Challenge,
+        now: Timestamp,
+    ) -> Result<String, String> {
+        let metadata = self.metadata(now).await?;
+        let mut scopes = vec!["openid"];
+        if self.settings.scopes.is_empty() {
+            scopes.extend(["email", "profile"]);
+            let offered = metadata.scopes_supported.iter().map(String::as_str);
+            scopes.extend(offered.filter(|scope| *scope == "groups"));
+        }
+        let configured = self.settings.scopes.iter().map(String::as_str);
+        scopes.extend(configured.filter(|scope| *scope != "openid"));
+        let (scope, code_challenge) = (scopes.join(" "), secret::hash(&challenge.verifier));
+        let mut query = vec![
+            ("response_type", "code"),
+            ("client_id", self.settings.client_id.as_str()),
+            ("redirect_uri", self.redirect_uri.as_str()),
+            ("scope", scope.as_str()),
+            ("state", challenge.state.as_str()),
+            ("nonce", challenge.nonce.as_str()),
+            ("code_challenge", code_challenge.as_str()),
+            ("code_challenge_method", "S256"),
+        ];
+        if self.signed_in_since(challenge).is_some() {
+            // With `max_age`, the ID token must say when the user signed in. Some providers treat 0
+            // as no value.
+            query.extend([("prompt", "login"), ("max_age", "60")]);
+        }
+        Url::parse_with_params(&metadata.authorization_endpoint, query)
+            .map(String::from)
+            .map_err(|error| format!("its authorization endpoint is no URL ({error})"))
+    }
+
+    /// Trades the code that the browser brought back for the user's identity.
+    pub(crate) async fn redeem(
+        &self,
+        code: &str,
+        challenge: &Challenge,
+        now: Timestamp,
+    ) -> Result<Identity, String> {
+        let metadata = self.metadata(now).await?;
+        let request = self.token_request(&metadata, code, &challenge.verifier);
+        let tokens = call("token endpoint", request).await?;
+        let id_token = tokens["id_token"].as_str().ok_or("it sent no ID token")?;
+        // Sign-ins are rare, so the keys are read each time: a new key counts at once, and a
+        // withdrawn one no longer does.
+        let keys = call("list of keys", self.http.get(&metadata.jwks_uri)).await?;
+        let expected = Expected {
+            issuer: &metadata.issuer,
+            client_id: &self.settings.client_id,
+            nonce: &challenge.nonce,
+            signed_in_since: self.signed_in_since(challenge),
+            now,
+        };
+        let claims = id_token::verify(id_token, &keys, &expected)?;
+        let is_complete = [&self.settings.name_claim, &self.settings.groups_claim]
+            .into_iter()
+            .all(|name| name.is_empty() || id_token::claim(&claims, name).is_some());
+        let user_info = match (&metadata.userinfo_endpoint, tokens["access_token"].as_str()) {
+            (Some(url), Some(token)) if !is_complete => {
+                let request = self.http.get(url).bearer_auth(token);
+                Some(call("UserInfo endpoint", request).await?)
+            }
+            _ => None,
+        };
+        id_token::identity(&claims, user_info.as_ref(), &self.settings)
+    }
+
+    fn signed_in_since(&self, challenge: &Challenge) -> Option<Timestamp> {
+        challenge
+            .again_since
+            .filter(|_| self.settings.reauthenticate)
+    }
+
+    fn token_request(&self, metadata: &Metadata, code: &str, verifier: &str) -> RequestBuilder {
+        let client_id = self.settings.client_id.as_str();
+        let mut form = form_urlencoded::Serializer::new(String::new());
+        form.append_pair("grant_type", "authorization_code")
+            .append_pair("code", code)
+            .append_pair("redirect_uri", &self.redirect_uri)
+            .append_pair("code_verifier", verifier);
+        let methods = &metadata.token_endpoint_auth_methods_supported;
+        let takes_basic = methods.is_empty() || methods.iter().any(|m| m == "client_secret_basic");
+        let mut request = self.http.post(&metadata.token_endpoint);
+        match self.client_secret.as_ref().map(TokenFile::current) {
+            Some(secret) if takes_basic => {
+                request = request.basic_auth(url_encode(client_id), Some(url_encode(&secret)));
+            }
+            secret => {
+                form.append_pair("client_id", client_id);
+                if let Some(secret) = secret {
+                    form.append_pair("client_secret", &secret);
+                }
+            }
+        }
+        request
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .body(form.finish())
+    }
+
+    async fn metadata(&self, now: Timestamp) -> Result<Metadata, String> {
+        let cache = || self.metadata.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = cache().clone();
+        if let Some((_, metadata)) = cached.filter(|(until, _)| now < *until) {
+            return Ok(metadata);
+        }
+        let issuer = self.settings.issuer.trim_end_matches('/');
+        let url = format!("{issuer}/.well-known/openid-configuration");
+        let document = call("discovery document", self.http.get(url)).await?;
+        let metadata: Metadata = serde_json::from_value(document)
+            .map_err(|error| format!("its discovery document is incomplete ({error})"))?;
+        if metadata.issuer.trim_end_matches('/') != issuer {
+            return Err(format!(
+                "it calls itself {}; put that into sign_in.provider.issuer",
+                metadata.issuer
+            ));
+        }
+        let endpoints = [
+            &metadata.authorization_endpoint,
+            &metadata.token_endpoint,
+            &metadata.jwks_uri,
+        ];
+        let mut endpoints = endpoints.into_iter().chain(&metadata.userinfo_endpoint);
+        if let Some(url) = endpoints.find(|url| !is_private(url)) {
+            return Err(format!("its endpoint {url} does not use HTTPS"));
+        }
+        *cache() = Some((now.plus_ms(METADATA_LIFETIME_MS), metadata.clone()));
+        Ok(metadata)
+    }
+}
+
+pub(crate) fn url_encode(text: &str) -> String {
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}
+
+async fn call(what: &str, request: RequestBuilder) -> Result<Value, String> {
+    let answer = picket_http::send(request.header(ACCEPT, "application/json"), ANSWER_BYTES_MAX)
+        .await
+        .map_err(|error| {
+            let why = picket_http::describe_error(error);
+            format!("its {what} cannot be reached ({why})")
+        })?;
+    let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+    if answer.is_success() && json.is_object() {
+        return Ok(json);
+    }
+    let error = json["error"].as_str().unwrap_or("no usable JSON");
+    Err(format!(
+        "its {what} answered with status {} ({error:.100})",
+        answer.status
+    ))
+}
