@@ -184,6 +184,15 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-store",
         ],
     ),
+    (
+        "picket-sign-in",
+        &[
+            "picket-core",
+            "picket-files",
+            "picket-http",
+            "picket-coordinator-client",
+        ],
+    ),
     ("picket-dashboard-ui", &["picket-core"]),
     (
         "picket-evaluation",
