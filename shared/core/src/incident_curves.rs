@@ -75,7 +75,7 @@ pub fn select_cited(diagnosis: &Diagnosis, mut passages: Vec<CitedPassage>) -> V
 impl IncidentCurves {
     /// Adds a later recording of the same incident, and applies the limits. Adding the same
     /// recording again changes nothing.
-    pub fn extend(&mut self, later: Self) {
+    pub fn add_recording(&mut self, later: Self) {
         (self.incident, self.opened_at) = (later.incident, later.opened_at);
         for mut curve in later.curves {
             curve.points.retain(|(_, value)| value.is_finite());
@@ -163,12 +163,12 @@ mod tests {
     #[test]
     fn long_incident_keeps_its_beginning_its_peak_and_its_first_baseline() {
         let mut stored = IncidentCurves::default();
-        stored.extend(recording(0..100, (5.0, 15.0)));
+        stored.add_recording(recording(0..100, (5.0, 15.0)));
         for start in (50..3_000).step_by(50) {
-            stored.extend(recording(start..start + 100, (0.0, 2_000.0)));
+            stored.add_recording(recording(start..start + 100, (0.0, 2_000.0)));
         }
         let before = stored.clone();
-        stored.extend(recording(2_950..3_050, (0.0, 2_000.0)));
+        stored.add_recording(recording(2_950..3_050, (0.0, 2_000.0)));
         assert_eq!(stored, before);
         let curve = &stored.curves[0];
         assert_eq!(

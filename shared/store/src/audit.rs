@@ -13,6 +13,8 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+const NOT_COPIED: &str = "not copied";
+
 /// An audit record with its secrets removed. It keeps the original's hashes, which therefore may
 /// not match its contents.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -38,7 +40,7 @@ fn remove_object_contents(detail: &mut Value) {
         Value::Object(fields) => {
             for (key, value) in fields {
                 if key.starts_with('/') {
-                    *value = "not copied".into();
+                    *value = NOT_COPIED.into();
                 } else {
                     remove_object_contents(value);
                 }
@@ -46,6 +48,12 @@ fn remove_object_contents(detail: &mut Value) {
         }
         _ => {}
     }
+}
+
+/// Returns true if something was removed from the details of a record.
+pub fn shows_redaction(detail: &Value) -> bool {
+    let text = detail.to_string();
+    text.contains(NOT_COPIED) || text.contains("[redacted")
 }
 
 pub async fn put_records(

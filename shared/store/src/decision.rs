@@ -5,6 +5,8 @@ use crate::measures::MetricSummary;
 use crate::redacted::redacted;
 use crate::retention::Retention;
 use crate::sql::KEY_BYTES_MAX;
+use crate::track_record::TrackRecordPoint;
+use picket_core::access::{Activity, Target};
 use picket_core::coordination::LedgerEntry;
 use picket_core::finding_record::FindingRecord;
 use picket_core::foreign::ForeignEvidence;
@@ -60,6 +62,12 @@ pub struct Decision {
 }
 
 impl Decision {
+    /// Returns the namespace that the action changes, and the agent that proposed it.
+    #[must_use]
+    pub fn target(&self) -> Target {
+        Target::service(&self.proposal.action.service).of_agent(self.agent)
+    }
+
     /// Converts a ledger entry. Omits the contents of changed objects, which are large and may hold
     /// secrets. Returns `None` if redaction fails or the history is empty; the ledger has no
     /// entries with an empty history.
@@ -102,6 +110,10 @@ pub struct RecordBatch {
     pub(crate) measures: Vec<MetricSummary>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) findings: Vec<FindingRecord>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) activity: Vec<Activity>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) track_records: Vec<TrackRecordPoint>,
 }
 
 impl RecordBatch {
@@ -143,6 +155,20 @@ impl RecordBatch {
         }
     }
 
+    /// Creates a batch from the commands of users. Their names stay, even if they are email
+    /// addresses.
+    #[must_use]
+    pub fn from_activity(commands: &[Activity]) -> Self {
+        let clean = |command: &Activity| Activity {
+            comment: picket_knowledge::redact::redact(&command.comment),
+            ..command.clone()
+        };
+        Self {
+            activity: commands.iter().map(clean).collect(),
+            ..Self::default()
+        }
+    }
+
     /// Creates a batch from one-minute metric summaries.
     ///
     /// # Errors
@@ -169,6 +195,8 @@ impl RecordBatch {
             .retain(|record| now.since_ms(record.updated_at) < retention.incidents_ms);
         self.grades
             .retain(|grade| now.since_ms(grade.at) < retention.decisions_ms);
+        self.activity
+            .retain(|command| now.since_ms(command.at) < retention.audit_ms);
         self
     }
 
@@ -179,6 +207,8 @@ impl RecordBatch {
             && self.findings.is_empty()
             && self.grades.is_empty()
             && self.measures.is_empty()
+            && self.activity.is_empty()
+            && self.track_records.is_empty()
     }
 }
 

@@ -282,7 +282,7 @@ async fn documents_with_words(
 
 /// Returns the number, text and embedding of each passage. Embeddings are not parsed here, because
 /// the caller needs only a few of them.
-async fn load_passages(
+pub async fn load_passages(
     store: &impl SqlBackend,
     id: &str,
 ) -> PortResult<Vec<(i64, TeamPassage, String)>> {

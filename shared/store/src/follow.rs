@@ -4,7 +4,11 @@
 use crate::decision::{GRADE_TOPIC_PREFIX, RecordBatch};
 use crate::owner::StoreService;
 use crate::port::Store;
+use crate::track_record::TrackRecordPoint;
+use picket_core::access::Activity;
+use picket_core::coordination::CoordinatorStatus;
 use picket_core::finding_record::FindingRecord;
+use picket_core::ids::AgentKind;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, Coordinator, PortResult, TopicValue};
 use serde::de::DeserializeOwned;
@@ -42,6 +46,44 @@ pub struct LedgerAndBusReader {
     /// The stored revision of each page, because redacting all again at each rescan takes long.
     stored_pages: BTreeMap<String, u64>,
     steps: u32,
+}
+
+/// Copies what the coordinator knows about people and agents to the store.
+#[derive(Debug, Default)]
+pub struct OversightReader {
+    /// The number of the last stored command of a user.
+    pub commands: u64,
+    /// Each agent's stored number of episodes, accuracy and lower bound.
+    figures: BTreeMap<AgentKind, (u32, f64, f64)>,
+}
+
+impl OversightReader {
+    /// Stores the commands, which must be those after [`Self::commands`], and each track record
+    /// that has changed.
+    ///
+    /// # Errors
+    /// Returns an error if the batch cannot be saved. Pass the same commands again.
+    pub async fn store<S: Store>(
+        &mut self,
+        commands: &[Activity],
+        status: &CoordinatorStatus,
+        owner: &StoreService<S>,
+    ) -> PortResult<()> {
+        let (mut batch, mut figures) = (RecordBatch::from_activity(commands), BTreeMap::new());
+        for (agent, view) in &status.phases {
+            if let Some(point) = TrackRecordPoint::from_phase(*agent, view, status.now) {
+                let now = (point.episodes, point.accuracy, point.low);
+                figures.insert(*agent, now);
+                if self.figures.get(agent) != Some(&now) {
+                    batch.track_records.push(point);
+                }
+            }
+        }
+        owner.write(batch).await?;
+        self.figures = figures;
+        self.commands = commands.last().map_or(self.commands, |last| last.number);
+        Ok(())
+    }
 }
 
 impl LedgerAndBusReader {

@@ -10,22 +10,26 @@
 mod audit;
 mod backend;
 mod baselines;
+mod chain_check;
 mod confirmation;
 mod copy;
 mod decision;
 mod documents;
 mod findings;
 mod follow;
+mod incident_parts;
 mod journal;
 mod location;
 mod measures;
 mod migrations;
 mod owner;
+mod paging;
 mod port;
 mod postgres;
 mod question;
 mod records;
 mod redacted;
+mod restrict;
 mod retention;
 mod search;
 mod seen_before;
@@ -34,17 +38,20 @@ mod sql;
 mod sqlite;
 mod status;
 mod tables;
+mod track_record;
 mod vector_index;
 
 pub use audit::RedactedAuditRecord;
 pub use backend::SqlBackend;
 pub use baselines::Baselines;
+pub use chain_check::ChainCheck;
 pub use confirmation::{RunbookConfirmation, SignatureVerifier};
 pub use copy::{CopiedTable, copy_to_postgres};
 pub use decision::{Decision, GRADE_TOPIC_PREFIX, RecordBatch};
 pub use documents::{RunbookMetadata, remedies_by_cause};
 pub use findings::FindingQuery;
-pub use follow::LedgerAndBusReader;
+pub use follow::{LedgerAndBusReader, OversightReader};
+pub use incident_parts::IncidentParts;
 pub use journal::BatchJournal;
 pub use location::{AnyStore, StoreLocation};
 pub use measures::{
@@ -52,18 +59,23 @@ pub use measures::{
 };
 pub use migrations::NEWEST_SCHEMA_VERSION;
 pub use owner::{StoreService, StoreServiceStatus};
+pub use paging::{AuditEvent, ListedIncident, PageKey, PageQuery, RecordPage};
 pub use port::{DecisionQuery, IncidentQuery, Store, StoredDecision};
 pub use postgres::{PostgresSettings, PostgresStore, RolePrivileges};
 pub use question::{QUERY_SUBJECT, StoreRequest, StoreResponse};
+pub use restrict::{
+    HIDDEN_NAME, NameMask, restrict_curves, restrict_incident, sees_service, services_named_in,
+};
 pub use retention::{KEEP_BASELINES_MS, PrunedCounts, Retention};
 pub use search::incident_matches_search;
 pub use seen_before::{IncidentOccurrence, RecurrenceSummary, format_occurrence_count};
 pub use shadow::{
     ActualOutcome, AgentSummary, EntryContribution, ShadowedAction, Statistic, WeightedEvidence,
-    format_utc, render_shadow_csv, render_shadow_html, summarize_by_agent,
+    format_utc, quote_csv_cell, render_shadow_csv, render_shadow_html, summarize_by_agent,
 };
 pub use sqlite::SqliteStore;
 pub use status::{StoreStatus, TableStatus};
+pub use track_record::TrackRecordPoint;
 
 #[cfg(test)]
 mod tests;

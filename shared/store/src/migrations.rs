@@ -1,5 +1,7 @@
 //! The schema migrations. SQLite and PostgreSQL run the same statements.
 
+use crate::paging::{CLUSTER_SQL, NAMESPACE_SQL};
+
 /// The statements that upgrade the schema from the previous version (`up`) and that revert the
 /// upgrade (`down`).
 struct Migration {
@@ -11,11 +13,12 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 4] = [
+const MIGRATIONS: [Migration; 5] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
     ADD_FINDINGS,
+    ADD_DASHBOARD_TABLES,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -126,6 +129,40 @@ const ADD_FINDINGS: Migration = Migration {
     down: "DROP TABLE findings;",
 };
 
+const ADD_DASHBOARD_TABLES: Migration = Migration {
+    name: "curves, commands of users, track records and the indexes of lists",
+    // Each index holds the columns of all filters, so that a list reads no row that it skips.
+    up: "
+        CREATE TABLE incident_curves (
+            incident TEXT NOT NULL, opened_at BIGINT NOT NULL, updated_at BIGINT NOT NULL,
+            body TEXT NOT NULL, PRIMARY KEY (incident, opened_at)
+        );
+        CREATE TABLE activity (
+            at BIGINT NOT NULL, id TEXT NOT NULL, body TEXT NOT NULL, PRIMARY KEY (at, id)
+        );
+        CREATE TABLE track_records (
+            agent TEXT NOT NULL, at BIGINT NOT NULL, body TEXT NOT NULL, PRIMARY KEY (agent, at)
+        );
+        CREATE INDEX decisions_by_namespace
+            ON decisions (({namespace}), made_at, id, state, agent, service);
+        CREATE INDEX decisions_by_cluster
+            ON decisions (({cluster}), made_at, id, state, agent, service);
+        CREATE INDEX decisions_by_state ON decisions (state, made_at, id, agent, service);
+        CREATE INDEX decisions_by_agent ON decisions (agent, made_at, id, state, service);
+        CREATE INDEX incidents_by_namespace
+            ON incidents (({namespace}), opened_at, id, status, agent, service);
+        CREATE INDEX incidents_by_cluster
+            ON incidents (({cluster}), opened_at, id, status, agent, service);
+        CREATE INDEX incidents_by_status ON incidents (status, opened_at, id, agent, service);
+        CREATE INDEX incidents_by_agent ON incidents (agent, opened_at, id, status, service);",
+    down: "
+        DROP TABLE incident_curves; DROP TABLE activity; DROP TABLE track_records;
+        DROP INDEX decisions_by_namespace; DROP INDEX decisions_by_cluster;
+        DROP INDEX decisions_by_state; DROP INDEX decisions_by_agent;
+        DROP INDEX incidents_by_namespace; DROP INDEX incidents_by_cluster;
+        DROP INDEX incidents_by_status; DROP INDEX incidents_by_agent;",
+};
+
 /// The schema version that this program requires.
 pub const NEWEST_SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;
 
@@ -144,9 +181,11 @@ pub fn sql_between_versions(from: i64, to: i64, now_ms: i64) -> String {
             .filter(|(_, version)| (from + 1..=to).contains(version));
         return steps
             .map(|(m, version)| {
+                let up = m.up.replace("{namespace}", NAMESPACE_SQL);
                 format!(
                     "{}\nINSERT INTO versions VALUES ({version}, '{}', {now_ms});\n",
-                    m.up, m.name
+                    up.replace("{cluster}", CLUSTER_SQL),
+                    m.name
                 )
             })
             .collect();

@@ -6,12 +6,14 @@ use crate::documents::RunbookMetadata;
 use crate::owner::StoreServiceStatus;
 use crate::shadow::ShadowedAction;
 use crate::{
-    Baselines, FindingQuery, IncidentOccurrence, MetricSummary, MetricSummaryQuery, PrunedCounts,
-    RecurrenceSummary, RedactedAuditRecord,
+    AuditEvent, Baselines, Decision, FindingQuery, IncidentOccurrence, IncidentParts,
+    ListedIncident, MetricSummary, MetricSummaryQuery, PageQuery, PrunedCounts, RecordPage,
+    RecurrenceSummary, RedactedAuditRecord, TrackRecordPoint,
 };
 use picket_core::action::Digest;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, DocumentId, EntryId, IncidentId, ServiceId};
+use picket_core::incident_curves::IncidentCurves;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
 use picket_knowledge::team::{FoundPassage, QuantisedVector, TeamPassage};
@@ -105,6 +107,39 @@ pub enum StoreRequest {
     Findings {
         query: FindingQuery,
     },
+    /// Adds recordings to the curves of their incidents.
+    PutCurves {
+        curves: Vec<IncidentCurves>,
+    },
+    /// Reads the latest incident with this id that was opened at `opened_since` or later.
+    IncidentParts {
+        id: IncidentId,
+        opened_since: Timestamp,
+    },
+    /// Reads the latest decision with this id. The answer is a page.
+    Decision {
+        id: EntryId,
+    },
+    /// Lists the incidents that a caller sees. They can still name other teams' workloads.
+    IncidentPage {
+        query: PageQuery,
+    },
+    DecisionPage {
+        query: PageQuery,
+    },
+    /// Like `DecisionPage`, for the shadow report. The answer is `ShadowedActs` without evidence.
+    ShadowPage {
+        query: PageQuery,
+    },
+    /// Lists the commands of users and the records of actuators.
+    AuditPage {
+        query: PageQuery,
+    },
+    /// Reads an agent's accuracy over time, oldest first.
+    TrackRecord {
+        agent: AgentKind,
+        since: Timestamp,
+    },
 }
 
 /// A response from the process that owns the database. `next` is the value of `after` for the next
@@ -162,6 +197,21 @@ pub enum StoreResponse {
     Findings {
         records: Vec<FindingRecord>,
         next: Option<String>,
+    },
+    IncidentParts {
+        parts: Box<IncidentParts>,
+    },
+    IncidentPage {
+        page: RecordPage<ListedIncident>,
+    },
+    DecisionPage {
+        page: RecordPage<Decision>,
+    },
+    AuditPage {
+        page: RecordPage<AuditEvent>,
+    },
+    TrackRecord {
+        points: Vec<TrackRecordPoint>,
     },
     Failed {
         why: String,

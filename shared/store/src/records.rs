@@ -5,19 +5,22 @@ use crate::decision::{Decision, RecordBatch};
 use crate::findings::finding_row;
 use crate::measures;
 use crate::port::{DecisionQuery, IncidentQuery, StoredDecision};
-use crate::sql::{Cell, Statement, json_cell, parse_records, text_cell, variant_name};
+use crate::sql::{
+    Cell, Statement, json_cell, parameter_list, parse_records, text_cell, variant_name,
+};
 use crate::tables::{self, TableRows};
+use picket_core::access::Activity;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 
-/// The inner query applies the limit, so that PostgreSQL looks up incidents only for the rows of
-/// one page. If several incidents have the same id, the query selects the last one before the
-/// decision. The tolerance of one hour allows for senders whose clocks are ahead.
-const SELECT_DECISIONS: &str = "
-    SELECT d.body,
-        (SELECT i.body FROM decision_inputs i WHERE i.decision = d.id AND i.incident = d.incident),
+const DIAGNOSIS_COLUMN: &str =
+    "(SELECT i.body FROM decision_inputs i WHERE i.decision = d.id AND i.incident = d.incident)";
+/// The status and the last change of the incident of the decision `d`, and its grade. If several
+/// incidents have the same id, this selects the last one before the decision. The tolerance of one
+/// hour allows for senders whose clocks are ahead.
+const OUTCOME_COLUMNS: &str = "
         (SELECT n.status FROM incidents n
             WHERE n.id = d.incident AND n.opened_at < d.made_at + 3600000
             ORDER BY n.opened_at DESC LIMIT 1),
@@ -25,7 +28,10 @@ const SELECT_DECISIONS: &str = "
             WHERE n.id = d.incident AND n.opened_at < d.made_at + 3600000
             ORDER BY n.opened_at DESC LIMIT 1),
         (SELECT g.correct FROM grades g WHERE g.incident = d.incident AND g.at > d.made_at - 3600000
-            ORDER BY g.at DESC LIMIT 1)
+            ORDER BY g.at DESC LIMIT 1)";
+/// The inner query applies the limit, so that PostgreSQL looks up incidents only for the rows of
+/// one page.
+const FROM_PAGE_OF_DECISIONS: &str = "
     FROM (
         SELECT id, made_at, incident, body FROM decisions
         WHERE made_at >= $1 AND (made_at, id) < ($2, $3)
@@ -45,6 +51,8 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         grades,
         measures,
         findings,
+        activity,
+        track_records,
     } = batch;
     let mut rows: Vec<TableRows> = vec![
         (
@@ -63,6 +71,14 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         (
             &tables::FINDINGS,
             findings.iter().map(finding_row).collect(),
+        ),
+        (
+            &tables::ACTIVITY,
+            activity.iter().map(activity_row).collect(),
+        ),
+        (
+            &tables::TRACK_RECORDS,
+            track_records.iter().map(|point| point.to_row()).collect(),
         ),
     ];
     rows.extend(measures::metric_summary_rows(measures));
@@ -106,6 +122,14 @@ fn decision_inputs_row(record: &IncidentRecord) -> Option<Vec<Cell>> {
     ])
 }
 
+fn activity_row(command: &Activity) -> Vec<Cell> {
+    vec![
+        Cell::Number(command.at.0),
+        text_cell(format!("{:020}", command.number)),
+        json_cell(command),
+    ]
+}
+
 fn grade_row(grade: &Adjudication) -> Vec<Cell> {
     vec![
         text_cell(&grade.incident),
@@ -131,15 +155,46 @@ pub async fn list_decisions(
         variant_name(&query.agent),
         Cell::Number(query.max.into()),
     ]);
-    let rows = store.rows(Statement::new(SELECT_DECISIONS, cells)).await?;
-    rows.iter().map(|row| decision_from_row(row)).collect()
+    let sql =
+        format!("SELECT d.body, {DIAGNOSIS_COLUMN}, {OUTCOME_COLUMNS} {FROM_PAGE_OF_DECISIONS}");
+    let rows = store.rows(Statement::new(sql, cells)).await?;
+    let read = |row: &Vec<Cell>| {
+        Ok(StoredDecision {
+            diagnosis: row[1].read_nullable(Cell::parse_json)?,
+            ..with_outcome(row[0].parse_json()?, row)?
+        })
+    };
+    rows.iter().map(read).collect()
 }
 
-fn decision_from_row(row: &[Cell]) -> PortResult<StoredDecision> {
+/// Looks up what became of each decision's incident.
+pub async fn add_outcomes(
+    store: &impl SqlBackend,
+    decisions: Vec<Decision>,
+) -> PortResult<Vec<StoredDecision>> {
+    if decisions.is_empty() {
+        return Ok(Vec::new());
+    }
+    let ids: Vec<_> = decisions.iter().map(|one| text_cell(&one.id)).collect();
+    let sql = format!(
+        "SELECT d.id, d.made_at, {OUTCOME_COLUMNS} FROM decisions d WHERE d.id IN ({})",
+        parameter_list(ids.len())
+    );
+    let rows = store.rows(Statement::new(sql, ids)).await?;
+    let complete = |decision: Decision| {
+        let key = [text_cell(&decision.id), Cell::Number(decision.made_at.0)];
+        let row = rows.iter().find(|row| row.starts_with(&key))?;
+        Some(with_outcome(decision, row))
+    };
+    decisions.into_iter().filter_map(complete).collect()
+}
+
+/// Reads [`OUTCOME_COLUMNS`], which begin at the third cell.
+fn with_outcome(decision: Decision, row: &[Cell]) -> PortResult<StoredDecision> {
     let status = row[2].read_nullable(Cell::parse_variant)?;
     Ok(StoredDecision {
-        decision: row[0].parse_json()?,
-        diagnosis: row[1].read_nullable(Cell::parse_json)?,
+        decision,
+        diagnosis: None,
         incident: status.zip(row[3].read_nullable(Cell::time)?),
         is_correct: row[4]
             .read_nullable(Cell::number)?

@@ -50,6 +50,11 @@ const UNREDACTED_KEYS: &[&str] = &[
     "check",
     "controls",
     "subject",
+    "approved_by",
+    "by",
+    "blast_radius",
+    "document",
+    "namespace",
 ];
 
 /// Returns the record without secrets. Returns `None` if the redacted record cannot be

@@ -71,12 +71,15 @@ pub async fn prune(
     let longest_ms = keep.measures_ms.into_iter().fold(0, i64::max);
     older(&tables::SERIES, "used_until", longest_ms).await?;
     older(&tables::DECISION_INPUTS, "seen_at", keep.decisions_ms).await?;
+    older(&tables::TRACK_RECORDS, "at", keep.decisions_ms).await?;
+    older(&tables::INCIDENT_CURVES, "updated_at", keep.incidents_ms).await?;
+    let commands = older(&tables::ACTIVITY, "at", keep.audit_ms).await?;
     let pruned = PrunedCounts {
         decisions: older(&tables::DECISIONS, "made_at", keep.decisions_ms).await?,
         incidents: older(&tables::INCIDENTS, "updated_at", keep.incidents_ms).await?,
         findings: older(&tables::FINDINGS, "updated_at", keep.incidents_ms).await?,
         grades: older(&tables::GRADES, "at", keep.decisions_ms).await?,
-        audit: older(&tables::AUDIT, "at", keep.audit_ms).await?,
+        audit: commands + older(&tables::AUDIT, "at", keep.audit_ms).await?,
         baselines: older(&tables::BASELINES, "at", KEEP_BASELINES_MS).await?,
         measures,
     };

@@ -99,6 +99,12 @@ pub fn json_cell(value: &impl Serialize) -> Cell {
     Cell::Text(serde_json::to_string(value).expect("serialization cannot fail"))
 }
 
+/// Returns `$1, $2, …`.
+pub fn parameter_list(count: usize) -> String {
+    let parameters: Vec<_> = (1..=count).map(|number| format!("${number}")).collect();
+    parameters.join(", ")
+}
+
 /// Deserializes the first column of each row.
 pub fn parse_records<T: DeserializeOwned>(rows: &[Vec<Cell>]) -> PortResult<Vec<T>> {
     rows.iter().map(|row| row[0].parse_json()).collect()

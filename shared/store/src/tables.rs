@@ -1,6 +1,6 @@
 //! The tables of the schema, and how a row is written to each.
 
-use crate::sql::Cell;
+use crate::sql::{Cell, parameter_list};
 
 /// A table of the schema.
 pub struct Table {
@@ -59,9 +59,8 @@ impl Table {
 
     /// Returns the statement that writes one row from its parameters.
     pub fn upsert_row_sql(&self) -> String {
-        let numbers = 1..=self.columns.split(", ").count();
-        let parameters: Vec<_> = numbers.map(|number| format!("${number}")).collect();
-        self.upsert_from_query_sql(&format!("VALUES ({})", parameters.join(", ")))
+        let parameters = parameter_list(self.columns.split(", ").count());
+        self.upsert_from_query_sql(&format!("VALUES ({parameters})"))
     }
 }
 
@@ -108,9 +107,18 @@ pub const METRIC_SUMMARIES_60M: Table = Table::for_metric_summaries("measures_60
 /// The ten-minute and hourly intervals that need another roll-up, with one row for each write that
 /// changed them.
 pub const STALE_INTERVALS: Table = Table::new("stale_steps", 3, "minutes, at, write_id");
+pub const INCIDENT_CURVES: Table = Table::new(
+    "incident_curves",
+    2,
+    "incident, opened_at, updated_at, body",
+)
+.replaced_if("excluded.body <> known.body");
+/// The commands of users.
+pub const ACTIVITY: Table = Table::new("activity", 2, "at, id, body");
+pub const TRACK_RECORDS: Table = Table::new("track_records", 2, "agent, at, body");
 
 /// All tables but the one of migrations. A test compares them with the schema.
-pub const TABLES: [Table; 16] = [
+pub const TABLES: [Table; 19] = [
     DECISIONS,
     DECISION_INPUTS,
     INCIDENTS,
@@ -129,4 +137,7 @@ pub const TABLES: [Table; 16] = [
     METRIC_SUMMARIES_60M,
     STALE_INTERVALS,
     FINDINGS,
+    INCIDENT_CURVES,
+    ACTIVITY,
+    TRACK_RECORDS,
 ];

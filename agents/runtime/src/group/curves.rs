@@ -53,7 +53,7 @@ fn record(profile: &AgentProfile, case: &IncidentCase, view: &ClusterView) -> In
     let mut blast_radius = vec![(at_fault.clone(), 0)];
     blast_radius.extend(view.dependants(at_fault));
     let mut bounded = IncidentCurves::default();
-    bounded.extend(IncidentCurves {
+    bounded.add_recording(IncidentCurves {
         incident: incident.id.clone(),
         opened_at: incident.opened_at,
         curves: select_curves(incident, &view.detector),

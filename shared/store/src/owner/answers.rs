@@ -4,10 +4,11 @@ use super::StoreService;
 use crate::findings::list_findings;
 use crate::question::{StoreRequest, StoreResponse, truncate_to_page};
 use crate::seen_before::find_earlier_incidents;
+use crate::sql::text_cell;
 use crate::{
-    DecisionQuery, IncidentQuery, RecordBatch, RedactedAuditRecord, RunbookConfirmation,
-    RunbookMetadata, ShadowedAction, Store, audit, baselines, incident_matches_search, measures,
-    remedies_by_cause,
+    DecisionQuery, IncidentQuery, PageQuery, RecordBatch, RecordPage, RedactedAuditRecord,
+    RunbookConfirmation, RunbookMetadata, ShadowedAction, Store, audit, baselines,
+    incident_matches_search, incident_parts, measures, paging, remedies_by_cause, track_record,
 };
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, EntryId, Principal};
@@ -120,6 +121,52 @@ impl<S: Store> StoreService<S> {
                     truncate_to_page(all, RECORDS_PER_PAGE_MAX, |one| one.finding.id.clone());
                 StoreResponse::Findings { records, next }
             }
+            StoreRequest::PutCurves { curves } => {
+                for recording in curves {
+                    let now = (self.clock)();
+                    incident_parts::put_curves(store, recording, now).await?;
+                }
+                StoreResponse::Accepted
+            }
+            StoreRequest::IncidentParts { id, opened_since } => {
+                let parts = incident_parts::read_parts(store, id, *opened_since).await?;
+                let parts = Box::new(parts);
+                StoreResponse::IncidentParts { parts }
+            }
+            StoreRequest::Decision { id } => {
+                let mut items = paging::decisions_with_ids(store, vec![text_cell(id)]).await?;
+                items.truncate(1);
+                let page = RecordPage { items, next: None };
+                StoreResponse::DecisionPage { page }
+            }
+            StoreRequest::IncidentPage { query } => StoreResponse::IncidentPage {
+                page: paging::list_incidents(store, query).await?,
+            },
+            StoreRequest::DecisionPage { query } => StoreResponse::DecisionPage {
+                page: paging::list_decisions(store, query).await?,
+            },
+            StoreRequest::ShadowPage { query } => self.list_shadow_page(query).await?,
+            StoreRequest::AuditPage { query } => StoreResponse::AuditPage {
+                page: paging::list_events(store, query).await?,
+            },
+            StoreRequest::TrackRecord { agent, since } => {
+                let now = (self.clock)();
+                let points = track_record::list_points(store, *agent, *since, now).await?;
+                StoreResponse::TrackRecord { points }
+            }
+        })
+    }
+
+    async fn list_shadow_page(&self, query: &PageQuery) -> PortResult<StoreResponse> {
+        let query = PageQuery {
+            state: "shadowed".to_owned(),
+            ..query.clone()
+        };
+        let page = paging::list_decisions_with_outcomes(&self.store, &query).await?;
+        let acts = page.items.into_iter().map(ShadowedAction::from_decision);
+        Ok(StoreResponse::ShadowedActs {
+            acts: acts.collect(),
+            next: page.next.map(|(at, id)| (at, EntryId(id))),
         })
     }
 

@@ -187,12 +187,16 @@ pub fn render_shadow_csv(acts: &[ShadowedAction]) -> String {
     })
 }
 
-fn quote_csv_cell(cell: &str) -> String {
-    // Spreadsheets would evaluate text that starts with one of these characters as a formula.
-    if cell.starts_with(['=', '+', '-', '@']) && cell.parse::<f64>().is_err() {
+/// Returns a cell of a CSV file that no spreadsheet evaluates as a formula.
+#[must_use]
+pub fn quote_csv_cell(cell: &str) -> String {
+    // Spreadsheets skip leading white space, and some read the full-width signs too.
+    let signs = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+    if cell.trim_start().starts_with(signs) && !cell.parse::<f64>().is_ok_and(f64::is_finite) {
         return quote_csv_cell(&format!("'{cell}"));
     }
-    if cell.contains([',', '"', '\r', '\n']) {
+    // In some countries, a spreadsheet begins a new cell at a semicolon or a tab.
+    if cell.contains([',', ';', '\t', '"', '\r', '\n']) {
         format!("\"{}\"", cell.replace('"', "\"\""))
     } else {
         cell.to_owned()

@@ -3,14 +3,14 @@
 //! `PICKET_STORE_SCALE` is the share of the full size. `PICKET_STORE_KINDS` selects among
 //! `measures`, `decisions` and `passages`.
 
-use super::records::{FIRST_RECORD_MS, decision_batch, sample_incident};
+use super::records::{FIRST_RECORD_MS, decision_batch, sample_incident, viewer_of};
 use super::server::PostgresServer;
 use super::{DAY_MS, new_store_service, open_store};
 use crate::{
-    AnyStore, MetricSummary, MetricSummaryQuery, RecordBatch, RunbookMetadata, Store as _,
-    StoreRequest, StoreResponse, StoreService, SummaryInterval, ValueSummary,
+    AnyStore, MetricSummary, MetricSummaryQuery, PageQuery, RecordBatch, RunbookMetadata,
+    Store as _, StoreRequest, StoreResponse, StoreService, SummaryInterval, ValueSummary,
 };
-use picket_core::ids::ServiceId;
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
 use picket_knowledge::team::{QuantisedVector, TeamPassage};
@@ -24,6 +24,8 @@ const METRIC_SUMMARIES_PER_BATCH: usize = 4_000;
 const DECISIONS_PER_BATCH: u64 = 1_000;
 const SERVICE_COUNT: u64 = 1_000;
 const MINUTES_OF_METRICS: u64 = 1_250;
+/// The dashboard promises a page of a list within this time.
+const LIST_LATENCY_MAX_MS: f64 = 200.0;
 
 struct Benchmark {
     name: &'static str,
@@ -41,7 +43,7 @@ fn seeded_numbers(seed: u64) -> impl Iterator<Item = u64> {
 }
 
 fn numbered_service(n: u64) -> ServiceId {
-    ServiceId::new("east", "shop", &format!("service-{n}"))
+    ServiceId::new("east", &format!("team-{}", n % 50), &format!("service-{n}"))
 }
 
 /// Returns a runbook passage of sixty words with a skewed word frequency, and an embedding near one
@@ -131,8 +133,13 @@ impl Benchmark {
         total
     }
 
-    /// Prints the latency of a kind of query. `question` builds each query from a random number.
-    async fn report_query_latency(&self, what: &str, question: impl Fn(u64) -> StoreRequest) {
+    /// Prints the latency of a kind of query, and returns its 99th percentile. `question` builds
+    /// each query from a random number.
+    async fn report_query_latency(
+        &self,
+        what: &str,
+        question: impl Fn(u64) -> StoreRequest,
+    ) -> f64 {
         let mut times = Vec::new();
         for n in seeded_numbers(0).take(QUERY_REPETITIONS as usize) {
             let (answer, took) = timed(self.owner.answer(&question(n))).await;
@@ -142,6 +149,8 @@ impl Benchmark {
                 StoreResponse::Incidents { records, .. } => records.len(),
                 StoreResponse::SeenBefore { seen } => seen.iter().len(),
                 StoreResponse::Passages { passages } => passages.len(),
+                // Some of the lists are meant to be empty.
+                StoreResponse::DecisionPage { .. } | StoreResponse::IncidentPage { .. } => 1,
                 _ => 0,
             };
             assert!(found > 0, "{what}: {answer:?}");
@@ -150,6 +159,7 @@ impl Benchmark {
         times.sort_by(f64::total_cmp);
         let [p50, p99] = [50, 99].map(|percent| times[times.len() * percent / 100 - 1]);
         println!("| {} | {what} | | | {p50:.1} ms | {p99:.1} ms |", self.name);
+        p99
     }
 
     async fn benchmark_metric_summaries(&self, series: u64) {
@@ -245,6 +255,51 @@ impl Benchmark {
         self.report_ingest_rate(count / 100, "incidents written", written)
             .await;
         self.benchmark_history_queries(|n| record(n % count)).await;
+        self.benchmark_lists(|n| at(n % count)).await;
+    }
+
+    /// Fails if a list is too slow. `at` maps a random number to the time at which a page begins.
+    async fn benchmark_lists(&self, at: impl Fn(u64) -> Timestamp) {
+        let of = |clusters: &[&str], namespaces: &[&str]| {
+            PageQuery::new(viewer_of(clusters, namespaces), 50)
+        };
+        let with = |change: fn(&mut PageQuery)| {
+            let mut query = of(&[], &[]);
+            change(&mut query);
+            query
+        };
+        for (what, query) in [
+            ("all", of(&[], &[])),
+            ("one team", of(&["east"], &["team-7", "team-8"])),
+            ("a team without any", of(&["west"], &["team-7"])),
+            (
+                "an agent without any",
+                with(|q| q.agent = Some(AgentKind::SecOps)),
+            ),
+            (
+                "a state without any",
+                with(|q| q.state = "failed".to_owned()),
+            ),
+            (
+                "a search without a match",
+                with(|q| q.search = "absent".to_owned()),
+            ),
+        ] {
+            let page = |n: u64| PageQuery {
+                after: Some((at(n), String::new())),
+                ..query.clone()
+            };
+            let name = format!("list of actions, {what}");
+            let ask = |n| StoreRequest::DecisionPage { query: page(n) };
+            let decisions_ms = self.report_query_latency(&name, ask).await;
+            let name = format!("list of incidents, {what}");
+            let ask = |n| StoreRequest::IncidentPage { query: page(n) };
+            let incidents_ms = self.report_query_latency(&name, ask).await;
+            assert!(
+                decisions_ms.max(incidents_ms) < LIST_LATENCY_MAX_MS,
+                "{what}"
+            );
+        }
     }
 
     /// `record` maps a random number to one of the stored incidents.

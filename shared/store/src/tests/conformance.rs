@@ -32,6 +32,7 @@ pub async fn run_conformance_suite(fresh: impl AsyncFn(&str) -> String) {
     migrates_up_and_down(&place).await;
     super::history::run_history_suite(&fresh("history").await).await;
     super::findings::run_findings_suite(&fresh("findings").await).await;
+    super::paging::run_paging_suite(&fresh("paging").await).await;
     documents::documents_are_found_after_a_restart(&fresh("documents").await).await;
     documents::search_returns_most_similar_passages(&fresh("many").await).await;
 }

@@ -31,11 +31,9 @@ async fn a_copy_has_every_row_and_can_be_repeated() {
     from.write(&findings).await.unwrap();
     let (document, passages) = sample_document("odd/text", TEXT_WITH_SPECIAL_CHARACTERS, Some(3));
     from.put_document(&document, &passages).await.unwrap();
-    super::history::write_history_records(&super::new_store_service(
-        from.clone(),
-        &folder.path().join("journal"),
-    ))
-    .await;
+    let owner = super::new_store_service(from.clone(), &folder.path().join("journal"));
+    super::history::write_history_records(&owner).await;
+    super::paging::write_oversight_records(&owner).await;
 
     let address = server.create_database("copied");
     let to = PostgresStore::new(

@@ -6,6 +6,7 @@ mod faults;
 mod findings;
 mod history;
 mod owner;
+mod paging;
 mod postgres;
 pub mod records;
 mod redaction;

@@ -1,6 +1,7 @@
 //! Sample records in the format of the ledger and the bus.
 
 use crate::{MetricSummary, RecordBatch, StoredDecision, ValueSummary};
+use picket_core::access::{Access, AccessScope, CallerKind, Grant, Role};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::ServiceId;
 use picket_core::incident_record::IncidentRecord;
@@ -52,6 +53,21 @@ pub fn sample_stored_decision(n: i64) -> StoredDecision {
         diagnosis: None,
         incident: None,
         is_correct: None,
+    }
+}
+
+/// Returns a viewer of these clusters and namespaces. An empty list means all.
+pub fn viewer_of(clusters: &[&str], namespaces: &[&str]) -> Access {
+    let scope = AccessScope {
+        clusters: clusters.iter().map(|name| (*name).into()).collect(),
+        namespaces: namespaces.iter().map(|name| (*name).to_owned()).collect(),
+        ..AccessScope::default()
+    };
+    let role = Role::Viewer;
+    Access {
+        who: "user:kim".to_owned(),
+        kind: CallerKind::Person,
+        grants: vec![Grant { role, scope }],
     }
 }
 

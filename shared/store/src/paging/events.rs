@@ -1,0 +1,149 @@
+//! Lists the commands of users and the records of actuators together.
+
+use super::scan::{Conditions, Scan, Source};
+use super::{PageQuery, RecordPage, decisions_with_ids};
+use crate::RedactedAuditRecord;
+use crate::backend::SqlBackend;
+use crate::decision::Decision;
+use crate::sql::{Cell, text_cell};
+use picket_core::access::{Access, Activity, Target};
+use picket_core::ports::PortResult;
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// An actuator's clock may be this far behind the coordinator's.
+const CLOCK_SKEW_MS: i64 = 3_600_000;
+
+/// A command of a user, or a record of an actuator.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AuditEvent {
+    pub at: Timestamp,
+    pub actor: String,
+    pub kind: String,
+    pub subject: String,
+    pub target: Target,
+    /// The user's comment, or the action that the record is about.
+    pub comment: String,
+    /// For a command: `done`, `waiting` or `refused`.
+    pub result: String,
+    /// Left out for a caller who does not see the whole cluster, because it can name any workload.
+    pub detail: Value,
+    pub seq: u64,
+    /// Empty for a command, which the coordinator's log holds instead of a hash chain.
+    pub hash: String,
+}
+
+enum StoredEvent {
+    Actuator(RedactedAuditRecord),
+    User(Activity),
+}
+
+fn parse_event(body: &Cell) -> PortResult<StoredEvent> {
+    body.parse_json()
+        .map(StoredEvent::Actuator)
+        .or_else(|_| body.parse_json().map(StoredEvent::User))
+}
+
+pub async fn list_events(
+    store: &impl SqlBackend,
+    query: &PageQuery,
+) -> PortResult<RecordPage<AuditEvent>> {
+    let sources = &[Source::AUDIT, Source::ACTIVITY];
+    let mut scan = Scan::new(sources, Conditions::default(), query, true);
+    while let Some(rows) = scan.next_rows(store).await? {
+        let (mut events, mut subjects) = (Vec::new(), Vec::new());
+        for row in rows {
+            let event = parse_event(&row.body)?;
+            if let StoredEvent::Actuator(copy) = &event {
+                subjects.push(text_cell(&copy.record.entry.subject));
+            }
+            events.push((row, event));
+        }
+        let decisions = decisions_with_ids(store, subjects).await?;
+        for (row, event) in events {
+            let event = match event {
+                StoredEvent::Actuator(copy) => of_actuator(copy, &decisions, &query.access),
+                StoredEvent::User(activity) => of_user(activity, &query.access),
+            };
+            scan.offer(row, |_| Ok(event.filter(|event| is_selected(event, query))))?;
+        }
+    }
+    Ok(scan.finish())
+}
+
+fn is_selected(event: &AuditEvent, query: &PageQuery) -> bool {
+    let text = || {
+        let AuditEvent {
+            actor,
+            kind,
+            subject,
+            comment,
+            result,
+            detail,
+            ..
+        } = event;
+        let detail = Some(detail).filter(|detail| !detail.is_null());
+        let detail = detail.map(Value::to_string).unwrap_or_default();
+        format!("{actor} {kind} {subject} {comment} {result} {detail}")
+    };
+    query.fits(&event.target)
+        && (query.state.is_empty() || query.state == event.kind)
+        && (query.search.is_empty() || query.is_mentioned_in(&text()))
+}
+
+/// STOP concerns everyone, so everyone sees who set and released it.
+fn of_user(activity: Activity, access: &Access) -> Option<AuditEvent> {
+    let is_stop = matches!(activity.kind.as_str(), "stop" | "resume") && access.role().is_some();
+    (is_stop || access.sees(&activity.target)).then(|| AuditEvent {
+        at: activity.at,
+        actor: activity.by,
+        kind: activity.kind,
+        subject: activity.subject,
+        target: activity.target,
+        comment: activity.comment,
+        result: activity.result,
+        detail: Value::Null,
+        seq: activity.number,
+        hash: String::new(),
+    })
+}
+
+/// `decisions` are ordered newest first.
+fn of_actuator(
+    copy: RedactedAuditRecord,
+    decisions: &[Decision],
+    access: &Access,
+) -> Option<AuditEvent> {
+    let (cluster, entry) = (copy.cluster, copy.record.entry);
+    let decision = decisions.iter().find(|decision| {
+        decision.id.as_str() == entry.subject
+            && decision.proposal.action.service.cluster == cluster
+            && decision.made_at <= entry.at.plus_ms(CLOCK_SKEW_MS)
+    });
+    let whole = Target::cluster(&cluster);
+    let is_shown = match decision {
+        Some(decision) => access.sees(&decision.target()),
+        None if entry.subject == cluster.as_str() => access.sees(&whole),
+        // Without its decision, the record could be about any namespace and agent.
+        None => access.grants.iter().any(|grant| grant.scope.covers(&whole)),
+    };
+    let detail = if access.sees(&whole) {
+        entry.detail
+    } else {
+        Value::Null
+    };
+    let comment = decision.map(|decision| decision.proposal.action.sentence());
+    is_shown.then(|| AuditEvent {
+        at: entry.at,
+        actor: entry.actor,
+        kind: entry.kind,
+        subject: entry.subject,
+        target: decision.map_or(whole, Decision::target),
+        comment: comment.unwrap_or_default(),
+        result: String::new(),
+        detail,
+        seq: copy.record.seq,
+        hash: copy.record.hash.0,
+    })
+}

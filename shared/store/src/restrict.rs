@@ -1,0 +1,230 @@
+//! Removes other teams' workloads from the records that a caller may see. An incident can span
+//! namespaces, and its sentences name the services in it.
+
+use picket_core::access::{Access, Target};
+use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::incident_curves::IncidentCurves;
+use picket_core::incident_record::IncidentRecord;
+use std::collections::BTreeSet;
+
+/// Stands for a name that the caller may not see.
+pub const HIDDEN_NAME: &str = "[another team's workload]";
+
+/// Returns true if the caller may know the service. Hosts and nodes have no namespace, and belong
+/// to no team.
+#[must_use]
+pub fn sees_service(access: &Access, service: &ServiceId) -> bool {
+    access.sees(&Target::service(service))
+        || (service.namespace.is_empty() && access.sees_cluster(&service.cluster))
+}
+
+/// Hides names in the texts of one record.
+pub struct NameMask<'a> {
+    access: &'a Access,
+    clusters: BTreeSet<ClusterName>,
+    shown: BTreeSet<String>,
+    hidden: BTreeSet<String>,
+}
+
+impl<'a> NameMask<'a> {
+    /// `related` are the services that a text may call by their bare name. A name with its cluster
+    /// and namespace is recognised in any case.
+    pub fn new<'s>(access: &'a Access, related: impl IntoIterator<Item = &'s ServiceId>) -> Self {
+        let mut mask = Self {
+            access,
+            clusters: BTreeSet::new(),
+            shown: BTreeSet::new(),
+            hidden: BTreeSet::new(),
+        };
+        if access.sees(&Target::mesh()) {
+            return mask;
+        }
+        for service in related {
+            mask.clusters.insert(service.cluster.clone());
+            let names = if sees_service(access, service) {
+                &mut mask.shown
+            } else {
+                &mut mask.hidden
+            };
+            names.extend([
+                service.namespace.clone(),
+                service.workload_name().to_owned(),
+            ]);
+        }
+        mask.shown.remove("");
+        mask.hidden.remove("");
+        mask
+    }
+
+    /// A pod's name begins with that of its workload, so the longest known prefix decides.
+    fn hides_name(&self, name: &str) -> bool {
+        let ends = name.rmatch_indices('-').map(|(end, _)| end);
+        let mut prefixes = std::iter::once(name.len())
+            .chain(ends)
+            .map(|end| &name[..end]);
+        let known = prefixes.find(|one| self.shown.contains(*one) || self.hidden.contains(*one));
+        known.is_some_and(|one| !self.shown.contains(one))
+    }
+
+    fn hides_word(&self, word: &str) -> bool {
+        let mut parts = word.split('/');
+        let cluster = ClusterName::from(parts.next().unwrap_or_default());
+        match parts.next() {
+            Some(namespace) if self.clusters.contains(&cluster) => {
+                !sees_service(self.access, &ServiceId::new(cluster, namespace, ""))
+            }
+            _ => self.hides_name(word) || word.split(['/', '.']).any(|name| self.hides_name(name)),
+        }
+    }
+
+    /// Returns the text without the names that the caller may not see.
+    #[must_use]
+    pub fn apply(&self, text: &str) -> String {
+        if self.clusters.is_empty() {
+            return text.to_owned();
+        }
+        let is_in_word = |c: char| c.is_alphanumeric() || "-_./".contains(c);
+        let mut masked = String::with_capacity(text.len());
+        for piece in text.split_inclusive(|c: char| !is_in_word(c)) {
+            let word = piece.trim_end_matches(|c: char| !is_in_word(c) || c == '.');
+            masked.push_str(if self.hides_word(word) {
+                HIDDEN_NAME
+            } else {
+                word
+            });
+            masked.push_str(&piece[word.len()..]);
+        }
+        masked
+    }
+
+    fn shows_text(&self, text: &str) -> bool {
+        self.apply(text) == text
+    }
+
+    fn shows(&self, service: &ServiceId) -> bool {
+        sees_service(self.access, service)
+    }
+}
+
+/// Returns every service that an incident's record names.
+#[must_use]
+pub fn services_named_in(record: &IncidentRecord) -> Vec<&ServiceId> {
+    let incident = &record.incident;
+    let mut services = vec![&incident.service];
+    services.extend(&incident.services);
+    services.extend(incident.subgraph.iter().flat_map(|(a, b)| [a, b]));
+    for anomaly in &incident.anomalies {
+        services.push(&anomaly.service);
+        services.extend(&anomaly.peer);
+    }
+    if let Some(diagnosis) = &record.diagnosis {
+        services.extend(diagnosis.ranking.iter().map(|one| &one.service));
+        services.extend(
+            diagnosis
+                .verdict
+                .remedy()
+                .map(|(_, action)| &action.service),
+        );
+        if let Verdict::Cause { service, .. } = &diagnosis.verdict {
+            services.push(service);
+        }
+    }
+    services
+}
+
+/// Returns the incident as the caller may see it, or `None` if it belongs to another team.
+#[must_use]
+pub fn restrict_incident(record: &IncidentRecord, access: &Access) -> Option<IncidentRecord> {
+    let target = Target::service(&record.incident.service).of_agent(record.incident.agent);
+    if !access.sees(&target) {
+        return None;
+    }
+    let mut shown = record.clone();
+    if access.sees(&Target::mesh()) {
+        return Some(shown);
+    }
+    let mask = NameMask::new(access, services_named_in(record));
+    let incident = &mut shown.incident;
+    incident.fingerprint = mask.apply(&incident.fingerprint);
+    incident.services.retain(|service| mask.shows(service));
+    incident
+        .subgraph
+        .retain(|(a, b)| mask.shows(a) && mask.shows(b));
+    incident.anomalies.retain(|one| mask.shows(&one.service));
+    for anomaly in &mut incident.anomalies {
+        anomaly.peer.take_if(|peer| !mask.shows(peer));
+        anomaly.series = mask.apply(&anomaly.series);
+        anomaly.object = anomaly.object.as_deref().map(|text| mask.apply(text));
+    }
+    shown.decision = record.decision.as_deref().map(|text| mask.apply(text));
+    if let Some(diagnosis) = &mut shown.diagnosis {
+        restrict_diagnosis(diagnosis, &mask);
+    }
+    Some(shown)
+}
+
+fn restrict_diagnosis(diagnosis: &mut Diagnosis, mask: &NameMask<'_>) {
+    diagnosis.sentence = mask.apply(&diagnosis.sentence);
+    diagnosis.evidence.retain(|one| mask.shows_text(&one.text));
+    diagnosis.ranking.retain(|one| mask.shows(&one.service));
+    diagnosis.opinions.clear();
+    match &mut diagnosis.verdict {
+        Verdict::Cause {
+            service, action, ..
+        } => {
+            action.take_if(|action| !mask.shows(&action.service));
+            if !mask.shows(service) {
+                *service = ServiceId::new(service.cluster.clone(), "", HIDDEN_NAME);
+            }
+        }
+        Verdict::Abstained { why } => match why {
+            Abstention::Contradicted { why }
+            | Abstention::SelfHealing { why }
+            | Abstention::TooEarly { why } => *why = mask.apply(why),
+            Abstention::Offered { action, .. } if !mask.shows(&action.service) => {
+                *why = Abstention::LeftToPerson;
+            }
+            _ => {}
+        },
+    }
+}
+
+/// Removes from an incident's curves what the caller may not see.
+pub fn restrict_curves(curves: &mut IncidentCurves, record: &IncidentRecord, access: &Access) {
+    let mask = NameMask::new(access, services_named_in(record));
+    curves.curves.retain(|curve| mask.shows(&curve.service));
+    for curve in &mut curves.curves {
+        curve.series = mask.apply(&curve.series);
+    }
+    curves.changes.retain(|change| mask.shows(&change.service));
+    curves
+        .blast_radius
+        .retain(|(service, _)| mask.shows(service));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::records::viewer_of;
+
+    #[test]
+    fn hides_names_pods_and_hosts_of_other_teams_only() {
+        let related = [
+            ServiceId::new("east", "shop", "cart"),
+            ServiceId::new("east", "shop", "db-proxy"),
+            ServiceId::new("east", "bank", "StatefulSet/db"),
+            ServiceId::new("east", "bank", "cart"),
+        ];
+        let access = viewer_of(&[], &["shop"]);
+        let mask = NameMask::new(&access, &related);
+        let text = "cart-7f calls db-proxy, db (db-0 at db.bank.svc), east/hr/payroll, east/shop/cart \
+                    and bank/cart.";
+        assert_eq!(
+            mask.apply(text).replace(HIDDEN_NAME, "X"),
+            "cart-7f calls db-proxy, X (X at X), X, east/shop/cart and X."
+        );
+        let everything = viewer_of(&[], &[]);
+        assert_eq!(NameMask::new(&everything, &related).apply(text), text);
+    }
+}
