@@ -166,7 +166,7 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
     .await;
     let raft = raft.map_err(|e| NodeError::Raft(e.to_string()))?;
 
-    let node = Arc::new(Node::new(
+    let node = Node::new(
         config.id,
         raft.clone(),
         machine,
@@ -174,7 +174,8 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
         signing_key,
         pki::cluster_id(&ca)?,
         config.clock.clone(),
-    ));
+    );
+    let node = Arc::new(node.with_token_key_in(config.pki_dir.clone()));
     let stop = CancellationToken::new();
     let mut tasks = JoinSet::new();
     tasks.spawn(api::listen::run(

@@ -106,6 +106,8 @@ pub(crate) struct Agent<B, C, D, P, N> {
     denials: DenialHistory,
     /// The agent's autonomy phase when the coordinator's status was last read.
     phase: Phase,
+    /// The clusters in which it had a grant of Assist at that time.
+    assist_in: Vec<ClusterName>,
     nonce: u64,
 }
 
@@ -130,6 +132,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
             phase: Phase::Observe,
+            assist_in: Vec::new(),
             nonce,
         }
     }
@@ -183,11 +186,21 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         round: StepInputs<'_>,
     ) -> PortResult<()> {
         self.follow_ledger(entries, round).await?;
-        let phase = round.status.phases.get(&self.profile.kind);
-        let phase = phase.map_or(Phase::Observe, |view| view.state.phase);
-        if std::mem::replace(&mut self.phase, phase) < phase {
+        let view = round.status.phases.get(&self.profile.kind);
+        let phase = view.map_or(Phase::Observe, |view| view.state.phase);
+        let is_promoted = std::mem::replace(&mut self.phase, phase) < phase;
+        let granted = view
+            .into_iter()
+            .flat_map(|view| view.state.assist_in.keys());
+        let granted_before = std::mem::replace(&mut self.assist_in, granted.cloned().collect());
+        if is_promoted || self.assist_in != granted_before {
+            let is_raised = |cluster: &ClusterName| {
+                is_promoted
+                    || (self.assist_in.contains(cluster) && !granted_before.contains(cluster))
+            };
             let cases = self.cases.values_mut();
-            for case in cases.filter(|case| case.waits_for_promotion()) {
+            let waiting = cases.filter(|case| case.waits_for_promotion());
+            for case in waiting.filter(|case| is_raised(&case.incident.service.cluster)) {
                 case.reopen(round.now, round.now);
             }
         }

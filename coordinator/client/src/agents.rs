@@ -21,7 +21,7 @@ impl CoordinatorClient {
         .await
     }
 
-    /// Registers an agent, or replaces its manifest. Requires a human principal. The answer is
+    /// Registers an agent, or replaces its manifest. Requires an admin. The answer is
     /// `Done` or `Refused`.
     ///
     /// # Errors

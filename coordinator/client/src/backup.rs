@@ -11,11 +11,11 @@ const BACKUP_MAX_BYTES: usize = 1 << 30;
 const BACKUP_EXTRA_TIMEOUT_MS: u64 = 60_000;
 
 impl CoordinatorClient {
-    /// Downloads the state at one committed revision, as a backup file. Requires a human principal.
+    /// Downloads the state at one committed revision, as a backup file. Requires an admin.
     /// The file is not verified here.
     ///
     /// # Errors
-    /// `Refused` if the caller is not a human principal, `Unavailable` or `Timeout` if no node
+    /// `Refused` if the caller is not an admin, `Unavailable` or `Timeout` if no node
     /// sends a backup.
     pub async fn backup(&self) -> PortResult<Vec<u8>> {
         self.call_for_bytes(

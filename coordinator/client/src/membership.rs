@@ -20,7 +20,7 @@ impl CoordinatorClient {
         .await
     }
 
-    /// Changes the members of the Raft group. Requires a human principal. Each attempt goes to
+    /// Changes the members of the Raft group. Requires an admin. Each attempt goes to
     /// another node until it reaches the leader, so all nodes must be configured as endpoints.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// What [`LedgerWatch::next`] returns: a ledger change, or a notice that changes were missed.
 #[derive(Clone, Debug, PartialEq)]
 pub enum WatchEvent {
-    /// The next change. Revisions are consecutive, without gaps or duplicates.
+    /// The next change. Revisions are consecutive, apart from changes that the caller's role hides.
     Change(Box<LedgerChange>),
     /// Earlier changes are no longer stored. Read the whole ledger *now*. The watch continues after
     /// `revision`, so it may repeat changes that the ledger already contains.
@@ -82,6 +82,10 @@ impl<C: Coordinator> LedgerWatch<C> {
                 }
                 Ok(page) => {
                     self.failing = false;
+                    if page.changes.is_empty() {
+                        // The coordinator may have skipped changes that the caller may not see.
+                        self.revision = self.revision.max(page.revision);
+                    }
                     self.pending = page.changes.into();
                 }
                 Err(

@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
-use picket_core::ids::Principal;
+use picket_core::access::{Permission, Target};
 use picket_state_machine::snapshot;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ const CALL_NAME: &str = "backup";
 
 pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
     let operation = OperationDoc::get::<Vec<u8>>(
-        "Downloads the whole state as a backup file. Requires a human principal.",
+        "Downloads the whole state as a backup file. Requires an admin.",
     )
     .with_binary_response();
     vec![DocumentedRoute {
@@ -32,17 +32,17 @@ async fn download_backup(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
 ) -> Result<Response, Problem> {
-    if !matches!(principal, Principal::Human(_)) {
+    let access = reads::begin_read(&node, &principal, CALL_NAME).await?;
+    if !access.may(Permission::Administer, &Target::mesh()) {
         return Err(Problem::forbidden(
             CALL_NAME,
-            format!("{principal} may not take a backup: this requires a human principal"),
+            format!("{principal} may not take a backup: this requires an admin"),
         ));
     }
     let _permit = node
         .backing_up
         .try_acquire()
         .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
-    reads::wait_for_read_index(&node, CALL_NAME).await?;
     let state = node.machine.read(Clone::clone);
     let status = state.status();
     let taken = BackupMetadata {

@@ -1,9 +1,11 @@
-//! HTTP routes open to every caller with a certificate.
+//! HTTP routes for commands and for reading the ledger. A user reads only what a role shows.
 
 use super::error::Problem;
 use super::openapi::{self, DocumentedRoute, OperationDoc};
 use super::submitted::{SubmitResult, handle_submit};
-use super::{CLIENT_BODY_MAX_BYTES, Caller, Node, backup_route, member_routes, reads};
+use super::{
+    CLIENT_BODY_MAX_BYTES, Caller, Node, access_routes, backup_route, member_routes, reads,
+};
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::AppendHeaders;
@@ -40,7 +42,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
                 "Executes a command once per caller and request id: a retry gets the first \
                  answer. A follower returns the leader's address in the header `picket-leader`.",
             )
-            .with_error_statuses(&[400, 413, 429, 503, 504]),
+            .with_error_statuses(&[400, 401, 403, 413, 429, 503, 504]),
         ),
         route(
             "/v1/status",
@@ -48,7 +50,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
             OperationDoc::get::<CoordinatorStatus>(
                 "Returns the coordinator's status. The read is linearizable.",
             )
-            .with_error_statuses(&[429, 503]),
+            .with_error_statuses(&[401, 403, 429, 503]),
         ),
         route(
             "/v1/policy",
@@ -57,7 +59,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
                 "Returns the current policy: action limits, approval requirements and limits on \
                  autonomy phases. The read is linearizable.",
             )
-            .with_error_statuses(&[429, 503]),
+            .with_error_statuses(&[401, 403, 429, 503]),
         ),
         route(
             "/v1/agents",
@@ -66,7 +68,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
                 "Lists the manifests of all agents, the built-in ones first. The read is \
                  linearizable.",
             )
-            .with_error_statuses(&[429, 503]),
+            .with_error_statuses(&[401, 403, 429, 503]),
         ),
         route(
             "/v1/entries",
@@ -76,7 +78,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
                  is linearizable.",
             )
             .with_query_parameters::<EntriesQuery>()
-            .with_error_statuses(&[400, 429, 503]),
+            .with_error_statuses(&[400, 401, 403, 429, 503]),
         ),
         route(
             "/v1/watch",
@@ -86,7 +88,7 @@ fn documented_routes() -> Vec<DocumentedRoute> {
                  for the first change.",
             )
             .with_query_parameters::<WatchQuery>()
-            .with_error_statuses(&[400, 429, 503]),
+            .with_error_statuses(&[400, 401, 403, 429, 503]),
         ),
         route(
             "/v1/permits/{entry}",
@@ -119,6 +121,7 @@ fn all_documented_routes() -> Vec<DocumentedRoute> {
         .into_iter()
         .chain(member_routes::documented_routes())
         .chain(backup_route::documented_routes())
+        .chain(access_routes::documented_routes())
         .collect()
 }
 
@@ -160,40 +163,49 @@ async fn submit_command(
 
 async fn get_status(
     State(node): State<Arc<Node>>,
-    Caller(_): Caller,
+    Caller(principal): Caller,
 ) -> Result<Json<CoordinatorStatus>, Problem> {
     let _slot = node
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("status"))?;
-    reads::wait_for_read_index(&node, "status").await?;
-    let mut status = node.machine.read(|state| state.status());
+    let access = reads::begin_read(&node, &principal, "status").await?;
+    let mut status = node.machine.read(|state| state.status_for(&access));
     status.leader = node.raft.current_leader().await;
     Ok(Json(status))
 }
 
 async fn get_policy(
     State(node): State<Arc<Node>>,
-    Caller(_): Caller,
+    Caller(principal): Caller,
 ) -> Result<Json<Policy>, Problem> {
     let _slot = node
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("policy"))?;
-    reads::wait_for_read_index(&node, "policy").await?;
+    let access = reads::begin_read(&node, &principal, "policy").await?;
+    if !access.sees_policy() {
+        let why = format!(
+            "{principal} needs a role for all clusters and namespaces, because the policy can name \
+             any workload"
+        );
+        return Err(Problem::forbidden("policy", why));
+    }
     Ok(Json(node.machine.read(|state| state.policy())))
 }
 
 async fn list_agents(
     State(node): State<Arc<Node>>,
-    Caller(_): Caller,
+    Caller(principal): Caller,
 ) -> Result<Json<Vec<AgentManifest>>, Problem> {
     let _slot = node
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("agents"))?;
-    reads::wait_for_read_index(&node, "agents").await?;
-    Ok(Json(node.machine.read(|state| state.manifests())))
+    let access = reads::begin_read(&node, &principal, "agents").await?;
+    let mut manifests = node.machine.read(|state| state.manifests());
+    manifests.retain(|manifest| access.sees_agent(manifest.name));
+    Ok(Json(manifests))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -205,16 +217,16 @@ struct EntriesQuery {
 
 async fn list_entries(
     State(node): State<Arc<Node>>,
-    Caller(_): Caller,
+    Caller(principal): Caller,
     Query(query): Query<EntriesQuery>,
 ) -> Result<Json<Vec<LedgerEntry>>, Problem> {
     let _slot = node
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("entries"))?;
-    reads::wait_for_read_index(&node, "entries").await?;
+    let access = reads::begin_read(&node, &principal, "entries").await?;
     Ok(Json(node.machine.read(|state| {
-        state.entries(query.settled_max.min(SETTLED_ENTRIES_MAX))
+        state.entries_for(query.settled_max.min(SETTLED_ENTRIES_MAX), &access)
     })))
 }
 

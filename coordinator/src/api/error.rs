@@ -36,6 +36,11 @@ impl Problem {
         Self::new(StatusCode::BAD_REQUEST, what, why)
     }
 
+    /// 401: the credentials of the user for whom the caller acts are not valid.
+    pub fn unauthenticated(what: &str, why: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, what, why)
+    }
+
     /// 403: the principal lacks permission.
     pub fn forbidden(what: &str, why: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, what, why)

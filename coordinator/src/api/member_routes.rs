@@ -3,7 +3,7 @@
 use super::error::Problem;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::peer_calls::PeerCalls as _;
-use super::{Caller, Node, READ_TIMEOUT};
+use super::{Caller, Node, READ_TIMEOUT, reads};
 use crate::membership;
 use axum::Json;
 use axum::extract::State;
@@ -23,13 +23,13 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
             operation: OperationDoc::get::<MembersView>(
                 "Lists the coordinator's nodes, as the leader sees them.",
             )
-            .with_error_statuses(&[429]),
+            .with_error_statuses(&[401, 403, 429]),
         },
         DocumentedRoute {
             path,
             handler: post(change_members),
             operation: OperationDoc::post::<MemberRequest, MembersView>(
-                "Changes the group's members. Requires a human principal.",
+                "Changes the group's members. Requires an admin.",
             )
             .with_error_statuses(&[400, 403, 422, 429, 503, 504]),
         },
@@ -40,12 +40,14 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
 /// leader, returns this node's own view.
 async fn list_members(
     State(node): State<Arc<Node>>,
-    Caller(_): Caller,
+    Caller(principal): Caller,
 ) -> Result<Json<MembersView>, Problem> {
     let _slot = node
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls(CALL_NAME))?;
+    // This read must work without a quorum, so the node's own state decides about the role.
+    reads::require_role(&node, &principal, CALL_NAME)?;
     let seen_by_leader = match node.leader().await.filter(|leader| *leader != node.id) {
         Some(leader) => node.peers.members(leader, READ_TIMEOUT).await.ok(),
         None => None,

@@ -1,6 +1,8 @@
 //! The API of a node: HTTP under `/v1` for clients, and persistent connections for the other nodes.
 
+mod access_routes;
 mod backup_route;
+mod caller;
 mod client_calls;
 pub mod client_routes;
 pub mod error;
@@ -15,17 +17,18 @@ mod slots;
 mod submitted;
 pub mod writes;
 
+pub use caller::Caller;
+
 use crate::raft::machine::ReplicatedStateMachine;
 use crate::raft::{EncodedRequest, LogCommand, NodeEnvironment, TypeConfig};
 use axum::Router;
-use axum::extract::FromRequestParts;
-use axum::http::request::Parts;
 use ed25519_dalek::SigningKey;
 use error::Problem;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_core::coordination::Proposer;
 use picket_core::ids::Principal;
 use picket_core::time::Clock;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -65,6 +68,8 @@ pub struct Node<C: NodeEnvironment = TypeConfig> {
     pub backing_up: Semaphore,
     /// Allows one membership change at a time.
     pub changing_members: Semaphore,
+    /// The folder with the key that verifies Picket tokens. Without one, no token is accepted.
+    pki_dir: Option<PathBuf>,
     calls: Semaphore,
     watches: Semaphore,
 }
@@ -93,9 +98,17 @@ impl<C: NodeEnvironment> Node<C> {
             removed: OnceLock::new(),
             backing_up: Semaphore::new(1),
             changing_members: Semaphore::new(1),
+            pki_dir: None,
             calls: Semaphore::new(CONCURRENT_CALLS_MAX),
             watches: Semaphore::new(CONCURRENT_WATCHES_MAX),
         }
+    }
+
+    /// Accepts the Picket tokens that the key in this folder verifies.
+    #[must_use]
+    pub fn with_token_key_in(mut self, pki_dir: PathBuf) -> Self {
+        self.pki_dir = Some(pki_dir);
+        self
     }
 
     /// Builds the error for a call that needs a leader when this node knows none.
@@ -141,22 +154,6 @@ impl<C: NodeEnvironment> Node<C> {
             }),
             (self.clock)(),
         )
-    }
-}
-
-/// The caller's identity, taken from its TLS certificate.
-#[derive(Clone, Debug)]
-pub struct Caller(pub Principal);
-
-impl<S: Sync> FromRequestParts<S> for Caller {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Problem> {
-        parts
-            .extensions
-            .get::<Self>()
-            .cloned()
-            .ok_or_else(|| Problem::internal("the connection", "the caller is not authenticated"))
     }
 }
 

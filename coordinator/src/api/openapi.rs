@@ -133,6 +133,7 @@ fn query_parameters(schema: &Value) -> Vec<Value> {
 const fn describe_status(status: u16) -> &'static str {
     match status {
         400 => "The request is invalid. Do not retry it.",
+        401 => "The user's token, confirmation or name is not valid.",
         403 => "The caller is not authorised.",
         404 => "The object does not exist.",
         413 => "The body is too long.",
@@ -179,7 +180,7 @@ pub(super) fn build_document(routes: &[DocumentedRoute]) -> Value {
         "info": {
             "title": "picket coordinator",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "Any node serves this API, over mutual TLS. The caller's identity always comes from its certificate, never from the message.",
+            "description": "Any node serves this API, over mutual TLS. The caller's identity comes from its certificate, never from the body. The dashboard and the sign-in process can act for a user with the headers `authorization: Bearer TOKEN` and `picket-confirmation`, and the notifier with `picket-chat-user`.",
         },
         "jsonSchemaDialect": "https://json-schema.org/draft/2020-12/schema",
         "paths": paths,

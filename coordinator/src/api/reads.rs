@@ -9,9 +9,11 @@ use crate::raft::NodeEnvironment;
 use crate::raft::wire::ReadIndex;
 use openraft::ReadPolicy;
 use openraft::type_config::TypeConfigExt as _;
+use picket_core::access::Access;
 use picket_core::coordination::{LedgerChange, LedgerEntry, WatchPage};
 use picket_core::ids::Principal;
 use picket_core::ledger::EntryState;
+use picket_core::limits::Wording;
 use std::time::Duration;
 
 /// Waits until this node has applied everything that was committed at the time of the call.
@@ -56,6 +58,32 @@ pub async fn wait_for_read_index<C: NodeEnvironment>(
     })
 }
 
+/// Like [`wait_for_read_index`], and returns the caller's roles as of then.
+///
+/// # Errors
+/// Returns `forbidden` if the caller has no role.
+pub async fn begin_read<C: NodeEnvironment>(
+    node: &Node<C>,
+    who: &Principal,
+    what: &str,
+) -> Result<Access, Problem> {
+    wait_for_read_index(node, what).await?;
+    require_role(node, who, what)
+}
+
+/// Returns the caller's roles in this node's state, or `forbidden` if it has none.
+pub(super) fn require_role<C: NodeEnvironment>(
+    node: &Node<C>,
+    who: &Principal,
+    what: &str,
+) -> Result<Access, Problem> {
+    let access = node.machine.read(|state| state.access_of(who));
+    match access.role() {
+        Some(_) => Ok(access),
+        None => Err(Problem::forbidden(what, Wording::Current.no_role(who))),
+    }
+}
+
 /// Runs on the leader: a quorum confirms that it still leads (ReadIndex). This does not rely on
 /// clocks.
 ///
@@ -79,7 +107,7 @@ pub async fn confirm_read_index<C: NodeEnvironment>(
 /// change, for at most `wait`.
 ///
 /// # Errors
-/// Same as [`wait_for_read_index`].
+/// Same as [`begin_read`].
 pub async fn wait_for_changes<C: NodeEnvironment>(
     node: &Node<C>,
     principal: &Principal,
@@ -93,8 +121,10 @@ pub async fn wait_for_changes<C: NodeEnvironment>(
     wait_for_read_index(node, "watch").await?;
     loop {
         revisions.borrow_and_update();
-        let page = build_watch_page(node, principal, revision);
-        if page.compacted || !page.changes.is_empty() || C::now() >= deadline {
+        let mut page = build_watch_page(node, principal, revision);
+        // The caller may have lost its role while it waited.
+        require_role(node, principal, "watch")?.filter_page(&mut page);
+        if page.compacted || page.revision != revision || C::now() >= deadline {
             return Ok(page);
         }
         match C::timeout_at(deadline, revisions.changed()).await {

@@ -68,5 +68,9 @@ const fn role_label(principal: &Principal) -> &'static str {
         Principal::Node(_) => "node",
         Principal::Dashboard => "dashboard",
         Principal::Gateway => "gateway",
+        Principal::SignIn => "sign-in",
+        Principal::Notifier => "notifier",
+        Principal::Recorder => "recorder",
+        Principal::User(_) => "user",
     }
 }

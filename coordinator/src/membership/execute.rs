@@ -12,6 +12,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::Precondition;
 use openraft::type_config::TypeConfigExt as _;
 use openraft::{BasicNode, ChangeMembers};
+use picket_core::access::{Permission, Target};
 use picket_core::coordination::{Answer, Command, Request};
 use picket_core::ids::Principal;
 use picket_core::membership::{MemberChange, MemberRequest, MembersView};
@@ -25,7 +26,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(4);
 /// Carries out a change on the leader. Retrying is safe: steps that are already done are skipped.
 ///
 /// # Errors
-/// `forbidden` unless the caller is a human principal, `refused` with the reason if the change is
+/// `forbidden` unless the caller is an admin, `refused` with the reason if the change is
 /// not possible now, `unavailable` if this node is not the leader.
 pub async fn change_members<C: NodeEnvironment>(
     node: &Node<C>,
@@ -33,12 +34,12 @@ pub async fn change_members<C: NodeEnvironment>(
     request: MemberRequest,
 ) -> Result<MembersView, Problem> {
     let MemberRequest { request_id, change } = request;
-    if !matches!(who, Principal::Human(_)) {
+    // The state machine checks the role again, in case this node's state is behind.
+    let access = node.machine.read(|state| state.access_of(&who));
+    if !access.may(Permission::Administer, &Target::mesh()) {
         return Err(Problem::forbidden(
             CALL_NAME,
-            format!(
-                "{who} may not change the coordinator's nodes: this requires a human principal"
-            ),
+            format!("{who} may not change the coordinator's nodes: this requires an admin"),
         ));
     }
     if let MemberChange::Add { address, .. } = &change {

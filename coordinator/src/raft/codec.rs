@@ -169,6 +169,7 @@ mod tests {
     use super::*;
     use crate::raft::EncodedRequest;
     use openraft::entry::RaftEntry as _;
+    use picket_core::access::{User, UserKind};
     use picket_core::coordination::{Command, Proposer, Request};
     use picket_core::ids::{AgentKind, Principal};
     use picket_core::time::Timestamp;
@@ -263,6 +264,10 @@ mod tests {
             (Principal::Node(300), "04ac02"),
             (Principal::Dashboard, "05"),
             (Principal::Gateway, "06"),
+            (Principal::SignIn, "07"),
+            (Principal::Notifier, "08"),
+            (Principal::Recorder, "09"),
+            (User::new(UserKind::Chat, "kim").into(), "0a02036b696d0000"),
         ] {
             let proposer = Some(Proposer { node: 1, term: 2 });
             let command = LogCommand::new(

@@ -8,7 +8,7 @@ use crate::token::COUNTER_MAX;
 use crate::{
     approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade,
     history_limits, members, obstacles, phase, policy, propose, queue, registry, report, restore,
-    stop, undo, validation, withdraw,
+    roles, stop, undo, validation, withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
@@ -74,7 +74,8 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
     let before = state.internal_violation_count();
     // Expire everything that is overdue before running the command.
     expiry::expire_overdue(state);
-    let checked = authority::authorize(state, principal, command)
+    let checked = roles::check_in_force(state, principal, command)
+        .and_then(|()| authority::authorize(state, principal, command))
         .and_then(|()| registry::check_names(state, principal, command))
         .and_then(|()| validation::check_command(command, state.rule_level()));
     let answer = match checked {
@@ -88,7 +89,7 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
                     .tokens_exhausted(COUNTER_MAX as usize, COUNTER_MAX as usize),
             )
         }
-        Ok(()) => dispatch(state, attributed),
+        Ok(()) => roles::dispatch_if_allowed(state, attributed),
     };
     if state.rule_level() >= RuleLevel::SIXTH && may_end_a_wait(state, command) {
         obstacles::serve_queued_entries(state);
@@ -132,7 +133,7 @@ const fn needs_fencing_token(command: &Command) -> bool {
     )
 }
 
-fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
+pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
     let who = &attributed.principal;
     match &attributed.request.command {
         Command::Propose { proposal } => propose::propose(state, proposal, None),
@@ -238,6 +239,7 @@ fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
         Command::ResetBreaker { cluster, .. } => history_limits::reset_breaker(state, who, cluster),
         Command::ChangeMembers { change } => members::record_member_change(state, who, change),
         Command::RegisterAgent { manifest } => registry::register(state, who, manifest),
+        Command::ChangeAccess { change } => roles::change_access(state, attributed, change),
         Command::RaiseRules { level } => raise_rule_level(state, *level),
         Command::Tick => {
             expiry::prune_old_records(state);

@@ -6,7 +6,10 @@ use crate::planted::{Fault, is_planted};
 use crate::propose::decision_reply;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{admission, authority, denials, ledger, obstacles, permitted, phase, queue};
+use crate::{
+    admission, authority, denials, ledger, obstacles, permitted, phase, queue, second_admin,
+};
+use picket_core::access::is_same_person;
 use picket_core::action::Digest;
 use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -73,25 +76,52 @@ pub(crate) fn approve(
         .entries
         .get(id)
         .map_or(1, |e| admission::approvers_needed(state, e));
-    if needed > 1 {
-        match &first {
-            None => return record_first_approval(state, id, by),
-            Some(first) if *first == by => {
-                return Reply::refused(
-                    LimitRule::NotAllowed,
-                    state.wording().second_approver_required(by, id),
-                );
+    // A pair that would be refused must not be recorded, because the severity may rise later.
+    let first = match first {
+        None if needed > 1 => return record_first_approval(state, id, by),
+        None => None,
+        Some(first) => match check_second_approver(state, &first, who, id, &digest) {
+            Ok(()) => Some(first),
+            Err(violation) if needed > 1 => {
+                return Reply::Refused {
+                    violations: vec![violation],
+                };
             }
-            Some(_) => {}
-        }
-    }
+            Err(_) => None,
+        },
+    };
     let approval = Approval { digest, stop_epoch };
     let done = ledger::transition_with(state, id, LedgerEvent::Approve, |e| {
         e.approval = Some(approval);
-        e.view.first_approved_by = first.filter(|first| *first != by);
+        e.view.first_approved_by = first;
         e.view.approved_by = Some(by);
     });
     done.map_or_else(|why| ledger::refusal(state, why), |_| Reply::Done)
+}
+
+/// Checks that neither one person nor one process can have given both approvals.
+fn check_second_approver(
+    state: &State,
+    first: &str,
+    who: &Principal,
+    id: &EntryId,
+    digest: &Digest,
+) -> Result<(), Violation> {
+    let (by, wording) = (who.to_string(), state.wording());
+    let has_roles = state.rule_level() >= RuleLevel::EIGHTH;
+    let why = if first == by || (has_roles && is_same_person(first, &by)) {
+        wording.second_approver_required(by, id)
+    } else if is_from_chat(first) && is_from_chat(&by) && !is_planted(Fault::BothApproversInChat) {
+        wording.second_approval_in_chat(first, id)
+    } else {
+        return second_admin::check_confirmed(state, who, id.as_str(), digest);
+    };
+    Err(Violation::new(LimitRule::NotAllowed, None, why))
+}
+
+/// Returns true if the notifier vouched for this recorded approver.
+pub(crate) fn is_from_chat(approver: &str) -> bool {
+    approver.starts_with("chat:")
 }
 
 /// Records the first of two required approvals, without extending the approval deadline.

@@ -1,11 +1,15 @@
-//! Defines which principal may send which command. The principal comes from the certificate; what a
-//! message says about its sender is ignored.
+//! Defines which principal may send which command. The principal comes from the certificate or the
+//! token; what a message says about its sender is ignored. [`crate::permission`] then checks the
+//! role of a user.
 
 use crate::planted::{Fault, is_planted};
+use crate::roles;
 use crate::state::State;
+use picket_core::access::AccessChange;
 use picket_core::coordination::Command;
 use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::limits::{LimitRule, Message, Violation};
+use picket_core::scope::Scope;
 
 fn not_allowed_violation(why: Message) -> Violation {
     Violation::new(LimitRule::NotAllowed, None, why)
@@ -81,7 +85,13 @@ pub(crate) fn authorize(
         | Command::ChangeMembers { .. }
         | Command::RegisterAgent { .. }
         | Command::Adjudicate { .. } => match who {
-            Principal::Human(_) => Ok(()),
+            Principal::Human(_) | Principal::User(_) => Ok(()),
+            _ => refuse(wording.any_person()),
+        },
+        Command::ChangeAccess { change } => match (&**change, who) {
+            (AccessChange::GrantFirstAdmin { .. }, Principal::SignIn) => Ok(()),
+            (AccessChange::GrantFirstAdmin { .. }, _) => refuse(Principal::SignIn.into()),
+            (_, Principal::Human(_) | Principal::User(_)) => Ok(()),
             _ => refuse(wording.any_person()),
         },
         // An agent may report its own violation, but it cannot have another agent demoted.
@@ -92,23 +102,41 @@ pub(crate) fn authorize(
             _ => Ok(()),
         },
         Command::RestartEvidence { agent, .. } => match who {
-            Principal::Human(_) => Ok(()),
+            Principal::Human(_) | Principal::User(_) => Ok(()),
             Principal::Agent(kind) if kind == agent => Ok(()),
             _ => refuse(wording.person_or_agent(agent)),
         },
         Command::AcquireLease { .. }
         | Command::QueueLease { .. }
         | Command::RenewLease { .. }
-        | Command::ReleaseLease { .. } => match who {
-            Principal::Agent(_) => refuse(wording.lease_clients()),
-            _ => Ok(()),
-        },
+        | Command::ReleaseLease { .. } => {
+            authorize_lease(state, who, roles::leased_scopes(command))
+        }
         Command::ForgetAnswers { .. } => Ok(()),
         Command::Tick | Command::RaiseRules { .. } => match who {
             Principal::Node(_) => Ok(()),
             _ => refuse(wording.any_node()),
         },
     }
+}
+
+/// A process can lease only its own election, so that none can keep another from running.
+fn authorize_lease(state: &State, who: &Principal, scopes: &[Scope]) -> Result<(), Violation> {
+    let wording = state.wording();
+    let why = match who {
+        Principal::Agent(_) | Principal::Notifier | Principal::Recorder
+            if *scopes == [Scope::election(who)] =>
+        {
+            return Ok(());
+        }
+        _ if scopes.iter().any(Scope::is_election) => wording.foreign_election(who),
+        Principal::Agent(_) => wording.not_authorized(who, wording.lease_clients()),
+        Principal::Notifier | Principal::Recorder | Principal::SignIn => {
+            wording.foreign_election(who)
+        }
+        _ => return Ok(()),
+    };
+    Err(not_allowed_violation(why))
 }
 
 fn require_entry_in_cluster(

@@ -38,6 +38,10 @@ fn check_lease_request(state: &State, scopes: &[Scope], ttl_ms: i64) -> Result<(
             state.wording().invalid_scopes(SCOPES_PER_COMMAND_MAX),
         ));
     }
+    // A notifier must run during a restore too, and other clients must not crowd it out.
+    if scopes[0].is_election() {
+        return Ok(());
+    }
     if let Some(restore) = &state.restore {
         let why = state.wording().restore_blocks_leases(&restore.by);
         return Err(Reply::refused(LimitRule::Restoring, why));
@@ -151,6 +155,12 @@ pub(crate) fn acquire_or_queue(
     if let Err(refused) = check_lease_request(state, scopes, ttl_ms) {
         return refused;
     }
+    // No replica may preempt the elected one.
+    let wanted = if scopes[0].is_election() {
+        LeasePriority::default()
+    } else {
+        wanted
+    };
     let priority = queue::priority_of_request(&state.settings, wanted);
     if state.leases.are_all_scopes_free(scopes) && !state.waiting.has_waiter_for_any(scopes) {
         return grant_lease(state, who, scopes, ttl_ms, priority);

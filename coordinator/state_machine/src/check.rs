@@ -4,7 +4,7 @@ use crate::data::leases::LeaseHolder;
 use crate::level::RuleLevel;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{budget, lease, ledger};
+use crate::{approval, budget, lease, ledger};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, LedgerEvent, next_state};
 use picket_core::limits::LimitRule;
@@ -19,6 +19,7 @@ pub fn check_invariants(state: &State) -> Vec<(Invariant, String)> {
     check_histories(state, &mut broken);
     check_queue(state, &mut broken);
     check_stop(state, &mut broken);
+    check_approvers(state, &mut broken);
     for (invariant, count) in state
         .violations
         .iter()
@@ -190,6 +191,25 @@ fn check_stop(state: &State, broken: &mut Vec<(Invariant, String)>) {
                     entry.id()
                 ),
             ));
+        }
+    }
+}
+
+/// I7: only people approve, the notifier vouches for at most one of two, and STOP leaves no grant
+/// of Assist.
+fn check_approvers(state: &State, broken: &mut Vec<(Invariant, String)>) {
+    for entry in state.entries.values().map(|entry| &entry.view) {
+        let approvers = || entry.first_approved_by.iter().chain(&entry.approved_by);
+        if approvers().any(|by| by.starts_with("service:"))
+            || approvers().filter(|by| approval::is_from_chat(by)).count() > 1
+        {
+            let all: Vec<_> = approvers().collect();
+            broken.push((Invariant::I7, format!("{all:?} approved {}", entry.id)));
+        }
+    }
+    for (agent, known) in &state.phases.by_agent {
+        if state.stop.set && !known.assist_in.is_empty() {
+            broken.push((Invariant::I7, format!("{agent} has Assist during STOP")));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Data structures that [`crate::State`] contains. They do not depend on it, so the modules form no
 //! cycle.
 
+pub(crate) mod access;
 pub(crate) mod change_log;
 pub(crate) mod cluster;
 pub(crate) mod denials;

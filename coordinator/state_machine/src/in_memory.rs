@@ -126,23 +126,22 @@ impl Coordinator for InMemoryHandle {
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {
-        let mut status = self.shared.lock()?.status();
+        let state = self.shared.lock()?;
+        let mut status = state.status_for(&state.access_of(&self.principal));
         status.leader = Some(0);
         Ok(status)
     }
 
     async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
-        Ok(self.shared.lock()?.entries(settled_max))
+        let state = self.shared.lock()?;
+        Ok(state.entries_for(settled_max, &state.access_of(&self.principal)))
     }
 
     /// Returns at once: with virtual time, no caller may wait for real time to pass.
     async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
         let state = self.shared.lock()?;
-        Ok(build_watch_page(
-            &state,
-            revision,
-            CHANGES_PER_PAGE_MAX,
-            &self.shared.key,
-        ))
+        let mut page = build_watch_page(&state, revision, CHANGES_PER_PAGE_MAX, &self.shared.key);
+        state.access_of(&self.principal).filter_page(&mut page);
+        Ok(page)
     }
 }

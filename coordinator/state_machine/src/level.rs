@@ -5,7 +5,7 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::registry;
+use crate::{registry, roles};
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::invariants::Invariant;
@@ -54,6 +54,7 @@ impl RuleLevel {
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if roles::is_needed_for(sender, command) => Self::EIGHTH,
             _ if registry::is_needed_for(sender, command) => Self::SEVENTH,
             Command::PostChanges { .. } => Self::SECOND,
             Command::Withdraw { .. } => Self::THIRD,

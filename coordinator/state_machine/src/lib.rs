@@ -4,9 +4,11 @@
 //! is an argument and never decreases, and every map is ordered. All nodes that apply the same log
 //! therefore have the same [`State`].
 
+mod activity;
 mod admission;
 mod apply;
 mod approval;
+mod assist;
 mod authority;
 mod automation;
 mod bounds;
@@ -33,6 +35,7 @@ mod ledger;
 mod level;
 mod members;
 mod obstacles;
+mod permission;
 mod permitted;
 mod phase;
 mod planted;
@@ -44,7 +47,9 @@ mod reply;
 mod report;
 mod restore;
 mod restore_gate;
+mod roles;
 mod sample;
+mod second_admin;
 mod settings;
 pub mod snapshot;
 mod state;

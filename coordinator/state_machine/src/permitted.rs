@@ -152,6 +152,9 @@ pub fn sign_answer(state: &State, reply: &Reply, key: &SigningKey) -> Answer {
             lapses_at: *lapses_at,
         },
         Reply::Done => Answer::Done,
+        Reply::AwaitingSecondAdmin { request } => Answer::AwaitingSecondAdmin {
+            request: request.clone(),
+        },
         Reply::Refused { violations } => Answer::Refused {
             violations: violations.clone(),
         },

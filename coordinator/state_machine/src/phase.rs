@@ -16,16 +16,17 @@ use picket_core::phase::{
     Phase, PhaseState, evaluate_promotion_gate, evaluate_promotion_gate_with_wording,
 };
 
-/// Returns the autonomy phase that applies to this action: the agent's own, or a lower one if the
-/// policy limits the phase for such actions.
+/// Returns the autonomy phase that applies to this action: the agent's in its cluster, or a lower
+/// one if the policy limits the phase for such actions.
 pub(crate) fn effective_phase(state: &State, entry: &Entry) -> Phase {
     let caps = state
         .settings
         .caps
         .iter()
         .filter(|cap| cap.covers(entry.agent(), entry.view.work.action()));
-    caps.map(|cap| cap.at_most)
-        .fold(state.phases.phase_of(entry.agent()), Phase::min)
+    let known = state.phases.by_agent.get(&entry.agent());
+    let own = known.map_or(Phase::Observe, |known| known.phase_in(entry.cluster()));
+    caps.map(|cap| cap.at_most).fold(own, Phase::min)
 }
 
 /// Returns the violation that refuses an action because its autonomy phase is Observe (I7).
@@ -54,6 +55,7 @@ pub(crate) fn reset_accuracy_record(
         phase: known.phase,
         since: known.since,
         because: known.because,
+        assist_in: known.assist_in,
         ..PhaseState::default()
     };
     state.phases.by_agent.insert(agent, fresh);
@@ -74,6 +76,18 @@ pub(crate) fn demote(state: &mut State, agent: AgentKind, to: Phase, because: &s
     known.because = because.to_owned();
     known.by_fiat = false;
     cancel_unclaimed(state, |e| e.agent() == agent);
+}
+
+/// Moves an agent to Observe in every cluster. Unlike a demotion for its track record, this also
+/// ends its grants of Assist, which do not depend on one.
+pub(crate) fn return_to_observe(state: &mut State, agent: AgentKind, because: &str) {
+    demote(state, agent, Phase::Observe, because);
+    let known = state.phases.by_agent.entry(agent).or_default();
+    if !known.assist_in.is_empty() {
+        known.assist_in.clear();
+        known.because = because.to_owned();
+        cancel_unclaimed(state, |e| e.agent() == agent);
+    }
 }
 
 /// Cancels the selected entries that no actuator has claimed, except undos.
@@ -104,6 +118,10 @@ pub(crate) fn set_phase(
     let now = state.now();
     let known = state.phases.state_of(agent);
     let because = format!("{who}: {why}");
+    if to == Phase::Observe {
+        return_to_observe(state, agent, &because);
+        return Reply::Done;
+    }
     if to <= known.phase {
         demote(state, agent, to, &because);
         return Reply::Done;
@@ -294,10 +312,9 @@ pub(crate) fn record_reported_violation(
     for agent in responsible {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
-        demote(
+        return_to_observe(
             state,
             agent,
-            Phase::Observe,
             &String::from(wording.violation_reported(invariant.as_str(), who, detail)),
         );
     }
@@ -313,12 +330,7 @@ pub(crate) fn demote_agents_if_invariant_violated(state: &mut State, before: u64
     for agent in state.agent_names() {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
-        demote(
-            state,
-            agent,
-            Phase::Observe,
-            "the coordinator found an invariant broken",
-        );
+        return_to_observe(state, agent, "the coordinator found an invariant broken");
     }
 }
 

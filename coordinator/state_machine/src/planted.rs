@@ -80,11 +80,21 @@ pub enum Fault {
     /// Whether a workload is protected (I13) is checked when an action is proposed, but not when it
     /// is claimed.
     GuardOnlyAtProposal,
+    /// A role applies outside its scope.
+    RoleScopeIgnored,
+    /// A second approver or admin needs only a token, which the dashboard could replay.
+    SecondPersonUnconfirmed,
+    /// The notifier can vouch for both approvers.
+    BothApproversInChat,
+    /// A change that needs a second admin takes effect at once.
+    SecondAdminSkipped,
+    /// A grant of Assist outlasts STOP.
+    AssistSurvivesStop,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 30] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -110,6 +120,11 @@ impl Fault {
         Self::PermitReused,
         Self::GuardIgnored,
         Self::GuardOnlyAtProposal,
+        Self::RoleScopeIgnored,
+        Self::SecondPersonUnconfirmed,
+        Self::BothApproversInChat,
+        Self::SecondAdminSkipped,
+        Self::AssistSurvivesStop,
     ];
 }
 

@@ -6,12 +6,13 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{bounds, phase};
+use picket_core::access::AccessChange;
 use picket_core::anomaly::Symptom;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, IncidentId, Principal};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::{AGENTS_MAX, AgentManifest, ManifestError};
-use picket_core::phase::{Phase, PhaseState};
+use picket_core::phase::PhaseState;
 use picket_core::proposal::Proposal;
 use std::sync::LazyLock;
 
@@ -53,6 +54,10 @@ fn agents_concerned(sender: &Principal, command: &Command) -> Vec<AgentKind> {
         Command::SetPhase { agent, .. } | Command::RestartEvidence { agent, .. } => vec![*agent],
         Command::Adjudicate { adjudication } => vec![adjudication.agent],
         Command::SetPolicy { policy } => policy.agents().collect(),
+        Command::ChangeAccess { change } => match **change {
+            AccessChange::GrantAssist { agent, .. } => agent.into_iter().collect(),
+            _ => Vec::new(),
+        },
         _ => Vec::new(),
     };
     if let Principal::Agent(agent) = sender {
@@ -121,7 +126,7 @@ pub(crate) fn register(state: &mut State, who: &Principal, manifest: &AgentManif
         }
         Some(earlier) if manifest.is_wider_than(earlier) => {
             let because = format!("{who} widened its manifest");
-            phase::demote(state, agent, Phase::Observe, &because);
+            phase::return_to_observe(state, agent, &because);
         }
         Some(earlier) => {
             // A waiting entry would keep its place in the more urgent class.

@@ -79,6 +79,11 @@ pub enum Reply {
         #[serde(serialize_with = "crate::snapshot::violations")]
         violations: Vec<Violation>,
     },
+    /// The command waits for a second admin.
+    AwaitingSecondAdmin {
+        /// The id with which that admin confirms it.
+        request: String,
+    },
 }
 
 impl Reply {

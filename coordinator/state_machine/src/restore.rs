@@ -89,6 +89,8 @@ impl State {
         // ask again.
         state.dedupe = ReplyCache::default();
         state.waiting.remove_lease_requests();
+        // The lost group may have rejected these requests, or carried them out.
+        state.access.requests.clear();
         let now = state.now();
         let wait_ms = state
             .settings
@@ -353,5 +355,8 @@ pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply 
     }
     fences::confirm_fences(state, cluster);
     state.clusters.remove(cluster);
+    for known in state.phases.by_agent.values_mut() {
+        known.assist_in.remove(cluster);
+    }
     Reply::Done
 }

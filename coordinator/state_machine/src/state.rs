@@ -1,6 +1,7 @@
 //! The replicated state.
 
 use crate::clock::ReplicatedClock;
+use crate::data::access::AccessRecords;
 use crate::data::change_log::ChangeLog;
 use crate::data::cluster::ClusterRecord;
 use crate::data::denials::Denials;
@@ -67,6 +68,8 @@ pub struct State {
     /// The manifests that operators have registered.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) registered: BTreeMap<AgentKind, AgentManifest>,
+    #[serde(default, skip_serializing_if = "AccessRecords::is_empty")]
+    pub(crate) access: AccessRecords,
     /// Entries that the current command changed. Empty between commands.
     #[serde(skip)]
     pub(crate) changed: Vec<EntryId>,
@@ -105,6 +108,7 @@ impl State {
             dedupe: ReplyCache::default(),
             denials: Denials::default(),
             registered: BTreeMap::new(),
+            access: AccessRecords::default(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
             local: fault_hooks::NodeLocalData::default(),

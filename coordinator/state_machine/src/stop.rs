@@ -8,6 +8,7 @@ use crate::{authority, fences, ledger, permitted, phase, restore_gate};
 use picket_core::coordination::StopView;
 use picket_core::ids::{EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
+use picket_core::phase::Phase;
 
 /// Sets STOP and starts a new stop epoch, which voids earlier approvals. Entries that were not
 /// claimed are cancelled, and every agent moves to Observe. Every cluster's actuator must raise the
@@ -37,12 +38,12 @@ pub(crate) fn set_stop(state: &mut State, who: &Principal, keep_undos: bool) -> 
         }
     }
     for agent in state.agent_names() {
-        phase::demote(
-            state,
-            agent,
-            picket_core::phase::Phase::Observe,
-            &format!("STOP by {who}"),
-        );
+        let because = format!("STOP by {who}");
+        if is_planted(Fault::AssistSurvivesStop) {
+            phase::demote(state, agent, Phase::Observe, &because);
+        } else {
+            phase::return_to_observe(state, agent, &because);
+        }
     }
     Reply::Done
 }

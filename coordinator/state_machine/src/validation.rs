@@ -2,6 +2,7 @@
 
 use crate::bounds;
 use crate::level::RuleLevel;
+use picket_core::access::{AccessChange, check_name};
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, PODS_MAX, ServiceFacts};
 use picket_core::ids::{ClusterName, RequestId, ServiceId};
@@ -128,7 +129,35 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             }
             Ok(())
         }
+        Command::ChangeAccess { change } => check_access_change(change),
         _ => Ok(()),
+    }
+}
+
+fn check_access_change(change: &AccessChange) -> Result<(), Violation> {
+    match change {
+        AccessChange::GrantRole { binding } | AccessChange::RevokeRole { binding } => {
+            check_length("the binding", &binding.to_string(), TEXT_BYTES_MAX)?;
+            let clusters = binding.scope.clusters.iter().map(ClusterName::as_str);
+            let mut names = clusters.chain(binding.scope.namespaces.iter().map(String::as_str));
+            // A pattern would match nothing, and nobody would be told why.
+            match names.find(|name| check_name(name).is_err() || name.contains(['*', '/'])) {
+                Some(name) => Err(malformed_request(Wording::Current.invalid_scope_name(name))),
+                None => Ok(()),
+            }
+        }
+        AccessChange::GrantFirstAdmin { name } => {
+            check_name(name).map_err(|why| malformed_request(why.into()))
+        }
+        AccessChange::ConfirmRequest { request, .. } | AccessChange::RejectRequest { request } => {
+            check_id("the request", request)
+        }
+        AccessChange::GrantAssist { cluster, why, .. } => {
+            check_id("the cluster", cluster.as_str())?;
+            check_length("the reason", why, TEXT_BYTES_MAX)
+        }
+        AccessChange::RevokeAssist { cluster, .. } => check_id("the cluster", cluster.as_str()),
+        AccessChange::SetSecondAdmin { .. } => Ok(()),
     }
 }
 

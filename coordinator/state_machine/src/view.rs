@@ -3,14 +3,15 @@
 use crate::data::leases::{Lease, LeaseHolder};
 use crate::state::{State, fault_hooks};
 use crate::{restore_gate, sample, stop};
+use picket_core::access::Access;
 use picket_core::coordination::{
     BreakerView, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView,
 };
-use picket_core::ids::{ClusterName, EntryId};
+use picket_core::ids::{AgentKind, ClusterName, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::phase::evaluate_promotion_gate;
 use picket_core::scope::Scope;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of external clients' leases that a status response lists. Every component reads
 /// the status often, so it must stay small.
@@ -60,7 +61,7 @@ impl State {
             stop: stop::stop_view(self),
             phases: phases.collect(),
             leases: self.lease_views(),
-            leases_total: self.leases.len() as u64,
+            leases_total: (self.leases.len() - self.election_count()) as u64,
             violations: self.violations.clone(),
             facts_age_ms: ages.collect(),
             actuator_epochs: self
@@ -73,6 +74,31 @@ impl State {
             backup_revision: self.backup_revision,
             restore: restore_gate::restore_view(self),
         }
+    }
+
+    /// Returns the part of the status that a caller may see.
+    #[must_use]
+    pub fn status_for(&self, access: &Access) -> CoordinatorStatus {
+        let mut status = self.status();
+        if access.sees_everything() {
+            return status;
+        }
+        let entries = self.entries.values().map(|entry| &entry.view);
+        let seen: BTreeSet<(AgentKind, &IncidentId)> = entries
+            .filter(|entry| access.sees_entry(entry))
+            .map(|entry| (entry.proposal.agent, &entry.proposal.incident))
+            .collect();
+        access.filter_status(&mut status, |agent, id| seen.contains(&(agent, id)));
+        status
+    }
+
+    /// The status leaves elections out: they lock nothing, and clients of earlier releases could
+    /// not read their scopes.
+    fn election_count(&self) -> usize {
+        let agents = self.agent_names().into_iter().map(Principal::Agent);
+        let all = agents.chain([Principal::Notifier, Principal::Recorder]);
+        all.filter(|who| self.leases.lease_for_scope(&Scope::election(who)).is_some())
+            .count()
     }
 
     /// Returns the number of violations of each invariant. An invariant that is not listed was
@@ -101,7 +127,8 @@ impl State {
             .leases
             .iter()
             .map(|(_, l)| l)
-            .filter(|l| matches!(l.holder, LeaseHolder::Principal(_)));
+            .filter(|l| matches!(l.holder, LeaseHolder::Principal(_)))
+            .filter(|l| !l.scopes.iter().any(|(scope, _)| scope.is_election()));
         views.extend(
             foreign
                 .take(LEASES_SHOWN_MAX)
@@ -142,8 +169,30 @@ impl State {
     /// oldest first.
     #[must_use]
     pub fn entries(&self, settled_max: usize) -> Vec<LedgerEntry> {
+        self.entries_where(settled_max, |_| true)
+    }
+
+    /// Like [`Self::entries`], but only those that a caller may see.
+    #[must_use]
+    pub fn entries_for(&self, settled_max: usize, access: &Access) -> Vec<LedgerEntry> {
+        if access.sees_everything() {
+            return self.entries(settled_max);
+        }
+        let mut entries = self.entries_where(settled_max, |entry| access.sees_entry(entry));
+        for entry in &mut entries {
+            access.filter_entry(entry);
+        }
+        entries
+    }
+
+    fn entries_where(
+        &self,
+        settled_max: usize,
+        is_wanted: impl Fn(&LedgerEntry) -> bool,
+    ) -> Vec<LedgerEntry> {
         let mut left = settled_max;
-        let newest_first = self.entries.values().rev().filter(|e| {
+        let wanted = self.entries.values().rev().filter(|e| is_wanted(&e.view));
+        let newest_first = wanted.filter(|e| {
             if !e.is_ended_and_fenced() {
                 return true;
             }

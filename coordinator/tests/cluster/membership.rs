@@ -239,7 +239,7 @@ async fn rejects_unauthorised_and_unsafe_member_changes() {
         assert!(
             expect_refusal(&theirs, MemberChange::Remove { id: 2 })
                 .await
-                .contains("requires a human principal"),
+                .contains("requires an admin"),
             "{outsider}"
         );
         // Submitting the change as an ordinary command is refused too.

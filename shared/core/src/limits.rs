@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 #[macro_use]
 mod message;
 
+mod access_sentences;
 mod budget;
 mod exemptions;
 mod sentences;

@@ -1,8 +1,9 @@
 //! What one caller may see and do.
 
 use super::{AccessScope, CallerKind, Permission, Role, Target};
-use crate::coordination::{CoordinatorStatus, LedgerEntry};
+use crate::coordination::{CoordinatorStatus, LedgerEntry, WatchPage};
 use crate::ids::{AgentKind, ClusterName, IncidentId};
+use crate::limits::{LimitRule, Violation};
 use crate::scope::Scope;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -91,6 +92,43 @@ impl Access {
     pub fn sees_everything(&self) -> bool {
         let mut grants = self.grants.iter();
         grants.any(|grant| grant.scope.covers(&Target::mesh()))
+    }
+
+    /// Hides the callers of its service that an entry names, unless the reader sees the whole
+    /// cluster.
+    pub fn filter_entry(&self, entry: &mut LedgerEntry) {
+        if self.sees(&Target {
+            namespace: None,
+            ..Target::entry(entry)
+        }) {
+            return;
+        }
+        for violation in &mut entry.violations {
+            if violation.rule == LimitRule::BlastRadius {
+                let why = format!("a failure of the service would reach others {HIDDEN}");
+                *violation = Violation::new(violation.rule, violation.invariant, why);
+            }
+        }
+    }
+
+    /// Cuts a page where the caller's view of it changes. The page then has visible changes without
+    /// a gap, or none and a revision behind the hidden ones.
+    pub fn filter_page(&self, page: &mut WatchPage) {
+        if self.sees_everything() {
+            return;
+        }
+        let Some(is_shown) = page.changes.first().map(|one| self.sees_entry(&one.entry)) else {
+            return;
+        };
+        let alike = page.changes.iter();
+        let count = alike
+            .take_while(|one| self.sees_entry(&one.entry) == is_shown)
+            .count();
+        page.revision = page.changes[count - 1].revision;
+        page.changes.truncate(if is_shown { count } else { 0 });
+        for change in &mut page.changes {
+            self.filter_entry(&mut change.entry);
+        }
     }
 
     /// Removes what the caller may not see. STOP and the counts of violations stay, because they

@@ -1,0 +1,101 @@
+//! Decides who calls: the owner of the certificate, or a user for whom it acts. Credentials are
+//! verified here, so the log holds only the result.
+
+use super::Node;
+use super::error::Problem;
+use crate::pki;
+use axum::extract::FromRequestParts;
+use axum::http::HeaderMap;
+use axum::http::request::Parts;
+use picket_core::access::token::{CHAT_USER_HEADER, CONFIRMATION_HEADER, verify_user};
+use picket_core::access::{User, UserKind, check_name};
+use picket_core::ids::Principal;
+use picket_core::time::Timestamp;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+const CALL_NAME: &str = "the coordinator";
+
+/// The caller's identity. A connection stores that of its TLS certificate, and a route gets the
+/// user for whom the certificate's owner acts, if there is one.
+#[derive(Clone, Debug)]
+pub struct Caller(pub Principal);
+
+impl FromRequestParts<Arc<Node>> for Caller {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, node: &Arc<Node>) -> Result<Self, Problem> {
+        let Some(Self(peer)) = parts.extensions.get::<Self>() else {
+            let why = "the caller is not authenticated";
+            return Err(Problem::internal("the connection", why));
+        };
+        identify(node, peer, &parts.headers).map(Self)
+    }
+}
+
+fn header<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Problem> {
+    let text = headers
+        .get(name)
+        .map(|value| std::str::from_utf8(value.as_bytes()));
+    text.transpose()
+        .map_err(|_| Problem::unauthenticated(CALL_NAME, format!("`{name}` is not UTF-8")))
+}
+
+fn identify(node: &Node, peer: &Principal, headers: &HeaderMap) -> Result<Principal, Problem> {
+    let credentials = (
+        header(headers, "authorization")?,
+        header(headers, CONFIRMATION_HEADER)?,
+        header(headers, CHAT_USER_HEADER)?,
+    );
+    match (peer, credentials) {
+        (_, (None, None, None)) => Ok(peer.clone()),
+        (Principal::Dashboard | Principal::SignIn, (Some(bearer), confirmation, None)) => {
+            let token = bearer.strip_prefix("Bearer ").unwrap_or_default();
+            user_of_token(node, token, confirmation).map(Principal::from)
+        }
+        (Principal::Notifier, (None, None, Some(name))) => {
+            check_name(name).map_err(|why| Problem::unauthenticated(CALL_NAME, why))?;
+            Ok(User::new(UserKind::Chat, name).into())
+        }
+        _ => Err(Problem::forbidden(
+            CALL_NAME,
+            format!(
+                "{peer} may not act for a user in this way: the dashboard and the sign-in process \
+                 forward tokens, and the notifier names chat users"
+            ),
+        )),
+    }
+}
+
+fn user_of_token(node: &Node, token: &str, confirmation: Option<&str>) -> Result<User, Problem> {
+    // The key is read for each call, so that sign-in can be added, and its key replaced, without
+    // restarting the nodes. Another node may have the key, so the caller should try that one.
+    let key = match node.pki_dir.as_deref().map(pki::read_token_verifying_key) {
+        Some(Ok(key)) => key,
+        Some(Err(error)) => {
+            let why = format!(
+                "node {} cannot verify tokens ({error}): copy {} from the sign-in process to it",
+                node.id,
+                pki::TOKEN_VERIFYING_KEY_FILE
+            );
+            return Err(Problem::unavailable(CALL_NAME, why));
+        }
+        None => {
+            return Err(Problem::unavailable(
+                CALL_NAME,
+                "this node accepts no tokens",
+            ));
+        }
+    };
+    verify_user(token, confirmation, &key, wall_clock()).map_err(|error| {
+        let why = format!("the user's token or confirmation is not valid: {error}");
+        Problem::unauthenticated(CALL_NAME, why)
+    })
+}
+
+/// Tokens expire in real time, also where a demonstration speeds up the node's clock.
+fn wall_clock() -> Timestamp {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+    let ms = since_epoch.unwrap_or_default().as_millis();
+    Timestamp(i64::try_from(ms).unwrap_or(i64::MAX))
+}

@@ -1,0 +1,170 @@
+//! Records the commands of users under their names, and counts the use of certificates.
+
+use crate::reply::Reply;
+use crate::state::State;
+use picket_core::access::{Access, AccessChange, Activity, CertificateUse, Target};
+use picket_core::coordination::{Command, Resolution};
+use picket_core::ids::Principal;
+use picket_core::scope::FencingToken;
+
+/// Maximum number of commands that are kept. The store keeps the older ones.
+const ACTIVITY_MAX: usize = 1000;
+/// Maximum length of the subject and of the comment in a record, in characters.
+const TEXT_CHARS_MAX: usize = 500;
+/// Maximum number of certificates whose use is kept. The one unused for longest gives way.
+const CERTIFICATES_MAX: usize = 256;
+
+impl State {
+    /// Returns the commands of users after the one with this number, as far as the caller may see
+    /// them.
+    #[must_use]
+    pub fn activity(&self, after: u64, access: &Access) -> Vec<Activity> {
+        let all = self.access.activity.iter();
+        all.filter(|one| one.number > after && access.sees(&one.target))
+            .cloned()
+            .collect()
+    }
+}
+
+/// Returns the record of a command, without its number and result. `None` for leases, which
+/// automation takes by the thousand, and for a user without a role.
+pub(crate) fn describe(
+    state: &State,
+    who: &Principal,
+    command: &Command,
+    target: Option<&Target>,
+) -> Option<Activity> {
+    let none = String::new;
+    let (kind, subject, comment) = match command {
+        Command::Approve { entry, .. } => ("approve", entry.to_string(), none()),
+        Command::Deny { entry, why } => ("deny", entry.to_string(), why.clone()),
+        Command::Undo { entry, .. } => ("undo", entry.to_string(), none()),
+        Command::Resolve { entry, resolution } => {
+            let how = match resolution {
+                Resolution::Settled => "settled",
+                Resolution::Failed => "failed",
+                Resolution::Undo { .. } => "undo",
+            };
+            ("resolve", entry.to_string(), how.to_owned())
+        }
+        Command::Adjudicate { adjudication: one } => {
+            let verdict = if one.correct { "correct" } else { "incorrect" };
+            ("adjudicate", one.incident.to_string(), verdict.to_owned())
+        }
+        Command::Stop { keep_undos: true } => ("stop", none(), "undos continue".to_owned()),
+        Command::Stop { .. } => ("stop", none(), none()),
+        Command::Resume { .. } => ("resume", none(), none()),
+        Command::SetPhase {
+            agent, phase, why, ..
+        } => ("set_phase", agent.to_string(), format!("{phase}: {why}")),
+        Command::RestartEvidence { agent, why } => {
+            ("restart_evidence", agent.to_string(), why.clone())
+        }
+        Command::ReportViolation {
+            invariant, detail, ..
+        } => (
+            "report_violation",
+            invariant.as_str().to_owned(),
+            detail.clone(),
+        ),
+        Command::SetPolicy { policy } => {
+            let version = format!("version {}", policy.version);
+            ("set_policy", version, policy.comment.clone())
+        }
+        Command::ResetBreaker { cluster, why } => {
+            ("reset_breaker", cluster.to_string(), why.clone())
+        }
+        Command::WaiveJournal { cluster, why } => {
+            ("waive_journal", cluster.to_string(), why.clone())
+        }
+        Command::RetireCluster { cluster, why } => {
+            ("retire_cluster", cluster.to_string(), why.clone())
+        }
+        Command::BackupTaken { revision } => ("backup_taken", revision.to_string(), none()),
+        Command::ChangeMembers { change } => ("change_members", none(), change.to_string()),
+        Command::RegisterAgent { manifest } => {
+            ("register_agent", manifest.name.to_string(), none())
+        }
+        Command::ChangeAccess { change } => describe_access_change(state, change),
+        _ => return None,
+    };
+    // Everyone whom the provider knows can sign in, and must not displace the records of others.
+    state.access_of(who).role()?;
+    let cut = |text: String| -> String { text.chars().take(TEXT_CHARS_MAX).collect() };
+    Some(Activity {
+        number: 0,
+        at: state.now(),
+        by: who.to_string(),
+        kind: kind.to_owned(),
+        subject: cut(subject),
+        target: target.cloned().unwrap_or_default(),
+        comment: cut(comment),
+        result: String::new(),
+    })
+}
+
+fn describe_access_change(state: &State, change: &AccessChange) -> (&'static str, String, String) {
+    use AccessChange as C;
+    let (kind, subject) = match change {
+        C::GrantRole { binding } => ("grant_role", binding.subject.to_string()),
+        C::RevokeRole { binding } => ("revoke_role", binding.subject.to_string()),
+        C::GrantFirstAdmin { name } => ("grant_first_admin", format!("user:{name}")),
+        C::SetSecondAdmin { .. } => ("set_second_admin", String::new()),
+        C::ConfirmRequest { request, .. } => ("confirm_request", request.clone()),
+        C::RejectRequest { request } => ("reject_request", request.clone()),
+        C::GrantAssist { cluster, .. } => ("grant_assist", cluster.to_string()),
+        C::RevokeAssist { cluster, .. } => ("revoke_assist", cluster.to_string()),
+    };
+    let is_answer = matches!(change, C::ConfirmRequest { .. } | C::RejectRequest { .. });
+    let mut requests = state.access.requests.iter().map(|request| &request.view);
+    let comment = match requests.find(|view| is_answer && view.id == subject) {
+        Some(view) => format!("{} asked to {}", view.by, view.summary()),
+        None => change.summary(),
+    };
+    (kind, subject, comment)
+}
+
+pub(crate) fn record(state: &mut State, described: Activity, reply: &Reply) {
+    let result = match reply {
+        Reply::Refused { .. } => "refused",
+        Reply::AwaitingSecondAdmin { .. } => "waiting",
+        Reply::Decided { .. } if described.kind == "approve" => "waiting",
+        _ => "done",
+    };
+    // The lost group may have used any number of its own restore epoch.
+    let floor = FencingToken::new(state.tokens.restore_epoch(), 0).0;
+    let activity = &mut state.access.activity;
+    let last = activity.back().map_or(0, |last| last.number);
+    activity.push_back(Activity {
+        number: last.max(floor) + 1,
+        result: result.to_owned(),
+        ..described
+    });
+    if activity.len() > ACTIVITY_MAX {
+        activity.pop_front();
+    }
+}
+
+pub(crate) fn count_certificate_use(state: &mut State, who: &Principal) {
+    let Principal::Human(name) = who else {
+        return;
+    };
+    let last_at = state.now();
+    let all = &mut state.access.certificates;
+    if let Some(known) = all.get_mut(name) {
+        known.commands += 1;
+        known.last_at = last_at;
+        return;
+    }
+    if all.len() >= CERTIFICATES_MAX {
+        let oldest = all.iter().min_by_key(|(_, known)| known.last_at);
+        if let Some(oldest) = oldest.map(|(name, _)| name.clone()) {
+            all.remove(&oldest);
+        }
+    }
+    let first = CertificateUse {
+        commands: 1,
+        last_at,
+    };
+    all.insert(name.clone(), first);
+}

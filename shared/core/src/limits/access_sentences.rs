@@ -1,0 +1,59 @@
+//! Messages about roles, second admins and elections. Like those of [`super::sentences`], any
+//! release may reword them.
+
+messages! {
+    no_role(who) {
+        current: "{who} has no role: an admin can give one with `picket role grant`",
+    }
+    role_too_low(who, role, target) { current: "{who} needs the role {role} for {target}" }
+    outside_role(who) { current: "this concerns a namespace or agent outside the roles of {who}" }
+    needs_signed_in_person(who) {
+        current: "{who} may not do this in any role: a person must do it in the dashboard or on \
+            the command line",
+    }
+    roles_not_in_force() {
+        current: "roles, sign-in, grants of Assist and elections work once all coordinator nodes \
+            are upgraded",
+    }
+    unknown_binding(binding) { current: "there is no binding of {binding}: see `picket role ls`" }
+    invalid_scope_name(name) {
+        current: "`{name}` is not the name of a cluster or namespace: use exact names, or none \
+            for all",
+    }
+    too_many_bindings(count, max) {
+        current: "there are {count} bindings and narrowed certificates; the limit is {max}: bind \
+            groups instead of users",
+    }
+    own_admin_role(who) {
+        current: "{who} would no longer be an admin: another admin must make this change",
+    }
+    first_admin_exists(name) {
+        current: "the first admin can no longer be named: an admin must run `picket role grant \
+            admin user:{name}`",
+    }
+    too_many_admin_requests(count) {
+        current: "{count} requests wait for a second admin already: confirm or reject some",
+    }
+    unknown_admin_request(id) {
+        current: "no request {id} waits for a second admin: it was answered, or has expired",
+    }
+    request_digest_mismatch(id) {
+        current: "the digest is not that of {id}: read the request again",
+    }
+    own_admin_request(who, id) { current: "{who} has made {id}: another admin must confirm it" }
+    confirmation_needed(who, id) {
+        current: "{who} is the second person to agree to {id}, and must confirm it at sign-in: \
+            use the dashboard",
+    }
+    second_approval_in_chat(first, id) {
+        current: "{first} has approved {id} in chat, which counts as one approver: give the second \
+            approval in the dashboard or with `picket approve`",
+    }
+    assist_not_granted(cluster) {
+        current: "there is no such grant of Assist in {cluster}: see `picket phase show`",
+    }
+    foreign_election(who) {
+        current: "{who} may not take this lease: an agent, the notifier or the recorder can lease \
+            its own election, with no other scope",
+    }
+}
