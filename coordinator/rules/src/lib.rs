@@ -1,18 +1,23 @@
 //! The user's rules, written in Cedar (<https://www.cedarpolicy.com>): parses them, validates them
-//! against Picket's schema and evaluates them.
+//! against Picket's schema and evaluates them. Also checks and previews an edited policy, which
+//! needs Cedar and the time zones.
 //!
 //! Rules can only forbid actions. An action is denied if Cedar denies it or if evaluating a rule
 //! fails; an action that Cedar allows must still pass every hard limit. Architecture invariant: an
 //! answer depends on the arguments alone; no clock is read.
 
 mod complexity;
+mod draft;
 mod early;
 mod question;
+mod schedule;
 mod set;
 #[cfg(test)]
 mod tests;
 
+pub use draft::{check_draft, preview_draft};
 pub use early::AgentSideRuleCheck;
+pub use schedule::WrittenFreezeTime;
 pub use set::{RuleError, RuleSet};
 
 /// The schema that rules are validated against.

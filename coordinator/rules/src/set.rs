@@ -3,6 +3,8 @@
 use crate::complexity::{self, on_large_stack};
 use crate::{SCHEMA, question};
 use cedar_policy::{Authorizer, Decision, PolicyId, PolicySet, Schema, ValidationMode, Validator};
+use miette::Diagnostic;
+use picket_core::policy::{PolicyProblem, TextPosition};
 use picket_core::rules::{RULES_BYTES_MAX, RuleAnswer, RuleQuestion};
 
 /// Why rules were rejected.
@@ -51,6 +53,36 @@ impl RuleSet {
         }
         complexity::check(text)?;
         on_large_stack(|| Self::parse_and_validate(text, version))
+    }
+
+    /// Returns everything for which [`Self::parse`] refuses the rules, with its position in the text
+    /// where there is one. Each problem gets `key`.
+    #[must_use]
+    pub fn problems(text: &str, key: &str) -> Vec<PolicyProblem> {
+        let Err(error) = Self::parse(text, 0) else {
+            return Vec::new();
+        };
+        let mut found = match &error {
+            RuleError::Unreadable(_) | RuleError::Unfit(_) => {
+                on_large_stack(|| locate_errors(text, key))
+            }
+            RuleError::TooComplex { line, why } => vec![PolicyProblem {
+                position: Some(TextPosition {
+                    line: *line,
+                    column: 1,
+                    length: 0,
+                }),
+                ..PolicyProblem::new(key, format!("{why}; simplify the rule or split it"))
+            }],
+            _ => Vec::new(),
+        };
+        if found.is_empty() {
+            found.push(PolicyProblem::new(key, error.to_string()));
+        }
+        // Cedar reports a mistake once for each action that the rule covers.
+        found.sort_by_key(|one| (one.position.map(|at| (at.line, at.column)), one.why.clone()));
+        found.dedup();
+        found
     }
 
     fn parse_and_validate(text: &str, version: u64) -> Result<Self, RuleError> {
@@ -123,5 +155,49 @@ impl RuleSet {
         self.rules
             .annotation(id, "id")
             .map_or_else(|| id.to_string(), ToOwned::to_owned)
+    }
+}
+
+fn locate_errors(text: &str, key: &str) -> Vec<PolicyProblem> {
+    match (
+        text.parse::<PolicySet>(),
+        Schema::from_cedarschema_str(SCHEMA),
+    ) {
+        (Err(errors), _) => errors
+            .iter()
+            .map(|error| locate(text, key, error))
+            .collect(),
+        (Ok(rules), Ok((schema, _))) => {
+            let found = Validator::new(schema).validate(&rules, ValidationMode::Strict);
+            let errors = found.validation_errors();
+            errors.map(|error| locate(text, key, error)).collect()
+        }
+        (Ok(_), Err(_)) => Vec::new(),
+    }
+}
+
+fn locate(text: &str, key: &str, error: &impl Diagnostic) -> PolicyProblem {
+    let label = error.labels().and_then(|mut labels| labels.next());
+    let mut why = vec![error.to_string()];
+    why.extend(
+        label
+            .as_ref()
+            .and_then(|label| label.label())
+            .map(str::to_owned),
+    );
+    why.extend(error.help().map(|help| help.to_string()));
+    let position = label.and_then(|label| {
+        let (before, rest) = text.split_at_checked(label.offset())?;
+        Some(TextPosition {
+            line: 1 + before.matches('\n').count(),
+            column: 1 + before.chars().rev().take_while(|c| *c != '\n').count(),
+            length: rest
+                .get(..label.len())
+                .map_or(0, |part| part.chars().count()),
+        })
+    });
+    PolicyProblem {
+        position,
+        ..PolicyProblem::new(key, why.join("; "))
     }
 }

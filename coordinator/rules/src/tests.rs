@@ -3,7 +3,7 @@ use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::cause::Cause;
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{AgentKind, ServiceId};
-use picket_core::limits::{LimitRule, LimitRules, Violation};
+use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::SafetyPolicyEngine;
@@ -31,6 +31,7 @@ fn sample_rule_input() -> RuleQuestion {
         severity: Severity::Three,
         confidence: 0.93,
         phase: Phase::Autonomous,
+        uncapped_phase: None,
         at: Timestamp(1_795_827_843_000),
         cost_pods: 1,
         tier: 1,
@@ -314,12 +315,8 @@ fn agent_side_check_uses_current_rules() {
     assert_eq!(violations(true), [], "no rules are loaded yet");
     let policy = |version, rules: &str| Policy {
         version,
-        limits: LimitRules::default(),
-        approval_severities: vec![],
-        two_person_severities: vec![],
-        caps: vec![],
-        freezes: vec![],
         rules: [(AgentKind::Sre, rules.to_owned())].into(),
+        ..Policy::default()
     };
     early.update(
         AgentKind::Sre,

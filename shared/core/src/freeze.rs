@@ -1,11 +1,17 @@
 //! Periods in which Picket changes nothing: release nights, maintenance windows, holidays.
 
+mod interval;
+
+pub use interval::UtcInterval;
+
 use crate::action::{Action, RemediationKind};
-use crate::ids::ClusterName;
+use crate::config::Span;
+use crate::ids::{AgentKind, ClusterName};
 use crate::limits::{LimitRule, Violation, Wording};
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 const MINUTE_MS: i64 = 60_000;
 const DAY_MINUTES: i64 = 24 * 60;
@@ -14,6 +20,9 @@ const DAY_MINUTES: i64 = 24 * 60;
 /// state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Freeze {
+    /// `None` matches all agents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<AgentKind>,
     /// `None` matches all clusters.
     #[serde(default)]
     pub cluster: Option<ClusterName>,
@@ -48,6 +57,20 @@ pub enum FreezeTime {
         /// Duration, at most a week. It may extend past midnight.
         minutes: u16,
     },
+    /// A period that repeats every week on the clocks of a time zone.
+    WeeklyInZone {
+        /// An IANA name, such as `Europe/Berlin`.
+        timezone: String,
+        /// Days on which it starts.
+        days: Vec<Weekday>,
+        /// Start as a minute of the day, 0 to 1439.
+        from_minute: u16,
+        /// How far the zone's clocks advance until it ends, at most a week.
+        minutes: u16,
+        /// The same schedule in UTC, which alone decides. Whoever saves the policy computes it.
+        #[serde(default)]
+        intervals: Vec<UtcInterval>,
+    },
 }
 
 /// A day of the week.
@@ -70,6 +93,19 @@ pub enum Weekday {
     Sunday,
 }
 
+impl Weekday {
+    /// Returns the day with this English name, in any case.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        use Weekday::{Friday, Monday, Saturday, Sunday, Thursday, Tuesday, Wednesday};
+        [
+            Monday, Tuesday, Wednesday, Thursday, Friday, Saturday, Sunday,
+        ]
+        .into_iter()
+        .find(|day| name.eq_ignore_ascii_case(&format!("{day:?}")))
+    }
+}
+
 impl FreezeTime {
     /// Returns true if the freeze is in force at `now`.
     #[must_use]
@@ -85,7 +121,81 @@ impl FreezeTime {
                 let begins = *day as i64 * DAY_MINUTES + i64::from(*from_minute);
                 (minute_of_week(now) - begins).rem_euclid(week) < i64::from(*minutes).min(week)
             }),
+            Self::WeeklyInZone { intervals, .. } => interval::is_active(intervals, now),
         }
+    }
+
+    /// Returns until when a freeze in a time zone follows that zone's clocks. After that it covers
+    /// the hours of both summer and winter.
+    #[must_use]
+    pub fn exact_until(&self) -> Option<Timestamp> {
+        match self {
+            Self::WeeklyInZone { intervals, .. } => interval::exact_until(intervals),
+            Self::Between { .. } | Self::Weekly { .. } => None,
+        }
+    }
+
+    /// Returns true if this schedule is certain to be active whenever `earlier` is, from `now` on.
+    fn includes(&self, earlier: &Self, now: Timestamp) -> bool {
+        match (self, earlier) {
+            (Self::Between { from, until }, Self::Between { from: a, until: b }) => {
+                *from <= now.max(*a) && until >= b
+            }
+            (
+                Self::Weekly {
+                    days,
+                    from_minute,
+                    minutes,
+                },
+                Self::Weekly {
+                    days: old_days,
+                    from_minute: old_from,
+                    minutes: old_minutes,
+                },
+            ) => old_days.iter().all(|old| {
+                days.iter().any(|day| {
+                    let later = (*old as i64 - *day as i64) * DAY_MINUTES + i64::from(*old_from)
+                        - i64::from(*from_minute);
+                    later.rem_euclid(7 * DAY_MINUTES) + i64::from(*old_minutes)
+                        <= i64::from(*minutes)
+                })
+            }),
+            (Self::WeeklyInZone { intervals, .. }, Self::WeeklyInZone { intervals: old, .. }) => {
+                intervals == old || interval::include(intervals, old, now)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl fmt::Display for FreezeTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (zone, days, from_minute, minutes) = match self {
+            Self::Between { from, until } => {
+                return write!(f, "from {} until {}", from.to_rfc3339(), until.to_rfc3339());
+            }
+            Self::Weekly {
+                days,
+                from_minute,
+                minutes,
+            } => ("UTC", days, from_minute, minutes),
+            Self::WeeklyInZone {
+                timezone,
+                days,
+                from_minute,
+                minutes,
+                ..
+            } => (timezone.as_str(), days, from_minute, minutes),
+        };
+        let days: Vec<_> = days.iter().map(|day| format!("{day:?}")).collect();
+        write!(
+            f,
+            "every {} from {:02}:{:02} {zone} for {}",
+            days.join(", "),
+            from_minute / 60,
+            from_minute % 60,
+            Span::from_ms(i64::from(*minutes) * MINUTE_MS)
+        )
     }
 }
 
@@ -95,12 +205,14 @@ fn minute_of_week(now: Timestamp) -> i64 {
 }
 
 impl Freeze {
-    /// Returns true if the freeze forbids this action.
+    /// Returns true if the freeze forbids this action of this agent.
     #[must_use]
-    pub fn covers(&self, action: &Action, now: Timestamp) -> bool {
-        self.cluster
-            .as_ref()
-            .is_none_or(|c| *c == action.service.cluster)
+    pub fn covers(&self, agent: AgentKind, action: &Action, now: Timestamp) -> bool {
+        self.agent.is_none_or(|a| a == agent)
+            && self
+                .cluster
+                .as_ref()
+                .is_none_or(|c| *c == action.service.cluster)
             && self
                 .namespace
                 .as_ref()
@@ -108,12 +220,34 @@ impl Freeze {
             && !self.except.contains(&action.kind())
             && self.when.is_active(now)
     }
+
+    /// Returns true if the freeze will never be active again.
+    #[must_use]
+    pub fn has_ended(&self, now: Timestamp) -> bool {
+        matches!(self.when, FreezeTime::Between { until, .. } if until <= now)
+    }
+
+    /// Returns true if the freeze is certain to forbid all that `earlier` forbids from `now` on.
+    pub(crate) fn includes(&self, earlier: &Self, now: Timestamp) -> bool {
+        (self.agent.is_none() || self.agent == earlier.agent)
+            && (self.cluster.is_none() || self.cluster == earlier.cluster)
+            && (self.namespace.is_none() || self.namespace == earlier.namespace)
+            && self.except.iter().all(|kind| earlier.except.contains(kind))
+            && self.when.includes(&earlier.when, now)
+    }
 }
 
 /// Returns the violation for the first freeze that forbids the action.
 #[must_use]
-pub fn check_freezes(freezes: &[Freeze], action: &Action, now: Timestamp) -> Option<Violation> {
-    let freeze = freezes.iter().find(|freeze| freeze.covers(action, now))?;
+pub fn check_freezes(
+    freezes: &[Freeze],
+    agent: AgentKind,
+    action: &Action,
+    now: Timestamp,
+) -> Option<Violation> {
+    let freeze = freezes
+        .iter()
+        .find(|freeze| freeze.covers(agent, action, now))?;
     Some(Violation::new(
         LimitRule::ChangeFreeze,
         None,
@@ -132,6 +266,7 @@ mod tests {
 
     fn freeze_during(when: FreezeTime) -> Freeze {
         Freeze {
+            agent: None,
             cluster: None,
             namespace: None,
             when,
@@ -182,7 +317,13 @@ mod tests {
         };
         let restart = action_for(Remediation::RolloutRestart);
         let all = freeze_during(when);
-        let said = check_freezes(std::slice::from_ref(&all), &restart, FRIDAY_EVENING).unwrap();
+        let said = check_freezes(
+            std::slice::from_ref(&all),
+            AgentKind::Sre,
+            &restart,
+            FRIDAY_EVENING,
+        )
+        .unwrap();
         assert_eq!(
             (said.rule, said.reason.as_str()),
             (LimitRule::ChangeFreeze, "changes are frozen: release night")
@@ -190,12 +331,17 @@ mod tests {
         assert!(
             check_freezes(
                 std::slice::from_ref(&all),
+                AgentKind::Sre,
                 &restart,
                 FRIDAY_EVENING.plus_ms(1000)
             )
             .is_none()
         );
         for other in [
+            Freeze {
+                agent: Some(AgentKind::FinOps),
+                ..all.clone()
+            },
             Freeze {
                 cluster: Some("west".into()),
                 ..all.clone()
@@ -209,7 +355,10 @@ mod tests {
                 ..all.clone()
             },
         ] {
-            assert!(!other.covers(&restart, FRIDAY_EVENING), "{other:?}");
+            assert!(
+                !other.covers(AgentKind::Sre, &restart, FRIDAY_EVENING),
+                "{other:?}"
+            );
         }
         let shop = Freeze {
             namespace: Some("shop".into()),
@@ -217,8 +366,12 @@ mod tests {
             ..all
         };
         assert!(
-            shop.covers(&restart, FRIDAY_EVENING)
-                && !shop.covers(&action_for(Remediation::Quarantine), FRIDAY_EVENING)
+            shop.covers(AgentKind::Sre, &restart, FRIDAY_EVENING)
+                && !shop.covers(
+                    AgentKind::Sre,
+                    &action_for(Remediation::Quarantine),
+                    FRIDAY_EVENING
+                )
         );
     }
 }

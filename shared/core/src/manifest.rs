@@ -5,6 +5,7 @@ use crate::cause::Cause;
 pub use crate::coordination::LeasePriority as PriorityClass;
 use crate::ids::AgentKind;
 use crate::limits::{Message, Wording};
+use crate::policy::{DETECTION_SENSITIVITY, HEADROOM_FACTOR, SETTINGS_MAX, SettingSpec};
 use crate::rules::RULES_BYTES_MAX;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ pub const MANIFEST_ITEMS_MAX: usize = 256;
 pub const ITEM_BYTES_MAX: usize = 128;
 
 /// Describes an agent to the coordinator, which refuses every proposal that it does not list.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AgentManifest {
     /// The agent's certificate is that of `agent:NAME`.
     pub name: AgentKind,
@@ -40,6 +41,9 @@ pub struct AgentManifest {
     /// Cedar rules that the agent's author suggests. Only the rules in the policy are enforced.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rules: String,
+    /// The numbers that the policy can set for the agent. Read them with [`Self::all_settings`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<SettingSpec>,
 }
 
 impl AgentManifest {
@@ -54,6 +58,7 @@ impl AgentManifest {
             checks: BTreeSet::new(),
             runbooks: BTreeSet::new(),
             rules: String::new(),
+            settings: Vec::new(),
         }
     }
 
@@ -74,6 +79,20 @@ impl AgentManifest {
             causes: own.map(|own| (own, own.remedies().to_vec())).collect(),
             ..Self::new(name, priority)
         })
+    }
+
+    /// Returns the settings that the manifest declares, and those that a built-in agent has in this
+    /// release.
+    #[must_use]
+    pub fn all_settings(&self) -> Vec<SettingSpec> {
+        let built_in = match self.name {
+            AgentKind::Sre => Some(DETECTION_SENSITIVITY),
+            AgentKind::FinOps => Some(HEADROOM_FACTOR),
+            AgentKind::SecOps | AgentKind::Named(_) => None,
+        };
+        let is_new = |spec: &SettingSpec| self.settings.iter().all(|own| own.name != spec.name);
+        let declared = self.settings.iter().cloned();
+        declared.chain(built_in.filter(is_new)).collect()
     }
 
     /// Returns true if the agent may propose this remedy for this cause.
@@ -109,6 +128,13 @@ impl AgentManifest {
         };
         at_most("causes", self.causes.len(), MANIFEST_ITEMS_MAX)?;
         at_most("bytes of rules", self.rules.len(), RULES_BYTES_MAX)?;
+        at_most("settings", self.settings.len(), SETTINGS_MAX)?;
+        for (index, spec) in self.settings.iter().enumerate() {
+            let earlier = &self.settings[..index];
+            if !spec.is_valid() || earlier.iter().any(|other| other.name == spec.name) {
+                return Err(ManifestError(wording.invalid_setting_spec(index + 1)));
+            }
+        }
         for (key, names) in [
             ("inputs", &self.inputs),
             ("checks", &self.checks),

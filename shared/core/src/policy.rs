@@ -1,8 +1,27 @@
 //! The coordinator's policy. Users can change it while the coordinator runs. Every change is a new
 //! version, and claims are checked against the newest.
 
+mod agent;
+mod compare;
+mod preview;
+mod problems;
+mod settings;
+mod versions;
+
+pub use agent::{AgentLimits, AgentPolicy, AgentSection, OwnActions};
+pub use compare::Difference;
+pub use preview::{
+    ChangedDecision, PREVIEW_DAYS_MAX, PREVIEW_DECISIONS_MAX, PastDecision, Preview, Verdict,
+    preview,
+};
+pub use problems::{POLICY_BYTES_MAX, PolicyProblem, TextPosition};
+pub use settings::{
+    DETECTION_SENSITIVITY, HEADROOM_FACTOR, SETTINGS_MAX, SettingSpec, SettingValue, SettingValues,
+};
+pub use versions::{COMMENT_BYTES_MAX, PolicyVersion, SaveError};
+
 use crate::action::{Action, RemediationKind};
-use crate::freeze::Freeze;
+use crate::freeze::{Freeze, FreezeTime};
 use crate::ids::{AgentKind, ClusterName};
 use crate::limits::LimitRules;
 use crate::phase::Phase;
@@ -30,13 +49,53 @@ pub struct Policy {
     /// The user's Cedar rules by agent. Only the limits apply to an agent without rules.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rules: BTreeMap<AgentKind, String>,
+    /// The limits and settings of single agents.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub agents: BTreeMap<AgentKind, AgentSection>,
+    /// The name of the file that the policy comes from. The dashboard does not change such a policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// Why this version is saved. The history keeps it; the policy in force has none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub comment: String,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self {
+            version: 0,
+            limits: LimitRules::default(),
+            approval_severities: vec![1, 2],
+            two_person_severities: Vec::new(),
+            caps: Vec::new(),
+            freezes: Vec::new(),
+            rules: BTreeMap::new(),
+            agents: BTreeMap::new(),
+            file: None,
+            comment: String::new(),
+        }
+    }
 }
 
 impl Policy {
-    /// Returns the agents that the caps and the rules name.
+    /// Returns the agents that the policy names, some more than once.
     pub fn agents(&self) -> impl Iterator<Item = AgentKind> {
         let capped = self.caps.iter().filter_map(|cap| cap.agent);
-        capped.chain(self.rules.keys().copied())
+        let frozen = self.freezes.iter().filter_map(|freeze| freeze.agent);
+        capped
+            .chain(self.rules.keys().copied())
+            .chain(frozen)
+            .chain(self.agents.keys().copied())
+    }
+
+    /// Returns true if a node below rule level 8 would decide differently with this policy. `file`
+    /// and `comment` decide nothing, so all nodes ignore them below that level.
+    #[must_use]
+    pub fn needs_eighth_level(&self) -> bool {
+        !self.agents.is_empty()
+            || self.freezes.iter().any(|freeze| {
+                freeze.agent.is_some() || matches!(freeze.when, FreezeTime::WeeklyInZone { .. })
+            })
     }
 
     /// Returns the highest autonomy phase that the policy allows the agent. Ignores limits that
@@ -151,17 +210,12 @@ mod tests {
             at_most,
         };
         let policy = Policy {
-            version: 1,
-            limits: LimitRules::default(),
-            approval_severities: vec![1, 2],
-            two_person_severities: vec![],
             caps: vec![
                 cap(None, None, Phase::Assist),
                 cap(Some(AgentKind::FinOps), None, Phase::Observe),
                 cap(None, Some("pay"), Phase::Observe),
             ],
-            freezes: vec![],
-            rules: BTreeMap::new(),
+            ..Policy::default()
         };
         assert_eq!(
             [AgentKind::Sre, AgentKind::FinOps].map(|agent| policy.highest_phase(agent)),

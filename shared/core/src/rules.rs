@@ -32,6 +32,9 @@ pub struct RuleQuestion {
     pub confidence: f64,
     /// The autonomy phase that applies to this action.
     pub phase: Phase,
+    /// The agent's own phase, if a cap lowered it to `phase`. Recorded from rule level 8 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncapped_phase: Option<Phase>,
     /// When the action was proposed, on the coordinator's clock.
     pub at: Timestamp,
     /// Pods that the action takes down at once.
@@ -81,6 +84,7 @@ impl RuleQuestion {
             severity,
             confidence: proposal.confidence,
             phase,
+            uncapped_phase: None,
             at,
             cost_pods,
             tier: facts.map_or(1, |f| f.tier),

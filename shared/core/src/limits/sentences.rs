@@ -5,6 +5,30 @@ use super::Wording;
 use super::message::Argument;
 
 messages! {
+    looser_than_mesh(value, bound) {
+        current: "{value} is looser than the mesh's {bound}, and an agent's limits can only be \
+            stricter: tighten it, or leave it out",
+    }
+    policy_value_not_within(min, max) { current: "must be between {min} and {max}" }
+    policy_list_too_long(count, max) { current: "has {count} entries; the limit is {max}" }
+    policy_setting_repeated() { current: "sets a value that an earlier entry sets already" }
+    freeze_lacks_intervals() {
+        current: "needs its intervals in UTC, which `picket policy set` and the dashboard compute",
+    }
+    at_policy_key(key, why) { current: "`{key}`: {why}" }
+    invalid_setting_spec(number) {
+        current: "setting number {number} needs a name of its own (up to 64 lower-case letters, \
+            digits and `_`), a description of up to 512 bytes, and a default between `min` and `max`",
+    }
+    remedy_not_in_policy(agent, kind) { current: "the {agent} agent may not use {kind}" }
+    agent_rate_limit(agent, count, cluster, max) {
+        current: "the {agent} agent has started {count} actions in {cluster} within an hour; its \
+            limit is {max}",
+    }
+    agent_policy_not_in_force() {
+        current: "limits, freezes and settings of single agents, and freezes in a time zone, can be \
+            set once all coordinator nodes are upgraded",
+    }
     unknown_agent(agent, known) {
         current: "no agent `{agent}` is registered, only {known}: correct the name, or run `picket \
             agent register`",

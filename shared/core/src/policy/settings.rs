@@ -1,0 +1,147 @@
+//! Numbers that tune an agent. Its manifest declares them, the policy sets them, and the agent
+//! applies them. They lift no limit of the coordinator.
+
+use crate::ids::ClusterName;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+
+/// Maximum number of settings in a manifest, and of values for one agent in a policy.
+pub const SETTINGS_MAX: usize = 256;
+const NAME_BYTES_MAX: usize = 64;
+const DESCRIPTION_BYTES_MAX: usize = 512;
+
+/// A setting of the SRE agent.
+pub const DETECTION_SENSITIVITY: SettingSpec = SettingSpec::new(
+    "detection_sensitivity",
+    "Divides the distance from the baseline at which a measurement is anomalous: 2 halves it, and \
+     0.5 doubles it. Crashes, OOM kills and alerts are always reported.",
+    1.0,
+    0.1,
+    3.0,
+);
+
+/// A setting of the FinOps agent.
+pub const HEADROOM_FACTOR: SettingSpec = SettingSpec::new(
+    "headroom_factor",
+    "A CPU request of up to this many times the 95th percentile of use is not reported as waste.",
+    2.5,
+    2.5,
+    100.0,
+);
+
+/// A setting as a manifest declares it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SettingSpec {
+    /// Lower-case letters, digits and `_`.
+    pub name: Cow<'static, str>,
+    /// What the setting does, for the user who edits it.
+    pub description: Cow<'static, str>,
+    /// The value wherever the policy sets none.
+    pub default: f64,
+    pub min: f64,
+    pub max: f64,
+}
+
+impl SettingSpec {
+    #[must_use]
+    pub const fn new(
+        name: &'static str,
+        description: &'static str,
+        default: f64,
+        min: f64,
+        max: f64,
+    ) -> Self {
+        Self {
+            name: Cow::Borrowed(name),
+            description: Cow::Borrowed(description),
+            default,
+            min,
+            max,
+        }
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_');
+        (1..=NAME_BYTES_MAX).contains(&self.name.len())
+            && self.name.bytes().all(is_allowed)
+            && (1..=DESCRIPTION_BYTES_MAX).contains(&self.description.len())
+            && self.min.is_finite()
+            && self.max.is_finite()
+            && self.allows(self.default)
+    }
+
+    pub(super) fn allows(&self, value: f64) -> bool {
+        (self.min..=self.max).contains(&value)
+    }
+}
+
+/// The value of a setting, everywhere or in one cluster or namespace.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct SettingValue {
+    pub name: String,
+    /// `None` matches all clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<ClusterName>,
+    /// `None` matches all namespaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    pub value: f64,
+}
+
+/// The values that the policy sets for one agent.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub struct SettingValues(pub Vec<SettingValue>);
+
+impl SettingValues {
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the value for a namespace. One that names the namespace goes before one that names
+    /// only the cluster. A value outside the range of `spec` counts as the nearest one inside.
+    #[must_use]
+    pub fn get(&self, spec: &SettingSpec, cluster: &ClusterName, namespace: &str) -> f64 {
+        let matching = self.0.iter().filter(|set| {
+            set.name == spec.name
+                && set.cluster.as_ref().is_none_or(|c| c == cluster)
+                && set.namespace.as_deref().is_none_or(|n| n == namespace)
+        });
+        matching
+            .max_by_key(|set| (set.namespace.is_some(), set.cluster.is_some()))
+            .map_or(spec.default, |set| set.value.max(spec.min).min(spec.max))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn most_specific_value_applies_within_the_range() {
+        let set = |cluster: Option<&str>, namespace: Option<&str>, value| SettingValue {
+            name: "detection_sensitivity".into(),
+            cluster: cluster.map(Into::into),
+            namespace: namespace.map(Into::into),
+            value,
+        };
+        let values = SettingValues(vec![
+            set(Some("east"), Some("pay"), 99.0),
+            set(None, Some("pay"), 2.0),
+            set(Some("east"), None, 0.5),
+        ]);
+        for (cluster, namespace, expected) in [
+            ("east", "pay", 3.0),
+            ("west", "pay", 2.0),
+            ("east", "shop", 0.5),
+            ("west", "shop", 1.0),
+        ] {
+            let found = values.get(&DETECTION_SENSITIVITY, &cluster.into(), namespace);
+            assert_eq!(found, expected, "{cluster}/{namespace}");
+        }
+        assert_eq!(values.get(&HEADROOM_FACTOR, &"east".into(), "pay"), 2.5);
+        assert!(DETECTION_SENSITIVITY.is_valid() && HEADROOM_FACTOR.is_valid());
+    }
+}
