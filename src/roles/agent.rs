@@ -29,7 +29,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Real time between two checks for new rules.
+/// Real time between two checks for new rules and settings.
 const RULES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// Real time between two iterations of the agents' loop.
 const STEP_INTERVAL_MS: u64 = 250;
@@ -252,7 +252,14 @@ async fn run_together(
         .contains(&AgentKind::Sre)
         .then(|| UnattributedPublisher::new(wiring.cluster_names()));
     let mut history = history::HistorySync::start(bus.clone(), live_kinds);
+    let coordinator = wiring.coordinator_client(&Principal::Agent(kinds[0]))?;
+    let mut policy_read_at: Option<Instant> = None;
     let step = async || {
+        // The first step waits for the settings, or it would report what they exclude.
+        if policy_read_at.is_none_or(|at| at.elapsed() >= RULES_REFRESH_INTERVAL) {
+            agents.apply_policy(&coordinator.policy().await?);
+            policy_read_at = Some(Instant::now());
+        }
         agents.step(wiring.clock.now()).await?;
         if let Some(history) = &mut history {
             history.step(&mut agents, wiring.clock.now()).await?;

@@ -3,6 +3,7 @@
 use crate::FoundSymptom;
 use picket_core::finding::{Finding, FindingSeverity};
 use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::policy::{SettingSpec, SettingValues};
 use picket_core::time::Timestamp;
 use picket_inventory::{ClusterObjects, Kind, ProblemSubject};
 use serde_json::Value;
@@ -27,6 +28,8 @@ pub struct CheckInputs<'a> {
     pub cluster: Option<&'a ClusterName>,
     pub objects: &'a ClusterObjects,
     pub now: Timestamp,
+    /// What the policy sets for the agent; nothing in a scan.
+    pub settings: &'a SettingValues,
 }
 
 impl<'a> CheckInputs<'a> {
@@ -40,7 +43,16 @@ impl<'a> CheckInputs<'a> {
             cluster,
             objects,
             now,
+            settings: SettingValues::none(),
         }
+    }
+
+    /// Returns the value of one of the agent's settings in a namespace.
+    #[must_use]
+    pub fn setting(&self, spec: &SettingSpec, namespace: &str) -> f64 {
+        self.cluster.map_or(spec.default, |cluster| {
+            self.settings.get(spec, cluster, namespace)
+        })
     }
 }
 

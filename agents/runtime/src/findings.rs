@@ -13,6 +13,7 @@ use picket_core::facts::ClusterFacts;
 use picket_core::finding::Finding;
 use picket_core::finding_record::{FindingAcceptance, FindingRecord, read_findings};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
+use picket_core::policy::{Policy, SettingValues};
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ pub(crate) struct ClusterFindings {
 struct AgentFindings {
     checks: &'static [Check],
     usage_checks: &'static [UsageCheck],
+    settings: SettingValues,
     book: FindingBook,
     /// The symptoms in each check's last result, by the id of their finding.
     symptoms: BTreeMap<String, CheckedSymptom>,
@@ -62,6 +64,7 @@ impl ClusterFindings {
             let findings = AgentFindings {
                 checks: profile.checks,
                 usage_checks: profile.usage_checks,
+                settings: SettingValues::default(),
                 book: FindingBook::new(cluster, profile.kind, names.collect()),
                 symptoms: BTreeMap::new(),
             };
@@ -76,6 +79,17 @@ impl ClusterFindings {
             read_at: None,
             queued_at: None,
             queue: Vec::new(),
+        }
+    }
+
+    /// Takes the agents' settings from the policy. If they have changed, the checks run again.
+    pub fn apply_policy(&mut self, policy: &Policy) {
+        for (kind, agent) in &mut self.agents {
+            let settings = policy.settings_of(*kind);
+            if agent.settings != *settings {
+                agent.settings = settings.clone();
+                self.queued_at = None;
+            }
         }
     }
 
@@ -171,8 +185,11 @@ impl ClusterFindings {
         let Some(agent) = self.agents.get_mut(&kind) else {
             return;
         };
-        let inputs = CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now);
-        match check.run_on(&inputs) {
+        let result = check.run_on(&CheckInputs {
+            settings: &agent.settings,
+            ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
+        });
+        match result {
             Ok(found) => {
                 let name = (check.name, check.controls);
                 let findings = agent.take_symptoms(&self.cluster, kind, name, found, now);
@@ -199,7 +216,11 @@ impl ClusterFindings {
         for check in agent.usage_checks {
             let (mut found, mut passed) = (Vec::new(), BTreeSet::new());
             for workload in workloads {
-                match (check.run)(workload) {
+                let tuned = WorkloadUsage {
+                    settings: &agent.settings,
+                    ..workload.clone()
+                };
+                match (check.run)(&tuned) {
                     UsageResult::Found(one) => found.push(*one),
                     UsageResult::Passed => _ = passed.insert(workload.service),
                     UsageResult::Unknown => {}

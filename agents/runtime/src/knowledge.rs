@@ -64,6 +64,7 @@ impl AgentProfile {
             checks: checks.chain(usage_checks).map(str::to_owned).collect(),
             runbooks: self.runbooks.iter().map(|r| r.id.to_owned()).collect(),
             rules: self.rules.to_owned(),
+            settings: self.settings.to_vec(),
             ..AgentManifest::new(self.kind, self.priority)
         }
     }

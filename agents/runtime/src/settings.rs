@@ -6,6 +6,7 @@ use crate::{Check, UsageCheck};
 use picket_core::action::Action;
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::manifest::PriorityClass;
+use picket_core::policy::SettingSpec;
 use picket_core::ports::Readings;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_inventory::FindProblems;
@@ -33,6 +34,8 @@ pub struct AgentProfile {
     pub runbooks: &'static [Runbook],
     /// Cedar rules for the agent, as a starting point for the user's own.
     pub rules: &'static str,
+    /// The numbers that the policy can set. Checks read them with `setting`.
+    pub settings: &'static [SettingSpec],
 }
 
 impl AgentProfile {
@@ -51,6 +54,7 @@ impl AgentProfile {
             causes: &[],
             runbooks: &[],
             rules: "",
+            settings: &[],
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::Found;
 use picket_core::ids::ServiceId;
+use picket_core::policy::{SettingSpec, SettingValues};
 use picket_core::ports::Readings;
 use picket_core::time::Timestamp;
 use picket_detection::{Detector, Idleness, UsageSummary};
@@ -36,6 +37,8 @@ pub struct WorkloadUsage<'a> {
     /// `None` if the workload has no replicas, or their number is unknown.
     pub idleness: Option<Idleness>,
     pub summary: Option<UsageSummary>,
+    /// What the policy sets for the agent.
+    pub settings: &'a SettingValues,
 }
 
 impl<'a> WorkloadUsage<'a> {
@@ -57,7 +60,15 @@ impl<'a> WorkloadUsage<'a> {
             readings,
             idleness: replicas.and_then(|replicas| detector.idleness(service, replicas)),
             summary: detector.long_window_usage(service),
+            settings: SettingValues::none(),
         }
+    }
+
+    /// Returns the value of one of the agent's settings for this workload.
+    #[must_use]
+    pub fn setting(&self, spec: &SettingSpec) -> f64 {
+        self.settings
+            .get(spec, &self.service.cluster, &self.service.namespace)
     }
 
     #[must_use]

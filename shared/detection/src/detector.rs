@@ -23,6 +23,7 @@ use picket_core::anomaly::Anomaly;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident::ChangeEvent;
+use picket_core::policy::{DETECTION_SENSITIVITY, SettingValues};
 use picket_core::ports::Readings;
 use picket_core::signal::{Resource, Signal};
 use picket_core::time::Timestamp;
@@ -39,6 +40,7 @@ const EVICT_AFTER_SILENCE_MS: i64 = 600_000;
 #[derive(Clone, Debug)]
 pub struct Detector {
     settings: DetectionSettings,
+    sensitivity: SettingValues,
     directory: WorkloadDirectory,
     lost: UnattributedCounter,
     services: BTreeMap<ServiceId, ServiceState>,
@@ -75,6 +77,7 @@ impl Detector {
     pub fn new(settings: DetectionSettings) -> Self {
         Self {
             settings,
+            sensitivity: SettingValues::default(),
             directory: WorkloadDirectory::default(),
             lost: UnattributedCounter::default(),
             services: BTreeMap::new(),
@@ -91,6 +94,11 @@ impl Detector {
             records: HighestNoveltyScores::default(),
             recent: None,
         }
+    }
+
+    /// Applies the values of [`DETECTION_SENSITIVITY`] from the next window on.
+    pub fn set_sensitivity(&mut self, values: SettingValues) {
+        self.sensitivity = values;
     }
 
     /// Registers the names by which signals can identify a workload.
@@ -295,8 +303,15 @@ impl Detector {
         self.apply_acceptances(now);
         self.estimate_delays(now);
         let mut found = Vec::new();
-        for state in self.services.values_mut() {
-            found.append(&mut state.close_window(now, &self.settings, &mut self.records));
+        for (id, state) in &mut self.services {
+            let sensitivity =
+                self.sensitivity
+                    .get(&DETECTION_SENSITIVITY, &id.cluster, &id.namespace);
+            let settings = DetectionSettings {
+                threshold_sigma: self.settings.threshold_sigma / sensitivity,
+                ..self.settings.clone()
+            };
+            found.append(&mut state.close_window(now, &settings, &mut self.records));
         }
         self.active = found.into_iter().map(|f| self.resolve_peer(f)).collect();
         self.active

@@ -5,6 +5,8 @@ use crate::agent::Agent;
 use crate::cluster::ClusterView;
 use crate::left_open::InheritedIncidents;
 use picket_core::finding_record::FindingRecord;
+use picket_core::ids::AgentKind;
+use picket_core::policy::Policy;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
@@ -14,6 +16,16 @@ use picket_detection::{Acceptance, IncidentEvent};
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     AgentGroup<B, C, D, P, N>
 {
+    /// Applies the settings in the policy to the checks and to the detection. All agents share the
+    /// detection, which follows the settings of the SRE agent.
+    pub fn apply_policy(&mut self, policy: &Policy) {
+        for view in self.clusters.values_mut() {
+            let sensitivity = policy.settings_of(AgentKind::Sre).clone();
+            view.detector.set_sensitivity(sensitivity);
+            view.findings.apply_policy(policy);
+        }
+    }
+
     /// Takes over the stored findings that are not gone. The bus loses them with its disk, or if the
     /// agents do not run for a week. Call this after a successful [`Self::step`].
     pub fn restore_findings(&mut self, stored: Vec<FindingRecord>, now: Timestamp) {

@@ -155,6 +155,13 @@ impl Policy {
         section.map(|own| own.limits.clone()).unwrap_or_default()
     }
 
+    /// Returns the values that the policy sets for the agent's settings.
+    #[must_use]
+    pub fn settings_of(&self, agent: AgentKind) -> &SettingValues {
+        let section = self.agents.get(&agent);
+        section.map_or(SettingValues::none(), |own| &own.settings)
+    }
+
     /// Returns what concerns only this agent. Caps and freezes for all agents are no part of it.
     #[must_use]
     pub fn of_agent(&self, agent: AgentKind) -> AgentPolicy {

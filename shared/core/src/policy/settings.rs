@@ -95,6 +95,13 @@ pub struct SettingValue {
 pub struct SettingValues(pub Vec<SettingValue>);
 
 impl SettingValues {
+    /// Returns values that leave every setting at its default.
+    #[must_use]
+    pub fn none() -> &'static Self {
+        static NONE: SettingValues = SettingValues(Vec::new());
+        &NONE
+    }
+
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()

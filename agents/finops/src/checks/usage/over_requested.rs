@@ -5,6 +5,7 @@ use super::idle::is_quiet;
 use picket_agent_runtime::{Found, FoundSymptom, UsageCheck, UsageResult, WorkloadUsage};
 use picket_core::anomaly::{Direction, Symptom};
 use picket_core::finding::FindingSeverity;
+use picket_core::policy::HEADROOM_FACTOR;
 
 /// Minimum number of usage samples before waste is reported. Rightsizing tools ask for about a
 /// hundred; at one sample every 5 s, this minimum takes five minutes.
@@ -12,8 +13,6 @@ const MEASUREMENTS_MIN: u64 = 60;
 /// Usage must be known for this many different hours of the day, because the service may need much
 /// more in an hour that was not measured.
 const HOURS_OF_DAY_MEASURED_MIN: u32 = 24;
-/// A request of up to this many times the 95th percentile of use counts as normal headroom.
-const HEADROOM_FACTOR_MAX: f64 = 2.5;
 /// CPU requests below this many cores are too small to be worth reducing.
 const CPU_REQUEST_CORES_MIN: f64 = 0.1;
 
@@ -42,7 +41,7 @@ fn judge(usage: &WorkloadUsage<'_>) -> Option<UsageResult> {
     let (requested, used) = (summary.cpu_request_cores?, summary.cpu_p95_cores?);
     let (memory, memory_used) = (summary.memory_request_bytes?, summary.memory_max_bytes?);
     let over = requested >= CPU_REQUEST_CORES_MIN
-        && requested > used * HEADROOM_FACTOR_MAX
+        && requested > used * usage.setting(&HEADROOM_FACTOR)
         && memory > memory_used * 1.15;
     if !over {
         return Some(UsageResult::Passed);
