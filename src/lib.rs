@@ -6,6 +6,7 @@ pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;
 pub mod counted;
+pub mod election;
 pub mod lab;
 pub mod local_mesh;
 pub mod log_limit;

@@ -75,6 +75,10 @@ enum Command {
         #[arg(long, default_value = DEFAULT_USER)]
         person: String,
     },
+    /// Run a notifier, which sends chat messages and pages. Several elect the one that sends.
+    Notifier,
+    /// Run the recorder, which writes decisions and incidents to the store and answers queries.
+    Recorder,
     /// Run the telemetry bus of a local mesh.
     #[command(hide = true)]
     Bus {
@@ -180,6 +184,8 @@ impl Command {
             Self::Coordinator { .. } => "coordinator",
             Self::Actuator { .. } => "actuator",
             Self::Dashboard { .. } => "dashboard",
+            Self::Notifier => "notifier",
+            Self::Recorder => "recorder",
             _ => return None,
         })
     }
@@ -268,6 +274,8 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         } => roles::coordinator::run(&wiring()?, id, join, compressed_day_s).await?,
         Command::Actuator { cluster } => roles::actuator::run(&wiring()?, &cluster).await?,
         Command::Dashboard { person } => roles::dashboard::run(&wiring()?, &person).await?,
+        Command::Notifier => roles::notifier::run(&wiring()?).await?,
+        Command::Recorder => roles::recorder::run(&wiring()?).await?,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,
         Command::Up(options) => up::run(&options).await?,
         Command::Scan(options) => return scan::run(&options).await,

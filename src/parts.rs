@@ -5,7 +5,7 @@ use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
 use picket_adapters::work_report::{BusProgressReporter, record_last_success};
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::config::Config;
+use picket_core::config::{Config, SeparableRole};
 use picket_core::parts::{
     ComponentHealthProvider, HealthTracker, Part, PartHealth, PartReport, PartState,
 };
@@ -45,10 +45,13 @@ pub fn expected_components(config: &Config) -> BTreeSet<Part> {
     }
     let chatops = &config.orchestration.chatops;
     let is_named = !chatops.channels_file.is_empty() || !chatops.slack_webhook.is_empty();
-    // The chat settings file exists only on the dashboard's machine, and it may disable all
+    // The chat settings file exists only on the notifier's machine, and it may disable all
     // channels.
     if side_files::read_chat_settings(config).map_or(is_named, |settings| !settings.is_off()) {
         parts.insert(Part::Chat);
+    }
+    if config.runs_separately(SeparableRole::Recorder) {
+        parts.insert(Part::Recorder);
     }
     parts
 }
@@ -184,6 +187,8 @@ mod tests {
         );
         config.orchestration.chatops.channels_file = "/on/another/machine.yaml".into();
         assert!(expected_components(&config).contains(&Part::Chat));
+        config.mesh.separate_roles = vec![SeparableRole::Recorder];
+        assert!(expected_components(&config).contains(&Part::Recorder));
         assert_eq!(
             expected_components(&Config::default())
                 .iter()

@@ -1,5 +1,5 @@
 //! `picket incident silence`: confirms a silence that Picket has proposed. The command sends the
-//! confirmation over the bus, because the dashboard process calls the Alertmanager.
+//! confirmation over the bus, because the notifier calls the Alertmanager.
 
 use super::table;
 use crate::wiring::Wiring;
@@ -65,7 +65,7 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
         }
     });
     let answer = answer.await.context(
-        "no answer: check that `picket dashboard`, which calls the Alertmanager, is running",
+        "no answer from chat, which calls the Alertmanager: `picket doctor` shows whether it runs",
     )??;
     let proposal: SilenceProposal = serde_json::from_slice(&answer.value)?;
     if let Some(why) = &proposal.failed {

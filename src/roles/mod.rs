@@ -6,13 +6,20 @@ pub mod bus;
 mod chat;
 pub mod coordinator;
 pub mod dashboard;
+mod embedded;
 pub mod gateway;
+pub mod notifier;
 pub mod observer;
 pub mod pager;
-mod site_phase;
+pub mod recorder;
+pub(crate) mod site_phase;
 pub mod store;
 mod write_access;
 
+use crate::wiring::Wiring;
+use anyhow::Context as _;
+use picket_coordinator_client::CoordinatorClient;
+use picket_core::ids::Principal;
 use picket_core::ports::{HealthReporter, PortError};
 use picket_core::retry::Backoff;
 use std::time::Duration;
@@ -21,6 +28,12 @@ use tokio::io::AsyncReadExt as _;
 /// Set by a supervisor that holds the child's standard input open. The child exits when it is
 /// closed.
 pub const SUPERVISED_VARIABLE: &str = "PICKET_SUPERVISED";
+
+/// Returns a coordinator client for a role whose certificate an existing mesh may lack.
+fn client_for_role(wiring: &Wiring, role: &Principal) -> anyhow::Result<CoordinatorClient> {
+    let advice = || format!("run `picket pki issue DIR {role}` where ca.key is");
+    wiring.coordinator_client(role).with_context(advice)
+}
 
 /// Completes when the process should exit: on SIGINT or SIGTERM, or when its supervisor is gone.
 pub async fn shutdown_signal() {

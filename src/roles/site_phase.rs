@@ -3,7 +3,9 @@
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
+use picket_core::config::Config;
 use picket_core::coordination::Command;
+use picket_core::ids::AgentKind;
 use picket_core::phase::Phase;
 use picket_core::policy::{PhaseCap, Policy};
 use picket_core::retry::Backoff;
@@ -54,6 +56,28 @@ pub(super) async fn apply_configured_phase(wiring: Wiring, person: CoordinatorCl
         tracing::warn!("cannot apply current_phase; retrying: {error:#}");
         failures = (failures + 1).min(16);
         tokio::time::sleep(BACKOFF.delay(failures, rand::random())).await;
+    }
+}
+
+/// Says what an admin must do if the policy allows more than the configured `current_phase`.
+pub(crate) fn describe_missing_limit(config: &Config, policy: &Policy) -> Option<String> {
+    let wanted = config.orchestration.phased_rollout.current_phase?;
+    let allows_more = |agent: &AgentKind| policy.highest_phase(*agent) > wanted;
+    AgentKind::ALL.iter().any(allows_more).then(|| {
+        format!(
+            "current_phase is {wanted}, but the policy allows more, and with sign-in on only an \
+             admin can change it: add the cap `at_most: {wanted}` with `picket policy set`"
+        )
+    })
+}
+
+/// Warns once if `current_phase` is not in force. It is for a process that may not change the
+/// policy.
+pub(super) async fn warn_of_missing_limit(config: Config, reader: CoordinatorClient) {
+    let read = || async { Ok(reader.policy().await?) };
+    let policy = super::store::client::retry("read the policy", read).await;
+    if let Some(warning) = describe_missing_limit(&config, &policy) {
+        tracing::warn!("{warning}");
     }
 }
 
@@ -111,6 +135,20 @@ mod tests {
                     autonomy_limits_for_phases(&[wanted])
                 );
             }
+        }
+    }
+
+    #[test]
+    fn reports_only_a_policy_that_allows_more_than_configured() {
+        let mut config = Config::default();
+        let settings = crate::roles::coordinator::state_machine_settings(&config, false);
+        let mut policy = picket_state_machine::State::new(settings).policy();
+        assert_eq!(describe_missing_limit(&config, &policy), None);
+        config.orchestration.phased_rollout.current_phase = Some(Assist);
+        for (cap, is_missing) in [(Autonomous, true), (Assist, false), (Observe, false)] {
+            policy.caps = autonomy_limits_for_phases(&[cap]);
+            let found = describe_missing_limit(&config, &policy);
+            assert_eq!(found.is_some(), is_missing, "{cap}");
         }
     }
 

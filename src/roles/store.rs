@@ -1,5 +1,4 @@
-//! Runs the [store](docs/store.md). It runs in the dashboard process, because every mesh has
-//! exactly one dashboard, which already reads the ledger and the bus.
+//! Runs the [store](docs/store.md). Other processes reach it only over the bus.
 
 mod audit_copy;
 pub(crate) mod client;
@@ -11,7 +10,7 @@ use anyhow::Context as _;
 use futures::StreamExt as _;
 use picket_coordinator::tls::TlsIdentity;
 use picket_core::config::VectorDb;
-use picket_core::ports::Coordinator;
+use picket_core::ports::{Coordinator, HealthReporter};
 use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_store::{
     AnyStore, BatchJournal, LedgerAndBusReader, PostgresSettings, QUERY_SUBJECT, Retention,
@@ -96,7 +95,7 @@ fn store_directory(wiring: &Wiring) -> PathBuf {
     Path::new(&wiring.config.mesh.data_dir).join("store")
 }
 
-/// Runs the store until the process should exit. Errors of the store never stop the dashboard.
+/// Runs the store until the process should exit. Errors of the store never stop the process.
 ///
 /// `identity` checks the signatures of people who confirm runbooks.
 pub async fn run(
@@ -105,6 +104,7 @@ pub async fn run(
     identity: TlsIdentity,
     bus: &JetStreamBus,
     ledger: &impl Coordinator,
+    reporter: &dyn HealthReporter,
 ) {
     let retention = Retention::from(&wiring.config.store);
     let journal = BatchJournal::new(
@@ -136,7 +136,7 @@ pub async fn run(
     );
     let mut follower = LedgerAndBusReader::default();
     tokio::select! {
-        () = super::run_steps_until_shutdown(POLL_INTERVAL_MS, &(), async || follower.step(ledger, bus, &owner).await) => {}
+        () = super::run_steps_until_shutdown(POLL_INTERVAL_MS, reporter, async || follower.step(ledger, bus, &owner).await) => {}
         () = serve_queries(&owner, bus) => {}
         () = prune_periodically(&owner) => {}
         () = super::run_steps_until_shutdown(ROLL_UP_INTERVAL_MS, &(), async || owner.roll_up().await) => {}

@@ -7,9 +7,11 @@ use picket_core::ids::{EntryId, RequestId};
 use picket_core::ports::{Coordinator, PortError, PortResult};
 use std::collections::BTreeMap;
 
-/// Approves and denies ledger entries on behalf of a user. The coordinator authenticates the
-/// connection, so an implementation needs one connection per user.
+/// Approves and denies ledger entries on behalf of a user.
 pub trait Approver: Send + Sync + 'static {
+    /// Returns the name under which the coordinator records the user's decisions.
+    fn recorded_name(&self, person: &ApproverName) -> String;
+
     /// Approves the ledger entry if its action is unchanged and no emergency stop was set since the
     /// user saw it (protocol rules M7, M8). A retry with the same `request_id` MUST return the
     /// original response.
@@ -32,22 +34,39 @@ pub trait Approver: Send + Sync + 'static {
     ) -> impl Future<Output = PortResult<Answer>> + Send;
 }
 
-/// One coordinator client per user, each authenticated with that user's certificate.
+/// One coordinator client per user, each of which acts in that user's name.
 #[derive(Debug)]
-pub struct ClientsByPerson<C>(BTreeMap<String, C>);
+pub struct ClientsByPerson<C> {
+    clients: BTreeMap<String, C>,
+    /// What the coordinator puts before a name.
+    prefix: &'static str,
+}
 
 impl<C> ClientsByPerson<C> {
-    /// Takes pairs of a user name, without the `human:` prefix, and that user's client.
+    /// Takes pairs of a user name, without the `human:` prefix, and a client with that user's
+    /// certificate.
     #[must_use]
     pub fn new(clients: impl IntoIterator<Item = (String, C)>) -> Self {
-        Self(clients.into_iter().collect())
+        Self {
+            clients: clients.into_iter().collect(),
+            prefix: "human",
+        }
+    }
+
+    /// Takes pairs of a user name and a client with which the notifier vouches for that user.
+    #[must_use]
+    pub fn vouched_for(clients: impl IntoIterator<Item = (String, C)>) -> Self {
+        Self {
+            prefix: "chat",
+            ..Self::new(clients)
+        }
     }
 
     fn client_for(&self, person: &ApproverName) -> PortResult<&C> {
         let name = person.person();
-        self.0.get(name.as_str()).ok_or_else(|| {
+        self.clients.get(name.as_str()).ok_or_else(|| {
             PortError::refused(
-                format!("the coordinator as human:{name}"),
+                format!("the coordinator as {}:{name}", self.prefix),
                 "there is no certificate for this person; issue one and restart",
             )
         })
@@ -55,6 +74,10 @@ impl<C> ClientsByPerson<C> {
 }
 
 impl<C: Coordinator + 'static> Approver for ClientsByPerson<C> {
+    fn recorded_name(&self, person: &ApproverName) -> String {
+        format!("{}:{}", self.prefix, person.person())
+    }
+
     async fn approve(
         &self,
         person: &ApproverName,

@@ -16,7 +16,7 @@ pub enum ChatRole {
     Viewer,
 }
 
-/// A user name as it appears in the user's certificate (`kim` for `human:kim`).
+/// A user's name without a prefix (`kim` for `user:kim`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PersonName(String);
 
@@ -137,7 +137,7 @@ impl PeopleDirectory {
         }
     }
 
-    /// Returns all people with the approver role. Each of them needs a certificate.
+    /// Returns all people with the approver role.
     #[must_use]
     pub fn approvers(&self) -> Vec<PersonName> {
         let mut names: Vec<_> = self

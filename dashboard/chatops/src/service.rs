@@ -67,6 +67,10 @@ const LEDGER_POLL_BACKOFF: RetryLimits = RetryLimits {
     attempts: u32::MAX,
 };
 
+/// The files that record the messages about ledger entries, and those about components and
+/// workloads.
+pub const SENT_LOG_FILES: [&str; 2] = ["told.json", "told-of-parts.json"];
+
 /// The chat and paging service, ready to run.
 pub struct ChatOps<A> {
     store: Arc<SentMessageLogFile>,
@@ -157,8 +161,8 @@ pub struct ServiceClocks {
 
 impl<A: Approver> ChatOps<A> {
     /// Reads the secrets, opens `folder`, binds the listener for button clicks, and starts the
-    /// channels. `folder` must not be shared with another process; it stores the record of sent
-    /// messages and the key for buttons. Needs a Tokio runtime.
+    /// channels. `folder` stores the record of sent messages, which is read only now, and the key
+    /// for buttons. Needs a Tokio runtime.
     ///
     /// # Errors
     /// Returns an error if the settings are invalid, a secret or the folder cannot be read, or the
@@ -180,9 +184,10 @@ impl<A: Approver> ChatOps<A> {
         let dashboard = DashboardLinks::new(&settings.dashboard_url)
             .map_err(|why| refused("chatops.dashboard_url", why))?;
         let http = RetryingHttpClient::new(POST_DEADLINE, POST_BACKOFF)?;
+        let [of_entries, of_parts] = SENT_LOG_FILES.map(|name| folder.join(name));
         let mut chat = Self {
-            store: Arc::new(SentMessageLogFile::open(folder.join("told.json"))?),
-            parts_store: Arc::new(SentMessageLogFile::open(folder.join("told-of-parts.json"))?),
+            store: Arc::new(SentMessageLogFile::open(of_entries)?),
+            parts_store: Arc::new(SentMessageLogFile::open(of_parts)?),
             entry_cache: Arc::default(),
             queues: Vec::new(),
             workers: JoinSet::new(),

@@ -84,7 +84,7 @@ impl Default for SlackSettings {
 pub struct PersonSettings {
     /// Slack member id (`U…`).
     pub slack: String,
-    /// Name in the certificate: `kim` for `human:kim`.
+    /// The name with which the person signs in: `kim` for `user:kim`.
     pub person: String,
     /// `approver` or `viewer`.
     pub role: ChatRole,
@@ -200,6 +200,20 @@ impl ChatOpsSettings {
                 "must be between 1 and 10080 (one week)",
             );
         }
+    }
+
+    /// Returns the files with secrets that the settings name.
+    #[must_use]
+    pub fn secret_files(&self) -> Vec<&str> {
+        let files = [
+            &self.slack.bot_token_file,
+            &self.slack.signing_secret_file,
+            &self.pagerduty.routing_key_file,
+            &self.answers.grafana.token_file,
+        ];
+        let of_silences = self.answers.silences.iter().map(|one| &one.token_file);
+        let all = files.into_iter().chain(of_silences).map(String::as_str);
+        all.filter(|file| !file.is_empty()).collect()
     }
 
     /// Returns true if no notification channel and no reply to alerts is configured.

@@ -54,8 +54,10 @@ pub enum Part {
     },
     /// The dashboard's server.
     Dashboard,
-    /// Chat and paging, which run next to the dashboard.
+    /// Chat and paging: the notifier that sends at present.
     Chat,
+    /// The recorder, if it is a process of its own.
+    Recorder,
 }
 
 impl Part {
@@ -80,6 +82,7 @@ impl Part {
             Self::Actuator { cluster } => format!("actuator of {cluster}"),
             Self::Dashboard => "dashboard".to_owned(),
             Self::Chat => "chat".to_owned(),
+            Self::Recorder => "recorder".to_owned(),
         }
     }
 
@@ -108,6 +111,7 @@ impl Part {
             Self::Actuator { cluster } => format!("no actions can run in {cluster}"),
             Self::Dashboard => "the web UI and its controls are unavailable".to_owned(),
             Self::Chat => "no messages or approval requests are sent to chat".to_owned(),
+            Self::Recorder => "past incidents and decisions may be missing".to_owned(),
         }
     }
 
@@ -138,6 +142,7 @@ impl fmt::Display for Part {
             Self::Actuator { cluster } => write!(f, "actuator-{cluster}"),
             Self::Dashboard => f.write_str("dashboard"),
             Self::Chat => f.write_str("chat"),
+            Self::Recorder => f.write_str("recorder"),
         }
     }
 }

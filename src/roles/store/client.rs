@@ -14,22 +14,22 @@ const BACKOFF: Backoff = Backoff {
     first_ms: 250,
     max_ms: 10_000,
 };
-/// The first failures are not logged, because the dashboard may start after the other roles.
+/// The first failures are not logged, because the recorder may start after the other roles.
 const FAILURES_BEFORE_WARNING: u32 = 8;
 
-/// Sends a query to the dashboard process, which runs the store, and returns the response.
+/// Sends a query to the recorder, which runs the store, and returns the response.
 pub async fn query_store(
     bus: &JetStreamBus,
     question: &StoreRequest,
 ) -> anyhow::Result<StoreResponse> {
     let text = match bus.ask(QUERY_SUBJECT, serde_json::to_vec(question)?).await {
         Err(PortError::NotFound { .. }) => bail!(
-            "the dashboard, which serves the store, is not running: start `picket dashboard` or \
-             `picket up`"
+            "the process that serves the store is not running: start `picket dashboard` or `picket \
+             up`, or `picket recorder` if mesh.separate_roles lists it"
         ),
         asked => asked?,
     };
-    match serde_json::from_slice(&text).context("the dashboard runs a different release")? {
+    match serde_json::from_slice(&text).context("the store runs a different release")? {
         StoreResponse::Failed { why } => bail!("{why} (`picket db status` shows more)"),
         answer => Ok(answer),
     }
@@ -46,7 +46,7 @@ pub async fn read_stored_findings(
             query: query.clone(),
         };
         let StoreResponse::Findings { records, next } = query_store(bus, &question).await? else {
-            bail!("unexpected response from the dashboard");
+            bail!("unexpected response from the store");
         };
         all.extend(records);
         match next {

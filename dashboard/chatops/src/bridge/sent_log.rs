@@ -265,11 +265,14 @@ fn file_unavailable_error(path: &Path, why: &std::io::Error) -> PortError {
 
 /// Replaces a file atomically: after a crash, it has either the old or the new content.
 pub(crate) fn replace_file_atomically(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-    let new = path.with_extension("new");
+    // Notifiers that share the folder all send while the coordinator has no quorum.
+    let new = path.with_extension(format!("{:08x}.new", rand::random::<u32>()));
     let mut file = File::create(&new)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&new, path)?;
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    if let Err(error) = written.and_then(|()| fs::rename(&new, path)) {
+        _ = fs::remove_file(&new);
+        return Err(error);
+    }
     File::open(
         path.parent()
             .filter(|p| !p.as_os_str().is_empty())

@@ -9,7 +9,6 @@ use crate::answers::silence::SilenceProposal;
 use crate::bridge::decide::MessageKind;
 use crate::bridge::problems::WorkloadProblem;
 use crate::dashboard_link::DashboardLinks;
-use crate::people::PersonName;
 use crate::summary::MessageContent;
 use crate::text::{escape_and_truncate, sanitize_line};
 use crate::words;
@@ -150,7 +149,7 @@ pub fn silence_proposal_message(
 #[must_use]
 pub fn silence_confirmed_message(
     proposal: &SilenceProposal,
-    by: &PersonName,
+    by: &str,
     link: Option<String>,
 ) -> SlackMessage {
     let lasts = words::format_duration(i64::from(proposal.minutes) * 60_000);
@@ -159,7 +158,7 @@ pub fn silence_confirmed_message(
         HEADER_LENGTH_MAX,
     );
     let facts = vec![
-        ("By", format!("human:{by}")),
+        ("By", by.to_owned()),
         ("Alerts", proposal.alerts.len().to_string()),
     ];
     let footer = sanitize_line(
@@ -183,7 +182,7 @@ pub fn silence_confirmed_message(
 #[must_use]
 pub fn decided_by_message(
     verb: ButtonAction,
-    by: &PersonName,
+    by: &str,
     id: &EntryId,
     dashboard: &DashboardLinks,
 ) -> SlackMessage {
@@ -193,7 +192,7 @@ pub fn decided_by_message(
         ButtonAction::Silence => "Silenced",
     };
     let title = sanitize_line(&format!("{did}: {id}"), HEADER_LENGTH_MAX);
-    let facts = vec![("By", format!("human:{by}"))];
+    let facts = vec![("By", by.to_owned())];
     render_entry_summary(
         &MessageContent {
             title,

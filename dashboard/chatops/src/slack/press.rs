@@ -165,21 +165,14 @@ impl<A: Approver> ButtonClickHandler<A> {
         press: &VerifiedButtonClick,
     ) -> (&'static str, Option<Value>) {
         let incident = press.entry.as_str().into();
-        match self
-            .silences
-            .confirm(
-                &incident,
-                &press.digest,
-                &format!("human:{}", person.person()),
-            )
-            .await
-        {
+        let by = self.approver.recorded_name(person);
+        match self.silences.confirm(&incident, &press.digest, &by).await {
             Ok(proposal) => (
                 "done",
                 Some(
                     message::silence_confirmed_message(
                         &proposal,
-                        person.person(),
+                        &by,
                         self.dashboard.incident_url(&incident),
                     )
                     .to_replacement_body(),
@@ -326,20 +319,14 @@ impl<A: Approver> ButtonClickHandler<A> {
 
     /// Builds the message that replaces the approval request after the decision.
     fn decision_message(&self, person: &ApproverName, press: &VerifiedButtonClick) -> Value {
-        let now = (self.clock)();
+        let (now, by) = ((self.clock)(), self.approver.recorded_name(person));
         let Some(mut entry) = self.entry_cache.get(&press.entry) else {
-            return message::decided_by_message(
-                press.verb,
-                person.person(),
-                &press.entry,
-                &self.dashboard,
-            )
-            .to_replacement_body();
+            return message::decided_by_message(press.verb, &by, &press.entry, &self.dashboard)
+                .to_replacement_body();
         };
         if entry.state == EntryState::AwaitingApproval {
             // The entry cache gets the new state from the ledger later. Until then, show the
             // decision that the coordinator has just accepted.
-            let by = format!("human:{}", person.person());
             match press.verb {
                 ButtonAction::Approve => {
                     (entry.state, entry.approved_by) = (EntryState::Approved, Some(by))

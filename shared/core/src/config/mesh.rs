@@ -1,6 +1,6 @@
 //! Addresses and credentials of Picket's components.
 
-use super::Span;
+use super::{Config, Span};
 use crate::ids::AgentKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -26,8 +26,12 @@ pub struct Mesh {
     /// Address on which the dashboard listens.
     pub dashboard_listen: String,
     /// Hosts (`NAME:PORT`) that the dashboard accepts in addition to loopback, such as a published
-    /// container port. The dashboard has no sign-in.
+    /// container port.
     pub dashboard_hosts: Vec<String>,
+    /// The roles that run as processes of their own instead of inside the dashboard: `notifier`
+    /// (chat and paging) and `recorder` (the store). With sign-in, the notifier always does.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub separate_roles: Vec<SeparableRole>,
     /// URL that receives on-call pages by HTTP POST. If empty, pages are only logged.
     pub page_url: String,
     /// How often the agents compare telemetry with its baselines.
@@ -52,11 +56,32 @@ impl Default for Mesh {
             otlp_http_listen: "127.0.0.1:4318".to_owned(),
             dashboard_listen: "127.0.0.1:8080".to_owned(),
             dashboard_hosts: Vec::new(),
+            separate_roles: Vec::new(),
             page_url: String::new(),
             look_interval: Span::from_s(5),
             agents: AgentKind::ALL.to_vec(),
             clusters: Vec::new(),
         }
+    }
+}
+
+/// A role that can run inside the dashboard's process or apart from it.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SeparableRole {
+    /// Chat and paging.
+    Notifier,
+    /// The store.
+    Recorder,
+}
+
+impl Config {
+    /// Returns true if the role needs a process of its own, because the dashboard does not run it.
+    #[must_use]
+    pub fn runs_separately(&self, role: SeparableRole) -> bool {
+        // Whoever runs chat can approve actions, which the dashboard must not once users sign in.
+        self.mesh.separate_roles.contains(&role)
+            || (role == SeparableRole::Notifier && self.sign_in.is_on())
     }
 }
 

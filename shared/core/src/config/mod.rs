@@ -16,7 +16,7 @@ pub use duration::Span;
 pub use locks::{
     DistributedLocks, EtcdClient, EtcdServers, LockProvider, RedisServer, ServerAccess,
 };
-pub use mesh::{Cluster, Mesh};
+pub use mesh::{Cluster, Mesh, SeparableRole};
 pub use models::{ModelPrice, ModelServer, Models, provider_of};
 pub use protected::Protected;
 pub use reference::render_reference_page;
@@ -273,7 +273,7 @@ section! {
     PhasedRollout {
         /// Highest autonomy phase in which any agent may act: `observe`, `assist` or `autonomous`.
         /// It does not change the phase that an agent has earned. The dashboard applies a new value
-        /// when it starts.
+        /// when it starts, unless sign-in is on.
         #[serde(skip_serializing_if = "Option::is_none")]
         current_phase: Option<Phase> = None,
         /// Accuracy required for a promotion, 0..1.
@@ -286,7 +286,7 @@ section! {
 section! {
     /// Chat, paging and approvals.
     ChatOps {
-        /// File from which the dashboard reads the chat and paging channels, their users and the
+        /// File from which the notifier reads the chat and paging channels, their users and the
         /// locations of their secrets (docs/chatops.md); empty for none.
         channels_file: String = String::new(),
         /// Slack incoming webhook for messages without buttons; empty for none. `${NAME}` expands
@@ -300,7 +300,7 @@ section! {
 }
 
 section! {
-    /// Where decisions and incidents are kept, and for how long (docs/store.md). The dashboard uses
+    /// Where decisions and incidents are kept, and for how long (docs/store.md). The recorder uses
     /// these keys.
     StoreSettings {
         /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to the variable

@@ -1,0 +1,95 @@
+//! `picket notifier`: runs chat and paging. It vouches for chat users with its own certificate, and
+//! holds no user's key.
+
+mod duty;
+
+use super::chat;
+use crate::election::Candidate;
+use crate::wiring::{Wiring, read_secret};
+use crate::{parts, side_files};
+use futures::FutureExt as _;
+use picket_chatops::approver::ClientsByPerson;
+use picket_chatops::settings::ChatOpsSettings;
+use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
+use picket_core::config::SeparableRole;
+use picket_core::ids::Principal;
+use tokio::sync::watch;
+
+/// Runs the notifier until it should exit.
+///
+/// # Errors
+/// Returns an error if it cannot start, or if a channel fails permanently.
+pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
+    // The dashboard takes no part in the election, so it would send every message too.
+    anyhow::ensure!(
+        wiring.config.runs_separately(SeparableRole::Notifier),
+        "with this configuration the dashboard runs chat: add `notifier` to mesh.separate_roles, \
+         and restart the dashboard"
+    );
+    let settings = side_files::read_chat_settings(&wiring.config)?;
+    if settings.is_off() {
+        tracing::info!("orchestration.chatops has no channel, so there is nothing to send");
+        super::shutdown_signal().await;
+        return Ok(());
+    }
+    // A notifier that stands by would otherwise miss its secrets only when it has to take over.
+    for file in settings.secret_files() {
+        read_secret(file)?;
+    }
+    let folder = wiring.ensure_data_dir(chat::FOLDER)?;
+    let client = super::client_for_role(wiring, &Principal::Notifier)?;
+    let mut candidate = Candidate::new(client.clone(), &Principal::Notifier);
+    let (announce, on_duty) = watch::channel(false);
+    let ended = tokio::select! {
+        () = duty::follow_election(&mut candidate, &folder, &announce) => Ok(()),
+        ended = send_while_on_duty(wiring, &settings, &client, on_duty) => ended,
+    };
+    candidate.resign().await;
+    ended
+}
+
+async fn send_while_on_duty(
+    wiring: &Wiring,
+    settings: &ChatOpsSettings,
+    client: &CoordinatorClient,
+    mut on_duty: watch::Receiver<bool>,
+) -> anyhow::Result<()> {
+    let bus = wiring.connect_bus().await?;
+    let health = parts::watch_health_reports(wiring, bus.clone(), client.clone());
+    let shutdown = super::shutdown_signal().boxed().shared();
+    loop {
+        tokio::select! {
+            biased;
+            () = shutdown.clone() => return Ok(()),
+            () = wait_for_duty(&mut on_duty, true) => {}
+        }
+        // Each turn reads the folder again, because another notifier may have written to it.
+        let service = chat::open(wiring, settings, vouching_clients(settings, client)).await?;
+        let own = Principal::Notifier;
+        let service = chat::connect_to_bus(wiring, &own, service, health.clone(), bus.clone())?;
+        let (shutdown, on_duty) = (shutdown.clone(), &mut on_duty);
+        let end_of_turn = async move {
+            tokio::select! {
+                () = shutdown => {}
+                () = wait_for_duty(on_duty, false) => {}
+            }
+        };
+        service.run(client.clone(), end_of_turn).await?;
+    }
+}
+
+async fn wait_for_duty(on_duty: &mut watch::Receiver<bool>, wanted: bool) {
+    // The sender outlives this call.
+    _ = on_duty.wait_for(|is_on| *is_on == wanted).await;
+}
+
+fn vouching_clients(
+    settings: &ChatOpsSettings,
+    client: &CoordinatorClient,
+) -> ClientsByPerson<CoordinatorClient> {
+    let people = settings.slack.people_directory().approvers();
+    ClientsByPerson::vouched_for(people.iter().map(|person| {
+        let name = person.to_string();
+        (name.clone(), client.on_behalf_of(OnBehalfOf::Chat(name)))
+    }))
+}
