@@ -9,6 +9,7 @@ pub mod dashboard;
 pub mod gateway;
 pub mod observer;
 pub mod pager;
+pub mod sign_in;
 mod site_phase;
 pub mod store;
 mod write_access;

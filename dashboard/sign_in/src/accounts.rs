@@ -276,7 +276,10 @@ impl Accounts {
     }
 
     fn make_room(&mut self, max: usize, counts: impl Fn(&Identity) -> bool) {
-        let counted = self.sessions.iter().filter(|(_, open)| counts(&open.identity));
+        let counted = self
+            .sessions
+            .iter()
+            .filter(|(_, open)| counts(&open.identity));
         let ends: Vec<_> = counted
             .map(|(hash, open)| (open.expires_at, hash.clone()))
             .collect();
@@ -361,7 +364,10 @@ mod tests {
         open("ada", 0);
         (1..=SESSIONS_PER_USER_MAX + 1).for_each(|n| open("kim", n));
         let is_open = |hash: &str| accounts.session(hash, now).is_some();
-        assert_eq!(["ada-0", "kim-1", "kim-2"].map(is_open), [true, false, true]);
+        assert_eq!(
+            ["ada-0", "kim-1", "kim-2"].map(is_open),
+            [true, false, true]
+        );
     }
 
     #[test]

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The dashboard forwards every request whose path starts with this.
 pub const PREFIX: &str = "/auth/";
 /// GET shows the page that signs a user in; `?next=PATH` is where the browser goes afterwards.
+/// With `?terminal=HASH`, the session is for whoever knows the secret with that hash.
 pub const SIGN_IN: &str = "/auth/sign-in";
 /// POST ends the caller's session.
 pub const SIGN_OUT: &str = "/auth/sign-out";
@@ -15,6 +16,9 @@ pub const CALLBACK: &str = "/auth/callback";
 /// The page on which a local user chooses a password. The one-time code follows `#`, which browsers
 /// do not send, so that it reaches no proxy's log.
 pub const SET_PASSWORD: &str = "/auth/set-password";
+/// The page that confirms a second approval. It takes `entry=ID` or `request=ID`, `digest` and
+/// `next`.
+pub const CONFIRM: &str = "/auth/confirm";
 /// GET returns the caller's [`Session`].
 pub const SESSION: &str = "/auth/api/session";
 /// GET lists [`User`]s, POST takes a [`NewUser`], and DELETE with `?name=` removes one.
@@ -27,6 +31,12 @@ pub const TOKENS: &str = "/auth/api/tokens";
 pub const HOST_NAME: &str = "sign-in.picket";
 /// Maximum size of a request's body.
 pub const BODY_BYTES_MAX: usize = 16 * 1024;
+
+/// Encodes a value for a query or a form.
+#[must_use]
+pub fn encode(text: &str) -> String {
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}
 
 /// Who sent a request.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,8 +65,10 @@ pub struct User {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewUser {
     pub name: String,
+    #[serde(default)]
     pub groups: Vec<String>,
     /// Replaces the password of an existing user instead.
+    #[serde(default)]
     pub reset: bool,
 }
 

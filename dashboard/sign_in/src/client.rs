@@ -11,13 +11,13 @@ use std::time::Duration;
 
 /// Carries the `Host` header that the browser sent.
 pub(crate) const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-picket-host");
-pub(crate) const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 /// A page of another origin cannot send this header, because no preflight request is approved.
 pub(crate) const CSRF_HEADER: HeaderName = HeaderName::from_static("x-picket");
 
 const SESSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A sign-in can take several calls to the provider and one to the coordinator.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(45);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
 /// Why a request has no session.
@@ -84,6 +84,7 @@ impl SignInClient {
             .no_proxy()
             .dns_resolver(ConfiguredAddress(address.to_owned()))
             .timeout(PAGE_TIMEOUT)
+            .pool_idle_timeout(IDLE_TIMEOUT)
             .build()
             .map_err(unavailable)?;
         Ok(Self { http })
@@ -147,14 +148,7 @@ impl SignIn for SignInClient {
 
 fn forwarded_headers(headers: &HeaderMap) -> HeaderMap {
     let mut forwarded = HeaderMap::new();
-    for name in [
-        AUTHORIZATION,
-        CONTENT_TYPE,
-        COOKIE,
-        ORIGIN,
-        CSRF_HEADER,
-        FORWARDED_PROTO,
-    ] {
+    for name in [AUTHORIZATION, CONTENT_TYPE, COOKIE, ORIGIN, CSRF_HEADER] {
         for value in headers.get_all(&name) {
             forwarded.append(name.clone(), value.clone());
         }

@@ -18,7 +18,7 @@ use tower::ServiceExt as _;
 /// Further connections wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 512;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Also closes idle connections. It is longer than the time for which the client keeps them.
+/// Also closes idle connections. The client drops them sooner.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the principal that a verified certificate names.

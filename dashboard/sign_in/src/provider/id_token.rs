@@ -77,12 +77,19 @@ fn check_signature(algorithm: &str, key: &Value, signed: &[u8], signature: &[u8]
 }
 
 fn check_claims(claims: &Value, expected: &Expected<'_>) -> Result<(), String> {
-    let time = |name: &str| claims[name].as_f64().map(|s| Timestamp((s * 1000.0) as i64));
+    let time = |name: &str| {
+        claims[name]
+            .as_f64()
+            .map(|s| Timestamp((s * 1000.0) as i64))
+    };
     let audience = texts(&claims["aud"]);
     let party = claims["azp"].as_str();
     let now = expected.now;
     let checks = [
-        (claims["iss"] == expected.issuer, "comes from another issuer"),
+        (
+            claims["iss"] == expected.issuer,
+            "comes from another issuer",
+        ),
         (
             audience.contains(&expected.client_id)
                 && party.map_or(audience.len() == 1, |party| party == expected.client_id),
@@ -181,7 +188,9 @@ mod tests {
             claims[name] = value.clone();
         }
         let header = json!({ "alg": algorithm, "kid": "a" });
-        let signed = [header, claims].map(|part| encode(part.to_string())).join(".");
+        let signed = [header, claims]
+            .map(|part| encode(part.to_string()))
+            .join(".");
         let token = format!("{signed}.{}", encode(key(seed).sign(signed.as_bytes())));
         let public = encode(key(1).public_key());
         let keys = json!({ "keys": [{ "kty": "OKP", "kid": "a", "x": public }] });

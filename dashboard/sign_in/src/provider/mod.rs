@@ -3,7 +3,7 @@
 mod id_token;
 
 use crate::accounts::Identity;
-use crate::secret;
+use crate::{api, secret};
 use id_token::Expected;
 use picket_core::config::{IdentityProvider, is_private};
 use picket_core::time::Timestamp;
@@ -175,7 +175,7 @@ impl Provider {
         let mut request = self.http.post(&metadata.token_endpoint);
         match self.client_secret.as_ref().map(TokenFile::current) {
             Some(secret) if takes_basic => {
-                request = request.basic_auth(url_encode(client_id), Some(url_encode(&secret)));
+                request = request.basic_auth(api::encode(client_id), Some(api::encode(&secret)));
             }
             secret => {
                 form.append_pair("client_id", client_id);
@@ -211,17 +211,13 @@ impl Provider {
             &metadata.token_endpoint,
             &metadata.jwks_uri,
         ];
-        let mut endpoints = endpoints.into_iter().chain(&metadata.userinfo_endpoint);
+        let mut endpoints = endpoints.iter().copied().chain(&metadata.userinfo_endpoint);
         if let Some(url) = endpoints.find(|url| !is_private(url)) {
             return Err(format!("its endpoint {url} does not use HTTPS"));
         }
         *cache() = Some((now.plus_ms(METADATA_LIFETIME_MS), metadata.clone()));
         Ok(metadata)
     }
-}
-
-pub(crate) fn url_encode(text: &str) -> String {
-    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
 async fn call(what: &str, request: RequestBuilder) -> Result<Value, String> {

@@ -1,0 +1,147 @@
+//! The JSON routes: the caller's session, and the management of local users and service tokens.
+
+use crate::accounts::{Accounts, FIRST_ADMIN, Identity, Source};
+use crate::api::{NewServiceToken, NewUser, Secret, ServiceToken, Session, User};
+use crate::failure::Failure;
+use crate::routes::Shared;
+use crate::service::SignInService;
+use crate::visit::Visit;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use picket_core::access::{CallerKind, Permission, RolesView, Target, check_name};
+use picket_core::ids::Principal;
+use std::sync::Arc;
+
+pub(crate) async fn session(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+) -> Result<Json<Session>, Failure> {
+    let session = service.session_of(&visit).await?;
+    let identity = session.identity;
+    Ok(Json(Session {
+        token: service.picket_token(&identity)?,
+        is_service: identity.source == Source::Service,
+        name: identity.name,
+        groups: identity.groups,
+        expires_at: session.expires_at,
+    }))
+}
+
+/// A caller who may manage users and tokens.
+struct Admin {
+    name: String,
+    roles: Arc<RolesView>,
+}
+
+impl Admin {
+    /// Refuses service tokens, which could otherwise make themselves a person and approve.
+    async fn of(service: &SignInService, visit: &Visit) -> Result<Self, Failure> {
+        let caller = match &visit.peer {
+            Principal::Human(_) => visit.peer.clone(),
+            _ => service.session_of(visit).await?.identity.principal(),
+        };
+        let roles = service.read_roles().await?;
+        let access = roles.bindings.access_of(&caller);
+        if access.kind == CallerKind::Service
+            || !access.may(Permission::Administer, &Target::mesh())
+        {
+            return Err(Failure::forbidden(format!(
+                "{caller} may not manage users and tokens. That needs a person who is an admin \
+                 without limits."
+            )));
+        }
+        Ok(Self {
+            name: access.who,
+            roles,
+        })
+    }
+
+    /// A new credential for a name that has a role gives that role away, just as a grant does.
+    fn check_gives_no_role(&self, identity: &Identity) -> Result<(), Failure> {
+        if !self.roles.second_admin.grant_role || !identity.has_role(&self.roles) {
+            return Ok(());
+        }
+        Err(Failure::forbidden(format!(
+            "{} would have a role at once, and granting a role needs a second admin. Revoke the \
+             role or leave out the group, try again, and then grant the role.",
+            identity.principal()
+        )))
+    }
+}
+
+pub(crate) async fn list_users(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+) -> Result<Json<Vec<User>>, Failure> {
+    Admin::of(&service, &visit).await?;
+    Ok(Json(service.accounts.read(Accounts::users)))
+}
+
+pub(crate) async fn add_user(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+    Json(new): Json<NewUser>,
+) -> Result<Json<Secret>, Failure> {
+    let admin = Admin::of(&service, &visit).await?;
+    service.require_local_users()?;
+    for group in &new.groups {
+        check_name(group).map_err(|why| Failure::invalid(format!("A group is invalid: {why}.")))?;
+    }
+    let code = service.accounts.change(|accounts| {
+        admin.check_gives_no_role(&Identity::local(&new.name, &accounts.groups_after(&new)))?;
+        accounts.add_user(&new, &admin.name, service.now())
+    })?;
+    tracing::info!(user = new.name, by = admin.name, "one-time link created");
+    Ok(Json(Secret {
+        secret: service.link(&code.secret),
+        expires_at: code.expires_at,
+    }))
+}
+
+pub(crate) async fn remove_user(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+) -> Result<StatusCode, Failure> {
+    let admin = Admin::of(&service, &visit).await?;
+    let user = visit.query.get("name");
+    service.accounts.change(|all| all.remove_user(user))?;
+    if user == FIRST_ADMIN {
+        service.remove_first_admin_link();
+    }
+    tracing::info!(user, by = admin.name, "user removed");
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(crate) async fn list_tokens(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+) -> Result<Json<Vec<ServiceToken>>, Failure> {
+    Admin::of(&service, &visit).await?;
+    Ok(Json(service.accounts.read(Accounts::tokens)))
+}
+
+pub(crate) async fn create_token(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+    Json(new): Json<NewServiceToken>,
+) -> Result<Json<Secret>, Failure> {
+    let admin = Admin::of(&service, &visit).await?;
+    admin.check_gives_no_role(&Identity::service(&new.name))?;
+    let token = service
+        .accounts
+        .change(|accounts| accounts.create_token(&new, &admin.name, service.now()))?;
+    tracing::info!(service = new.name, by = admin.name, "service token created");
+    Ok(Json(token))
+}
+
+pub(crate) async fn revoke_token(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+) -> Result<StatusCode, Failure> {
+    let admin = Admin::of(&service, &visit).await?;
+    let name = visit.query.get("name");
+    service.accounts.change(|all| all.revoke_token(name))?;
+    tracing::info!(service = name, by = admin.name, "service token revoked");
+    Ok(StatusCode::NO_CONTENT)
+}
