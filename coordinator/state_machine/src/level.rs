@@ -5,7 +5,7 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::registry;
+use crate::{registry, roles};
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::invariants::Invariant;
@@ -42,14 +42,19 @@ impl RuleLevel {
     /// Operators register agents, whose manifests decide what they may propose. Refusals are stored
     /// as codes with arguments.
     pub const SEVENTH: Self = Self(7);
+    /// Roles decide what users may do, and users without a certificate can send commands. Admins
+    /// grant Assist, and some changes can need two of them. Replicas elect the active one. Each
+    /// agent has limits of its own.
+    pub const EIGHTH: Self = Self(8);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::SEVENTH;
+    pub const NEWEST: Self = Self::EIGHTH;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if roles::is_needed_for(sender, command) => Self::EIGHTH,
             _ if registry::is_needed_for(sender, command) => Self::SEVENTH,
             Command::PostChanges { .. } => Self::SECOND,
             Command::Withdraw { .. } => Self::THIRD,

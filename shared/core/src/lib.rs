@@ -3,6 +3,7 @@
 //! Architecture invariant: this crate reads no clock, draws no random number and does no I/O. Time
 //! is an argument.
 
+pub mod access;
 pub mod action;
 pub mod alert;
 pub mod anomaly;
@@ -25,6 +26,7 @@ pub mod graph;
 pub mod guard;
 pub mod ids;
 pub mod incident;
+pub mod incident_curves;
 pub mod incident_record;
 pub mod invariants;
 pub mod knowledge;
@@ -60,6 +62,7 @@ pub mod scope;
 pub mod secret;
 pub mod severity;
 pub mod signal;
+pub mod telemetry_coverage;
 pub mod time;
 pub mod token_vectors;
 pub mod topics;
