@@ -1,0 +1,214 @@
+//! The editor of an agent's policy. It validates while the user types, and previews before it saves.
+
+mod form;
+pub mod versions;
+
+use crate::app::app;
+use crate::controls::button;
+use crate::dialog::{Field, Question};
+use crate::http::{Request, parse, request_id};
+use crate::remote::{Refresh, remote};
+use crate::time::timestamp;
+use crate::widgets::{block, diff, item, link, list, live, nothing, panel, paragraph, problem, span};
+use form::Draft;
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+use picket_dashboard_api::policy::{PolicyForm, PolicyPage, PolicyRequest, PolicyVersion, Preview, Problem, Validation};
+use picket_dashboard_api::routes::{self, Route};
+use picket_dashboard_presentation::address::Page;
+use picket_dashboard_presentation::figures::count;
+
+/// The server's answer about one state of the form.
+#[derive(Clone)]
+struct Answer {
+    form: PolicyForm,
+    text: Result<String, String>,
+}
+
+/// One of the two questions that the editor asks the server about the form.
+#[derive(Copy, Clone)]
+struct Inquiry {
+    route: Route,
+    is_pending: RwSignal<bool>,
+    answer: RwSignal<Option<Answer>>,
+}
+
+impl Inquiry {
+    fn new(route: Route) -> Self {
+        Self {
+            route,
+            is_pending: RwSignal::new(false),
+            answer: RwSignal::new(None),
+        }
+    }
+
+    fn send(self, agent: &str, form: PolicyForm) {
+        let body = PolicyRequest { form, ..PolicyRequest::default() };
+        let request = Request::post(&self.route.of(agent), &body);
+        self.is_pending.set(true);
+        spawn_local(async move {
+            let text = request.send().await;
+            self.answer.set(Some(Answer { form: body.form, text }));
+            self.is_pending.set(false);
+        });
+    }
+
+    /// Returns the answer, unless the form has changed since.
+    fn answer_for(self, form: &PolicyForm) -> Option<Result<String, String>> {
+        let answer = self.answer.get()?;
+        (answer.form == *form).then_some(answer.text)
+    }
+}
+
+#[derive(Copy, Clone)]
+struct Editor {
+    page: StoredValue<PolicyPage>,
+    draft: RwSignal<Draft>,
+    validation: Inquiry,
+    preview: Inquiry,
+}
+
+pub fn tab(name: String) -> AnyView {
+    remote(move || routes::POLICY.of(&name), Refresh::Never, start)
+}
+
+/// Starts from the policy in force, or from the version that the address names.
+fn start(page: PolicyPage) -> AnyView {
+    let Ok(wanted) = app().parameter("restore").parse::<u64>() else {
+        return editor(&page, &page.form);
+    };
+    let url = routes::POLICY_VERSIONS.of(&page.agent);
+    let restored = move |versions: Vec<PolicyVersion>| {
+        let Some(found) = versions.iter().find(|saved| saved.version == wanted) else {
+            return problem(&format!("Version {wanted} is not kept. Choose another one under Versions."));
+        };
+        let note = format!("The form shows version {wanted}. Preview and save it to restore it.");
+        block("stack", vec![paragraph("note", &note), editor(&page, &found.form)])
+    };
+    remote(move || url.clone(), Refresh::Never, restored)
+}
+
+fn editor(page: &PolicyPage, initial: &PolicyForm) -> AnyView {
+    let editor = Editor {
+        page: StoredValue::new(page.clone()),
+        draft: RwSignal::new(Draft::new(initial)),
+        validation: Inquiry::new(routes::VALIDATE_POLICY),
+        preview: Inquiry::new(routes::PREVIEW_POLICY),
+    };
+    let agent = page.agent.clone();
+    Effect::new(move |_| {
+        let (form, validation) = (editor.draft.get().form, editor.validation);
+        if !validation.is_pending.get() && validation.answer_for(&form).is_none() {
+            validation.send(&agent, form);
+        }
+    });
+    let fields = live(move || {
+        let problems = editor.last_validation().map(|v| v.problems).unwrap_or_default();
+        let in_rules = problem_list(problems.iter().filter(|found| found.field == "rules"));
+        form::fields(&editor.page.get_value(), editor.draft, in_rules)
+    });
+    let review = block("stack follows", vec![live(move || editor.review())]);
+    let parts = vec![paragraph("note", &page.read_only), block("halves", vec![fields, review])];
+    block("stack", parts)
+}
+
+fn problem_list<'a>(problems: impl Iterator<Item = &'a Problem>) -> AnyView {
+    let lines = problems.map(|found| match found.line {
+        Some(line) => format!("Rules, line {line}: {}", found.message),
+        None => found.message.clone(),
+    });
+    problem(&lines.collect::<Vec<String>>().join("\n"))
+}
+
+impl Editor {
+    /// Returns the last result even if the user has typed on, so that the page does not flicker.
+    fn last_validation(self) -> Result<Validation, String> {
+        match self.validation.answer.get() {
+            Some(answer) => parse(&answer.text?),
+            None => Ok(Validation::default()),
+        }
+    }
+
+    /// Shows the problems or the changes, and then the preview.
+    fn review(self) -> AnyView {
+        let (draft, version) = (self.draft.get(), self.page.get_value().version);
+        let heading = format!("Changes to version {version}");
+        let validation = match self.last_validation() {
+            Ok(validation) => validation,
+            Err(why) => {
+                let retry = button("", "Check again", move || self.validation.answer.set(None));
+                return panel(&heading, vec![problem(&why), block("answers", vec![retry])]);
+            }
+        };
+        let mistakes = draft.mistakes();
+        if !mistakes.is_empty() || !validation.problems.is_empty() {
+            return panel(&heading, vec![problem(&mistakes), problem_list(validation.problems.iter())]);
+        }
+        if validation.diff.is_empty() {
+            let empty = "Nothing is changed. Each change appears here, with a preview of what it would have done.";
+            return panel(&heading, vec![paragraph("empty", empty)]);
+        }
+        let warning = if validation.loosens { "This allows something that the policy in force does not." } else { "" };
+        let changes = panel(&heading, vec![diff(&validation.diff), paragraph("mark asks", warning)]);
+        block("stack", vec![changes, self.preview_panel(&draft.form, validation)])
+    }
+
+    fn preview_panel(self, form: &PolicyForm, validation: Validation) -> AnyView {
+        let Some(answer) = self.preview.answer_for(form) else {
+            let label = if self.preview.is_pending.get() { "Replaying decisions…" } else { "Preview" };
+            let start = button("primary", label, move || {
+                if !self.preview.is_pending.get_untracked() {
+                    self.preview.send(&self.page.get_value().agent, self.draft.get_untracked().form);
+                }
+            });
+            let hint = paragraph("quiet", "See what these changes would have done to past decisions. Then you can save them.");
+            return panel("Preview", vec![hint, block("answers", vec![start])]);
+        };
+        // Without a store there is no preview, but it must still be possible to tighten a policy.
+        let (sentence, result) = match answer.and_then(|text| parse::<Preview>(&text)) {
+            Ok(preview) => (preview.sentence.clone(), replayed(&preview)),
+            Err(why) => (format!("none: {why}"), problem(&why)),
+        };
+        let may_save = self.page.get_value().read_only.is_empty() && self.validation.answer_for(form).is_some();
+        let save = if may_save {
+            button("primary", "Save…", move || self.ask_to_save(&validation, &sentence))
+        } else {
+            nothing()
+        };
+        panel("Preview", vec![result, block("answers", vec![save])])
+    }
+
+    fn ask_to_save(self, validation: &Validation, preview: &str) {
+        let page = self.page.get_value();
+        let url = routes::SAVE_POLICY.of(&page.agent);
+        let body = PolicyRequest {
+            form: self.draft.get_untracked().form,
+            version: page.version,
+            request_id: request_id(),
+            ..PolicyRequest::default()
+        };
+        let explanation = "The new version applies from the next decision on.";
+        let mut question = Question::new("Save this policy?", "Save", explanation, move |answers| {
+            let comment = answers[0].clone();
+            Request::post(&url, &PolicyRequest { comment, ..body.clone() })
+        });
+        question.diff.clone_from(&validation.diff);
+        question.facts = vec![("Preview", preview.to_owned())];
+        question.field(Field::RequiredText("Comment")).ask();
+    }
+}
+
+fn replayed(preview: &Preview) -> AnyView {
+    let changes = preview.changes.iter().map(|change| {
+        let action = vec![link("", &Page::Action(change.entry.clone()).href(), &change.action), timestamp(change.at_ms)];
+        let outcome = vec![span("strong", &format!("{} → {}", change.before, change.after)), span("quiet", &change.why)];
+        item(vec![block("line", action), block("line small", outcome)])
+    });
+    let mut parts = vec![
+        paragraph("strong preview", &preview.sentence),
+        paragraph("small quiet", &format!("From {}.", count(preview.decisions, "stored decision"))),
+    ];
+    parts.extend(preview.not_replayed.iter().map(|gap| paragraph("mark asks", gap)));
+    parts.push(list("rows", changes.collect(), ""));
+    block("stack", parts)
+}
