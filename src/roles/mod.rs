@@ -12,9 +12,8 @@ pub mod notifier;
 pub mod observer;
 pub mod pager;
 pub mod recorder;
-pub(crate) mod site_phase;
 pub mod sign_in;
-mod site_phase;
+pub(crate) mod site_phase;
 pub mod store;
 mod write_access;
 

@@ -6,6 +6,7 @@
 //!
 //! Architecture invariant: this crate depends on serde alone, so that the page stays small.
 
+pub mod access;
 pub mod agents;
 pub mod approvals;
 pub mod audit;

@@ -41,6 +41,8 @@ pub struct PolicyForm {
 pub struct Limits {
     /// 0 to 1.
     pub min_confidence: Option<f64>,
+    /// For an action that cannot be undone.
+    pub min_confidence_irreversible: Option<f64>,
     pub cooldown_ms: Option<i64>,
     pub max_actions_per_hour: Option<u32>,
     /// The severities that need approval, in addition to the mesh's.
@@ -96,6 +98,8 @@ pub struct SettingSpec {
 #[serde(default)]
 pub struct SettingValue {
     pub name: String,
+    /// Empty for all clusters.
+    pub cluster: String,
     /// Empty for all namespaces.
     pub namespace: String,
     pub value: String,

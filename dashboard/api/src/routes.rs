@@ -74,7 +74,8 @@ pub const ENTRIES: Route = get("/api/entries");
 pub const ENTRY: Route = get("/api/entries/{id}");
 pub const APPROVE: Route = post("/api/entries/{id}/approve", Role::Approver);
 pub const DENY: Route = post("/api/entries/{id}/deny", Role::Approver);
-pub const UNDO: Route = post("/api/entries/{id}/undo", Role::Approver);
+pub const UNDO: Route = post("/api/entries/{id}/undo", Role::Operator);
+pub const RESOLVE: Route = post("/api/entries/{id}/resolve", Role::Operator);
 pub const STOP: Route = post("/api/stop", Role::Viewer);
 pub const RESUME: Route = post("/api/resume", Role::Operator);
 /// Returns [`crate::approvals::Approvals`].
@@ -92,11 +93,11 @@ pub const CLUSTERS: Route = get("/api/clusters");
 /// Returns the cluster's whole [`crate::services::Graph`].
 pub const SERVICES: Route = get("/api/clusters/{id}/services");
 pub const GRANT_ASSIST: Route = post("/api/clusters/{id}/grant-assist", Role::Admin);
-pub const REVOKE_ASSIST: Route = post("/api/clusters/{id}/revoke-assist", Role::Admin);
+pub const REVOKE_ASSIST: Route = post("/api/clusters/{id}/revoke-assist", Role::Operator);
 pub const RESET_BREAKER: Route = post("/api/clusters/{id}/reset-breaker", Role::Operator);
 /// Returns an [`crate::agents::AgentDetail`].
 pub const AGENT: Route = get("/api/agents/{id}");
-/// Takes a [`crate::agents::PhaseRequest`].
+/// Takes a [`crate::agents::PhaseRequest`]. Only an admin may raise a phase.
 pub const PHASE: Route = post("/api/agents/{id}/phase", Role::Operator);
 /// Takes a list's query and returns a [`crate::agents::ShadowReport`].
 pub const SHADOW: Route = get("/api/agents/{id}/shadow");
@@ -108,8 +109,8 @@ pub const POLICY: Route = get("/api/agents/{id}/policy");
 pub const VALIDATE_POLICY: Route = post("/api/agents/{id}/policy/validate", Role::Viewer);
 /// Takes a [`crate::policy::PolicyRequest`] and returns a [`crate::policy::Preview`].
 pub const PREVIEW_POLICY: Route = post("/api/agents/{id}/policy/preview", Role::Viewer);
-/// Takes a [`crate::policy::PolicyRequest`].
-pub const SAVE_POLICY: Route = post("/api/agents/{id}/policy/save", Role::Admin);
+/// Takes a [`crate::policy::PolicyRequest`]. Only an admin may loosen the policy.
+pub const SAVE_POLICY: Route = post("/api/agents/{id}/policy/save", Role::Operator);
 /// Returns an array of [`crate::policy::PolicyVersion`]s, newest first.
 pub const POLICY_VERSIONS: Route = get("/api/agents/{id}/policy/versions");
 /// Takes `?from=VERSION&to=VERSION` and returns an array of [`crate::wire::Change`]s.
@@ -122,6 +123,17 @@ pub const VERIFY_AUDIT: Route = get("/api/audit/verify");
 pub const AUDIT_CSV: Route = get("/api/audit/export.csv");
 /// Downloads the same records as JSON Lines.
 pub const AUDIT_JSONL: Route = get("/api/audit/export.jsonl");
+/// Returns an [`crate::access::AccessPage`].
+pub const ACCESS: Route = Route {
+    role: Role::Admin,
+    ..get("/api/access")
+};
+/// Takes a [`crate::access::BindingRequest`].
+pub const BIND: Route = post("/api/access/bind", Role::Admin);
+/// Takes a [`crate::access::BindingRequest`].
+pub const UNBIND: Route = post("/api/access/unbind", Role::Admin);
+/// Takes a [`crate::access::SecondAdminRequest`].
+pub const SECOND_ADMIN: Route = post("/api/access/second-admin", Role::Admin);
 
 /// The server refuses every route under `/api/` that is not listed here.
 pub const ROUTES: &[Route] = &[
@@ -138,6 +150,7 @@ pub const ROUTES: &[Route] = &[
     APPROVE,
     DENY,
     UNDO,
+    RESOLVE,
     STOP,
     RESUME,
     APPROVALS,
@@ -165,6 +178,10 @@ pub const ROUTES: &[Route] = &[
     VERIFY_AUDIT,
     AUDIT_CSV,
     AUDIT_JSONL,
+    ACCESS,
+    BIND,
+    UNBIND,
+    SECOND_ADMIN,
 ];
 
 /// Percent-encodes a segment of a path, or a value in a query string.

@@ -18,7 +18,8 @@ pub struct Me {
     pub is_limited: bool,
     /// A warning for every page, such as an address that others reach without sign-in.
     pub warning: String,
-    /// The commands that concern the whole mesh and that the caller may send: `stop`, `resume`.
+    /// The commands that concern the whole mesh and that the caller may send: `stop`, `resume`,
+    /// `access`.
     pub can: Vec<String>,
 }
 

@@ -207,6 +207,10 @@ pub struct Agent {
     pub because: String,
     /// True if the phase was granted under the demonstration CA and not earned.
     pub by_fiat: bool,
+    /// The clusters in which an admin has granted Assist without a track record.
+    pub assist_in: Vec<String>,
+    /// Number of diagnoses that count as wrong unless someone judges them.
+    pub judgements_due: u32,
     pub gate: Gate,
 }
 
@@ -457,8 +461,8 @@ pub struct Entry {
     pub who_else: String,
     /// Expected saving per month.
     pub saving_usd: Option<f64>,
-    /// The commands that an operator can currently send for this entry: `approve`, `deny` or
-    /// `undo`.
+    /// The commands that an operator can currently send for this entry: `approve`, `deny`,
+    /// `undo` or `resolve`.
     pub can: Vec<String>,
 }
 
@@ -499,6 +503,8 @@ pub struct CommandRequest {
     pub why: String,
     /// True if undo actions may continue while STOP is set. Used only by stop.
     pub keep_undos: bool,
+    /// What became of the action: `settled`, `failed` or `undo`. Used only by resolve.
+    pub resolution: String,
 }
 
 /// The response to every command, and the body of every error.
@@ -510,4 +516,7 @@ pub struct CommandResult {
     /// If the command failed: the reason, and what the operator should do next. If it is done but
     /// waits for a second person, this says so.
     pub message: String,
+    /// Set if the user must prove again who they are: the path to which the browser goes for that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirm_at: Option<String>,
 }
