@@ -5,7 +5,7 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{budget, cooldown, facts, guard, history_limits, phase, restore_gate};
+use crate::{agent_limits, budget, cooldown, facts, guard, history_limits, phase, restore_gate};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{
     LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown, check_target,
@@ -64,6 +64,7 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     phase::effective_phase(state, entry) < Phase::Autonomous
         || state.settings.needs_approval(entry.view.severity)
+        || agent_limits::needs_approval(state, entry)
         || history_limits::oscillation_violation(state, entry).is_some()
         || guard::needs_approval(state, entry)
 }
@@ -121,10 +122,16 @@ fn named_violations(state: &State, entry: &Entry) -> Vec<Violation> {
         return broken;
     }
     let kind = entry.view.work.action().kind();
-    broken
+    let mut named: Vec<_> = broken
         .into_iter()
         .map(|violation| violation.with_setting_name(kind, state.wording()))
-        .collect()
+        .collect();
+    for own in agent_limits::find_violations(state, entry) {
+        if named.iter().all(|mesh| mesh.rule != own.rule) {
+            named.push(own);
+        }
+    }
+    named
 }
 
 fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {

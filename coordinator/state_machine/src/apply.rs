@@ -223,7 +223,7 @@ fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
             state.dedupe.remove_acknowledged(who, requests);
             Reply::Done
         }
-        Command::SetPolicy { policy } => policy::set_policy(state, policy),
+        Command::SetPolicy { policy } => policy::set_policy(state, who, policy),
         Command::RestartEvidence { agent, why } => {
             phase::reset_accuracy_record(state, who, *agent, why)
         }

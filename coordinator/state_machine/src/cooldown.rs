@@ -1,12 +1,13 @@
 //! Prevents two actions of the same kind on one service within the cooldown. It starts when the
 //! earlier action is resolved (I5, [M11]).
 
+use crate::agent_limits;
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use picket_core::action::RemediationKind;
-use picket_core::ids::ServiceId;
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{STEPS_PER_HOUR_MAX, is_further_step};
 use picket_core::time::Timestamp;
@@ -24,7 +25,13 @@ pub(crate) fn transition_starts_cooldown(from: EntryState, to: EntryState) -> bo
     is_unresolved(from) && !is_unresolved(to)
 }
 
-pub(crate) fn start(state: &mut State, service: ServiceId, kind: RemediationKind) {
+pub(crate) fn start(
+    state: &mut State,
+    agent: AgentKind,
+    service: ServiceId,
+    kind: RemediationKind,
+) {
+    agent_limits::start_cooldown(state, agent, &service, kind);
     let until = state.now().plus_ms(state.settings.limits.cooldown_ms);
     if state.cooldowns.len() >= state.settings.cooldowns_max {
         prune(state);
@@ -62,18 +69,19 @@ pub(crate) fn ends_at(state: &State, entry: &Entry) -> Option<Timestamp> {
     let until = *state.cooldowns.get(service)?.get(&kind)?;
     let is_exempt = until > state.now()
         && state.rule_level() >= RuleLevel::SIXTH
-        && is_next_step(state, entry, until);
+        && is_next_step(
+            state,
+            entry,
+            until.plus_ms(-state.settings.limits.cooldown_ms),
+        );
     (!is_exempt).then_some(until)
 }
 
-/// Returns true if the entry continues the action that started the cooldown which ends at `until`:
-/// that action is still in effect, and the entry goes further for the same incident.
-fn is_next_step(state: &State, entry: &Entry, until: Timestamp) -> bool {
+/// Returns true if the entry continues the action that started a cooldown at `resolved_at`: that
+/// action is still in effect, and the entry goes further for the same incident.
+pub(crate) fn is_next_step(state: &State, entry: &Entry, resolved_at: Timestamp) -> bool {
     let action = entry.view.work.action();
-    let settled = (
-        until.plus_ms(-state.settings.limits.cooldown_ms),
-        EntryState::Settled,
-    );
+    let settled = (resolved_at, EntryState::Settled);
     let is_previous = |e: &Entry| {
         let earlier = e.view.work.action();
         e.view.history.last() == Some(&settled)
@@ -95,6 +103,7 @@ fn is_next_step(state: &State, entry: &Entry, until: Timestamp) -> bool {
 
 /// Removes cooldowns that have ended.
 pub(crate) fn prune(state: &mut State) {
+    agent_limits::prune(state);
     let now = state.now();
     state.cooldowns.retain(|_, kinds| {
         kinds.retain(|_, until| *until > now);

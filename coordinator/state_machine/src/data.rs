@@ -7,4 +7,5 @@ pub(crate) mod denials;
 pub(crate) mod leases;
 pub(crate) mod members;
 pub(crate) mod phases;
+pub(crate) mod policy;
 pub(crate) mod restore;

@@ -3,6 +3,7 @@
 
 use crate::data::cluster::RecentAction;
 use crate::entry::Entry;
+use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
@@ -22,7 +23,7 @@ pub(crate) fn find_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     );
     let looks =
         !(is_planted(Fault::FreezeOnlyAtProposal) && entry.view.state == EntryState::Permitted);
-    let frozen = check_freezes(&state.settings.freezes, action, now);
+    let frozen = check_freezes(&state.settings.freezes, entry.agent(), action, now);
     let mut broken = state.worded(frozen.filter(|_| looks));
     let cluster = entry.cluster();
     let Some(recent) = state.clusters.get(cluster).map(|book| &book.recent) else {
@@ -87,11 +88,13 @@ pub(crate) fn record_claim(state: &mut State, id: &EntryId) {
         return;
     };
     let action = entry.view.work.action();
+    let agent = (state.rule_level() >= RuleLevel::EIGHTH).then_some(entry.agent());
     if let Some(book) = state.clusters.get_mut(entry.cluster()) {
         book.recent.acts.push_back(RecentAction {
             at: now,
             service: action.service.clone(),
             remediation: action.remediation.clone(),
+            agent,
         });
         book.recent.prune(now.plus_ms(-hour_ms));
     }

@@ -106,7 +106,8 @@ pub(crate) fn transition_with(
         entry.is_undo(),
         entry.reserves_budget(),
     );
-    let (service, kind) = (
+    let (agent, service, kind) = (
+        entry.agent(),
         entry.view.work.action().service.clone(),
         entry.view.work.action().kind(),
     );
@@ -118,7 +119,7 @@ pub(crate) fn transition_with(
         budget::record_reservation(state, id);
     }
     if claimed && !undo && cooldown::transition_starts_cooldown(from, to) {
-        cooldown::start(state, service, kind);
+        cooldown::start(state, agent, service, kind);
     }
     if claimed {
         history_limits::record_outcome(state, &cluster, to);

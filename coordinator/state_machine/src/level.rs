@@ -54,6 +54,8 @@ impl RuleLevel {
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            Command::SetPolicy { policy } if policy.needs_eighth_level() => Self::EIGHTH,
+            Command::RegisterAgent { manifest } if !manifest.settings.is_empty() => Self::EIGHTH,
             _ if registry::is_needed_for(sender, command) => Self::SEVENTH,
             Command::PostChanges { .. } => Self::SECOND,
             Command::Withdraw { .. } => Self::THIRD,

@@ -5,6 +5,7 @@
 //! therefore have the same [`State`].
 
 mod admission;
+mod agent_limits;
 mod apply;
 mod approval;
 mod authority;

@@ -2,15 +2,16 @@
 //! version.
 
 use crate::ledger;
+use crate::level::RuleLevel;
 use crate::phase;
 use crate::reply::Reply;
 use crate::settings::Settings;
 use crate::state::State;
-use picket_core::ids::{AgentKind, EntryId};
+use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::LedgerEvent;
-use picket_core::limits::LimitRule;
+use picket_core::limits::{LimitRule, Message};
 use picket_core::phase::Phase;
-use picket_core::policy::Policy;
+use picket_core::policy::{COMMENT_BYTES_MAX, Policy, PolicyVersion};
 
 impl State {
     /// Returns the version of the current policy, and its Cedar rules for the agent.
@@ -32,8 +33,10 @@ impl State {
             caps,
             freezes,
             rules,
+            agents,
             ..
         } = self.settings.clone();
+        let saved = self.policy_record.versions.back();
         Policy {
             version: self.policy_version,
             limits,
@@ -42,14 +45,53 @@ impl State {
             caps,
             freezes,
             rules,
+            agents,
+            file: saved.and_then(|saved| saved.policy.file.clone()),
+            comment: String::new(),
         }
     }
+
+    /// Returns the versions of the policy that are kept, oldest first. The last one is in force.
+    #[must_use]
+    pub fn policy_versions(&self) -> Vec<PolicyVersion> {
+        if self.policy_record.versions.is_empty() {
+            return vec![first_version(self)];
+        }
+        self.policy_record.versions.iter().cloned().collect()
+    }
+}
+
+/// Returns the policy in force as the start of the history. Nobody knows who set it, or when.
+fn first_version(state: &State) -> PolicyVersion {
+    PolicyVersion {
+        policy: state.policy(),
+        by: None,
+        at: None,
+    }
+}
+
+/// Returns what is wrong with the parts of the policy that rule level 8 introduced.
+fn check_newer_parts(state: &State, policy: &Policy) -> Option<Message> {
+    let wording = state.wording();
+    if state.rule_level() < RuleLevel::EIGHTH {
+        return policy
+            .needs_eighth_level()
+            .then(|| wording.agent_policy_not_in_force());
+    }
+    let file = policy.file.as_deref().unwrap_or_default();
+    for (what, text) in [("`comment`", policy.comment.as_str()), ("`file`", file)] {
+        if text.len() > COMMENT_BYTES_MAX {
+            return Some(wording.too_long(what, text.len(), COMMENT_BYTES_MAX));
+        }
+    }
+    let (key, why) = policy.refused_keys().into_iter().next()?;
+    Some(wording.at_policy_key(key, why))
 }
 
 /// Replaces the policy. Existing permits are checked against it when they are claimed. Unclaimed
 /// entries are cancelled if their autonomy phase is now Observe, or if the Cedar rules for their
 /// agent have changed. The agent can then propose again.
-pub(crate) fn set_policy(state: &mut State, policy: &Policy) -> Reply {
+pub(crate) fn set_policy(state: &mut State, who: &Principal, policy: &Policy) -> Reply {
     if policy.version != state.policy_version + 1 {
         let why = state
             .wording()
@@ -63,10 +105,26 @@ pub(crate) fn set_policy(state: &mut State, policy: &Policy) -> Reply {
         caps: policy.caps.clone(),
         freezes: policy.freezes.clone(),
         rules: policy.rules.clone(),
+        agents: policy.agents.clone(),
         ..state.settings.clone()
     };
     if let Err(why) = settings.validate() {
         return Reply::refused(LimitRule::Malformed, state.wording().invalid_policy(why));
+    }
+    if let Some(why) = check_newer_parts(state, policy) {
+        return Reply::refused(LimitRule::Malformed, why);
+    }
+    if state.rule_level() >= RuleLevel::EIGHTH {
+        if state.policy_record.versions.is_empty() {
+            let first = first_version(state);
+            state.policy_record.push(first);
+        }
+        let saved = PolicyVersion {
+            policy: policy.clone(),
+            by: Some(who.to_string()),
+            at: Some(state.now()),
+        };
+        state.policy_record.push(saved);
     }
     let before = std::mem::replace(&mut state.settings, settings);
     state.policy_version = policy.version;

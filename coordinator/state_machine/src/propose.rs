@@ -1,6 +1,7 @@
 //! Decides on the proposals of agents.
 
 use crate::entry::{Entry, new_entry};
+use crate::level::RuleLevel;
 use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use crate::{
@@ -31,14 +32,23 @@ pub fn build_rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
         .get(entry.cluster())
         .and_then(|book| book.facts.as_ref());
     let facts = facts.and_then(|facts| facts.services.get(&proposal.action.service));
-    RuleQuestion::for_proposal(
-        proposal,
-        entry.view.severity,
-        phase::effective_phase(state, &entry),
-        cost_pods,
-        facts,
-        state.now(),
-    )
+    let phase = phase::effective_phase(state, &entry);
+    let own = state
+        .phases
+        .state_of(proposal.agent)
+        .phase_in(entry.cluster());
+    let is_recorded = own != phase && state.rule_level() >= RuleLevel::EIGHTH;
+    RuleQuestion {
+        uncapped_phase: is_recorded.then_some(own),
+        ..RuleQuestion::for_proposal(
+            proposal,
+            entry.view.severity,
+            phase,
+            cost_pods,
+            facts,
+            state.now(),
+        )
+    }
 }
 
 /// Returns the reason if the user's rules refuse the proposal. A proposal that was not evaluated

@@ -5,7 +5,7 @@ use picket_core::freeze::Freeze;
 use picket_core::ids::AgentKind;
 use picket_core::limits::LimitRules;
 use picket_core::phase::GateRule;
-use picket_core::policy::PhaseCap;
+use picket_core::policy::{AgentSection, PhaseCap};
 use picket_core::rules::RULES_BYTES_MAX;
 use picket_core::severity::Severity;
 use serde::{Deserialize, Serialize};
@@ -59,6 +59,9 @@ pub struct Settings {
     /// The user's rules by agent. The leader evaluates them before it puts a proposal into the log.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub rules: BTreeMap<AgentKind, String>,
+    /// The limits and settings of single agents.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub agents: BTreeMap<AgentKind, AgentSection>,
     pub priorities: Priorities,
     /// True under the demonstration CA. Operators can promote agents without evidence, and a real
     /// actuator refuses the permits.
@@ -150,6 +153,7 @@ impl Default for Settings {
             caps: Vec::new(),
             freezes: Vec::new(),
             rules: BTreeMap::new(),
+            agents: BTreeMap::new(),
             priorities: Priorities::default(),
             demonstration: false,
             lease_through_observing: true,

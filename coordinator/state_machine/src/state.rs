@@ -7,6 +7,7 @@ use crate::data::denials::Denials;
 use crate::data::leases::LeaseTable;
 use crate::data::members::MembershipHistory;
 use crate::data::phases::AgentPhases;
+use crate::data::policy::PolicyRecord;
 use crate::data::restore::PendingRestore;
 use crate::dedupe::ReplyCache;
 use crate::entry::Entry;
@@ -51,6 +52,8 @@ pub struct State {
     /// Violations that other components reported. `violations` includes them.
     pub(crate) reported: BTreeMap<Invariant, u64>,
     pub(crate) policy_version: u64,
+    #[serde(default, skip_serializing_if = "PolicyRecord::is_empty")]
+    pub(crate) policy_record: PolicyRecord,
     /// The newest backup covers the ledger up to this revision.
     pub(crate) backup_revision: u64,
     /// Set from a restore until an operator resumes. It blocks all actions.
@@ -98,6 +101,7 @@ impl State {
             violations: level::initial_violation_counters(),
             reported: level::initial_violation_counters(),
             policy_version: 0,
+            policy_record: PolicyRecord::default(),
             backup_revision: 0,
             restore: None,
             members: MembershipHistory::default(),

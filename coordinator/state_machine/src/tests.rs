@@ -1,6 +1,7 @@
 //! Behaviour of the whole state machine. Every command of every test is followed by
 //! [`crate::check`].
 
+mod agent_limits;
 mod approvals;
 mod bounds;
 mod capacity;
@@ -19,6 +20,7 @@ mod members;
 mod offers;
 mod phases;
 mod policies;
+mod preview;
 mod protocol;
 mod registry;
 mod restoring;

@@ -8,6 +8,7 @@ use picket_core::ids::{ClusterName, RequestId, ServiceId};
 use picket_core::limits::{LimitRule, Message, Violation, Wording};
 use picket_core::membership::MemberChange;
 use picket_core::outcome::{Receipt, Report};
+use picket_core::policy::POLICY_BYTES_MAX;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::restore::JournaledAct;
 use serde::Serialize;
@@ -19,7 +20,6 @@ const RECEIPT_BYTES_MAX: usize = 256 * 1024;
 const SERVICES_MAX: usize = 10_000;
 /// Maximum number of names (dependants, namespaces) in one set of cluster facts, over all services.
 const NAMES_IN_CLUSTER_FACTS_MAX: usize = 200_000;
-const POLICY_BYTES_MAX: usize = 64 * 1024;
 const ANSWERS_TO_FORGET_MAX: usize = 1024;
 
 fn malformed_request(why: Message) -> Violation {
@@ -93,7 +93,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             }
             check_id("the episode", &adjudication.episode)
         }
-        Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => {
+        Command::SetPolicy { policy } if policy.size_bytes() > POLICY_BYTES_MAX => {
             Err(malformed_request(Wording::Current.policy_too_long()))
         }
         Command::ForgetAnswers { requests } if requests.len() > ANSWERS_TO_FORGET_MAX => {

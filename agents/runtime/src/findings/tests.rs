@@ -22,6 +22,7 @@ use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::LimitRules;
 use picket_core::manifest::PriorityClass;
+use picket_core::policy::{Policy, SettingSpec};
 use picket_core::ports::{
     Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult,
 };
@@ -34,6 +35,8 @@ use serde_json::json;
 use std::sync::Mutex;
 
 const CAUSES: &[CauseProfile] = &[CauseProfile::new(Cause::IdleService, "an idle service")];
+
+const IGNORED: SettingSpec = SettingSpec::new("ignored", "At 1, nothing is found.", 0.0, 0.0, 1.0);
 
 /// Finds every Deployment. The one named `web` shows a symptom that another agent usually handles.
 const CHECK: Check = Check {
@@ -50,7 +53,9 @@ const CHECK: Check = Check {
                 _ => found,
             }
         });
-        found.collect()
+        found
+            .filter(|_| inputs.setting(&IGNORED, "shop") < 1.0)
+            .collect()
     },
 };
 
@@ -64,6 +69,7 @@ const USAGE_CHECK: UsageCheck = UsageCheck {
         .first()
         .map(|(_, s)| s / 86_400.0)
     {
+        _ if usage.setting(&IGNORED) >= 1.0 => UsageResult::Passed,
         Some(..100.0) => UsageResult::Passed,
         Some(..200.0) => {
             let found = Found::new(usage.subject(), FindingSeverity::Low, "it wastes".into());
@@ -402,6 +408,22 @@ async fn waste_is_a_finding_that_only_a_measurement_ends() {
         ),
         (Gone, None)
     );
+}
+
+#[tokio::test]
+async fn checks_follow_the_settings_of_their_own_agent() {
+    let ports = Ports::default();
+    let mut mesh = Mesh::new(&ports, &["cart"]);
+    mesh.days_left = Some(150.0);
+    mesh.run_for_s(300).await;
+    for (agent, expected) in [(AgentKind::Sre, Open), (AgentKind::FinOps, Gone)] {
+        let own = json!({ "settings": [{ "name": "ignored", "namespace": "shop", "value": 1 }] });
+        let policy = Policy::default().with_agent(agent, serde_json::from_value(own).unwrap());
+        mesh.agents.apply_policy(&policy);
+        mesh.run_for_s(20).await;
+        assert_eq!(mesh.state("cart").await, expected);
+        assert_eq!(mesh.state("batch").await, expected);
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use crate::data::restore::JournalStatus;
 use picket_core::action::Remediation;
 use picket_core::coordination::BreakerView;
 use picket_core::facts::ClusterFacts;
-use picket_core::ids::ServiceId;
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -57,6 +57,9 @@ pub(crate) struct RecentAction {
     pub at: Timestamp,
     pub service: ServiceId,
     pub remediation: Remediation,
+    /// Recorded from rule level 8 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<AgentKind>,
 }
 
 impl RecentActivity {

@@ -67,6 +67,7 @@ fn freeze_blocks_proposals_and_claims_but_not_undos() {
     };
     let except = vec![RemediationKind::Quarantine];
     policy.freezes = vec![Freeze {
+        agent: None,
         cluster: None,
         namespace: None,
         when,

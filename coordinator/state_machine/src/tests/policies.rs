@@ -12,17 +12,11 @@ use picket_core::policy::{PhaseCap, Policy};
 use picket_core::proposal::Proposal;
 use picket_core::rules::{RULES_BYTES_MAX, RuleAnswer, Ruled};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 fn policy_with_version(version: u64) -> Policy {
     Policy {
         version,
-        limits: LimitRules::default(),
-        approval_severities: vec![1, 2],
-        two_person_severities: vec![],
-        caps: vec![],
-        freezes: vec![],
-        rules: BTreeMap::new(),
+        ..Policy::default()
     }
 }
 

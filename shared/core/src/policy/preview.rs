@@ -114,9 +114,33 @@ pub struct Preview {
     pub changes: Vec<ChangedDecision>,
     /// The changed keys whose effect the preview does not show.
     pub not_replayed: Vec<String>,
+    /// True if the draft changes Cedar rules or lowers the mesh's confidence. Agents check both
+    /// before they propose, so what they withheld was never stored.
+    pub lacks_withheld: bool,
 }
 
 impl Preview {
+    /// Returns what the result assumes or leaves out, as sentences.
+    #[must_use]
+    pub fn caveats(&self) -> Vec<String> {
+        let (keys, observed, bare) = (&self.not_replayed, self.in_observe, self.without_inputs);
+        [
+            (!keys.is_empty()).then(|| format!("The preview cannot replay {}.", keys.join(", "))),
+            self.lacks_withheld.then(|| {
+                "Agents do not propose what their rules or the mesh's confidence forbid, so the \
+                 change may allow more than is listed."
+                    .to_owned()
+            }),
+            (observed > 0).then(|| {
+                format!("Decisions in Observe count as if the agent had been allowed to act: {observed}.")
+            }),
+            (bare > 0).then(|| format!("Decisions without stored inputs are left out: {bare}.")),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
+    }
+
     /// Returns the result in one sentence. `period` is what the decisions cover, such as `14 days`.
     #[must_use]
     pub fn sentence(&self, period: &str) -> String {
@@ -179,6 +203,10 @@ pub fn preview(
     let mut found = Preview {
         cut_at: (left_out > 0).then(|| ordered[left_out].at()),
         not_replayed: keys_not_replayed(in_force, draft),
+        lacks_withheld: draft.limits.min_confidence < in_force.limits.min_confidence
+            || draft.limits.min_confidence_irreversible
+                < in_force.limits.min_confidence_irreversible
+            || (in_force.rules.iter()).any(|(agent, rules)| draft.rules.get(agent) != Some(rules)),
         ..Preview::default()
     };
     let mut replays = [Replay::new(in_force), Replay::new(draft)];

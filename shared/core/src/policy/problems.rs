@@ -110,7 +110,9 @@ impl Policy {
                 );
             }
         }
-        let mut check_place = |path: String, cluster: Option<&ClusterName>, namespace| {
+        let mut check_place = |path: String,
+                               cluster: Option<&ClusterName>,
+                               namespace: Option<&str>| {
             let cluster = cluster.map(ClusterName::as_str);
             for (key, name) in [("cluster", cluster), ("namespace", namespace)] {
                 if name.is_some_and(|name| name.trim().is_empty()) {

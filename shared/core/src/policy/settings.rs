@@ -15,7 +15,7 @@ const DESCRIPTION_BYTES_MAX: usize = 512;
 pub const DETECTION_SENSITIVITY: SettingSpec = SettingSpec::new(
     "detection_sensitivity",
     "Divides the distance from the baseline at which a measurement is anomalous: 2 halves it, and \
-     0.5 doubles it. Crashes, OOM kills and alerts are always reported.",
+     0.5 doubles it. It does not affect crashes, OOM kills and alerts.",
     1.0,
     0.1,
     3.0,

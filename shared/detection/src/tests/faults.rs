@@ -5,6 +5,7 @@ use super::emitter::{
 };
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::{DetectorKind, Direction, Symptom};
+use picket_core::policy::{SettingValue, SettingValues};
 use picket_core::time::Timestamp;
 
 /// Returns the largest number of windows that detection takes over twelve seeds, after a short
@@ -324,4 +325,26 @@ fn series_views_are_bounded_and_accurate() {
         long.points == 499 && long.pods == 3 && long.span_ms >= 498 * INTERVAL_MS,
         "{long:?}"
     );
+}
+
+#[test]
+fn sensitivity_applies_only_in_its_namespace() {
+    let slow = ServiceBehaviour {
+        median_ms: 200.0,
+        ..ServiceBehaviour::default()
+    };
+    for (namespace, is_reported) in [("shop", false), ("pay", true)] {
+        let mut bench = DetectorFixture::new(0);
+        bench
+            .detector
+            .set_sensitivity(SettingValues(vec![SettingValue {
+                name: "detection_sensitivity".into(),
+                cluster: None,
+                namespace: Some(namespace.into()),
+                value: 0.1,
+            }]));
+        bench.warm_up(14);
+        let found = bench.intervals_until_symptom(Symptom::LatencyHigh, 10, slow);
+        assert_eq!(found.is_some(), is_reported, "{namespace}");
+    }
 }

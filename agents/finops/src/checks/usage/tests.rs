@@ -5,6 +5,7 @@ use super::idle::DAY_MS;
 use picket_agent_runtime::{UsageResult, WorkloadUsage};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::ids::ServiceId;
+use picket_core::policy::{HEADROOM_FACTOR, SettingValue, SettingValues};
 use picket_core::ports::Readings;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, Temporality};
 use picket_core::time::Timestamp;
@@ -232,4 +233,28 @@ fn rightsizing_needs_a_day_of_usage_from_every_pod() {
     );
     assert_eq!(found((2, 0), 1.4), []);
     assert_eq!(found((0, 2), 1.4), []);
+}
+
+#[test]
+fn policy_can_allow_more_headroom() {
+    let mut wasteful = SimulatedWorkload::new(None);
+    wasteful.findings_after_days(1.4);
+    let readings = Readings {
+        replicas_desired: wasteful.replicas,
+        ..Readings::default()
+    };
+    let service = service();
+    for (value, is_found) in [(10.0, true), (30.0, false)] {
+        let settings = SettingValues(vec![SettingValue {
+            name: HEADROOM_FACTOR.name.to_string(),
+            cluster: None,
+            namespace: Some(service.namespace.clone()),
+            value,
+        }]);
+        let mut usage =
+            WorkloadUsage::measure(&mut wasteful.detector, &service, &readings, wasteful.now);
+        usage.settings = &settings;
+        let result = (super::over_requested::CHECK.run)(&usage);
+        assert_eq!(matches!(result, UsageResult::Found(_)), is_found, "{value}");
+    }
 }

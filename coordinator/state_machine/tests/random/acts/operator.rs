@@ -144,6 +144,7 @@ impl CheckedWorld {
                     until,
                 };
                 let freeze = Freeze {
+                    agent: None,
                     cluster: None,
                     namespace: None,
                     when,
@@ -189,11 +190,8 @@ impl CheckedWorld {
                 let policy = Policy {
                     version,
                     limits: self.w.state.policy().limits,
-                    approval_severities: vec![1, 2],
-                    two_person_severities: vec![],
                     caps: vec![cap],
-                    freezes: vec![],
-                    rules: BTreeMap::new(),
+                    ..Policy::default()
                 };
                 self.w.send(
                     &human(),

@@ -366,6 +366,7 @@ fn fault_occurs(fault: Fault) -> bool {
                 until: w.now.plus_ms(10_000),
             };
             let freeze = Freeze {
+                agent: None,
                 cluster: None,
                 namespace: None,
                 when,
