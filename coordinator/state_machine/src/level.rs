@@ -5,7 +5,7 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::registry;
+use crate::{registry, roles};
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::invariants::Invariant;
@@ -56,6 +56,7 @@ impl RuleLevel {
         match command {
             Command::SetPolicy { policy } if policy.needs_eighth_level() => Self::EIGHTH,
             Command::RegisterAgent { manifest } if !manifest.settings.is_empty() => Self::EIGHTH,
+            _ if roles::is_needed_for(sender, command) => Self::EIGHTH,
             _ if registry::is_needed_for(sender, command) => Self::SEVENTH,
             Command::PostChanges { .. } => Self::SECOND,
             Command::Withdraw { .. } => Self::THIRD,

@@ -4,10 +4,12 @@
 //! is an argument and never decreases, and every map is ordered. All nodes that apply the same log
 //! therefore have the same [`State`].
 
+mod activity;
 mod admission;
 mod agent_limits;
 mod apply;
 mod approval;
+mod assist;
 mod authority;
 mod automation;
 mod bounds;
@@ -34,6 +36,7 @@ mod ledger;
 mod level;
 mod members;
 mod obstacles;
+mod permission;
 mod permitted;
 mod phase;
 mod planted;
@@ -45,7 +48,9 @@ mod reply;
 mod report;
 mod restore;
 mod restore_gate;
+mod roles;
 mod sample;
+mod second_admin;
 mod settings;
 pub mod snapshot;
 mod state;
