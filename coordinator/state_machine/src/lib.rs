@@ -6,6 +6,7 @@
 
 mod activity;
 mod admission;
+mod agent_limits;
 mod apply;
 mod approval;
 mod assist;
