@@ -12,6 +12,7 @@ pub mod notifier;
 pub mod observer;
 pub mod pager;
 pub mod recorder;
+pub mod sign_in;
 pub(crate) mod site_phase;
 pub mod store;
 mod write_access;
