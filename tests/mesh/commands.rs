@@ -201,7 +201,9 @@ fn compose_file_matches_binary() {
         ("coordinator", 3),
         ("dashboard", 1),
         ("gateway", 1),
+        ("notifier", 1),
         ("observer", 1),
+        ("recorder", 1),
     ];
     assert_eq!(
         roles,
@@ -233,6 +235,8 @@ fn compose_file_matches_binary() {
         "observer-main",
         "actuator-main",
         "dashboard",
+        "notifier",
+        "recorder",
         "human-operator",
     ] {
         assert!(dir.join(format!("{name}.pem")).exists(), "{name}.pem");

@@ -5,11 +5,13 @@ mod alertmanager;
 mod browser;
 mod commands;
 mod coordinator;
+mod dashboard_files;
 mod demo;
 #[path = "../python/environment.rs"]
 mod environment;
 mod kill_nine;
 mod mixed_versions;
+mod notifier;
 mod own_agent;
 mod own_telemetry;
 #[path = "../postgres/server.rs"]
@@ -23,6 +25,7 @@ mod runbooks;
 mod sandbox;
 mod scripted;
 mod sdk;
+mod signed_in_run;
 mod silence;
 mod store;
 mod support_bundle;

@@ -30,9 +30,9 @@ pub const REFERENCE_CONFIG: &str = include_str!("../fixtures/sre-agent-config.ya
 const CLUSTER: &str = "sandbox-east";
 const SEED: u64 = 31;
 /// The highest clock speed at which the default timeouts still work.
-const CLOCK_SPEEDUP: f64 = 3.0;
+pub const CLOCK_SPEEDUP: f64 = 3.0;
 /// Time before the first fault, in seconds on the mesh's accelerated clock.
-const FIRST_FAULT_AFTER_S: f64 = 20.0;
+pub const FIRST_FAULT_AFTER_S: f64 = 20.0;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 const REDIS: ServerProgram = ServerProgram {
@@ -98,6 +98,41 @@ fn config_with_test_addresses(
         }],
     });
     config
+}
+
+/// Simulates the configured cluster until the runtime ends. One of its services runs out of memory
+/// after `after_s` on the mesh's clock. Its tokens are `read`, `write` and `ingest`.
+pub async fn simulate_oom_fault(wiring: &Wiring, truth_path: PathBuf, after_s: f64) {
+    let mesh = &wiring.config.mesh;
+    let cluster = mesh.clusters[0].name.as_str();
+    let clock = wiring.clock;
+    let simulation = Simulation::prepare(SimConfig {
+        cluster: cluster.into(),
+        seed: SEED,
+        clock: Arc::new(move || clock.now()),
+        start: wiring.clock.now(),
+        gateway_http: format!("http://{}", mesh.otlp_http_listen),
+        token: "ingest".into(),
+        api_listen: mesh.clusters[0]
+            .api_url
+            .trim_start_matches("http://")
+            .parse()
+            .unwrap(),
+        api_tokens: ApiTokens {
+            read: "read".into(),
+            write: "write".into(),
+        },
+        control_listen: ([127, 0, 0, 1], 0).into(),
+        truth_path,
+        plans: plan_faults(Scenario::OneOom, SEED, &[cluster.into()], 900.0, after_s),
+        parameters: SimParameters {
+            // Little telemetry, so that a busy machine keeps up with the fast clock.
+            metric_interval_s: 15,
+            traces_per_interval: 2,
+            ..SimParameters::default()
+        },
+    });
+    tokio::spawn(simulation.await.unwrap().run(std::future::pending()));
 }
 
 impl ReferenceRun {
@@ -167,41 +202,7 @@ impl ReferenceRun {
 
     /// Starts a simulated cluster in which a service runs out of memory, its observer and actuator.
     pub async fn start_cluster(&mut self) {
-        let mesh = &self.wiring.config.mesh;
-        let clock = self.wiring.clock;
-        let simulation = Simulation::prepare(SimConfig {
-            cluster: CLUSTER.into(),
-            seed: SEED,
-            clock: Arc::new(move || clock.now()),
-            start: self.wiring.clock.now(),
-            gateway_http: format!("http://{}", mesh.otlp_http_listen),
-            token: "ingest".into(),
-            api_listen: mesh.clusters[0]
-                .api_url
-                .trim_start_matches("http://")
-                .parse()
-                .unwrap(),
-            api_tokens: ApiTokens {
-                read: "read".into(),
-                write: "write".into(),
-            },
-            control_listen: ([127, 0, 0, 1], 0).into(),
-            truth_path: self.path("truth.jsonl"),
-            plans: plan_faults(
-                Scenario::OneOom,
-                SEED,
-                &[CLUSTER.into()],
-                900.0,
-                FIRST_FAULT_AFTER_S,
-            ),
-            parameters: SimParameters {
-                // Little telemetry, so that a busy machine keeps up with the fast clock.
-                metric_interval_s: 15,
-                traces_per_interval: 2,
-                ..SimParameters::default()
-            },
-        });
-        tokio::spawn(simulation.await.unwrap().run(std::future::pending()));
+        simulate_oom_fault(&self.wiring, self.path("truth.jsonl"), FIRST_FAULT_AFTER_S).await;
         self.start_role(&["observer", "--cluster", CLUSTER]);
         self.start_role(&["actuator", "--cluster", CLUSTER]);
     }
