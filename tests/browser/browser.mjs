@@ -1,23 +1,25 @@
-// Starts the system's Chromium with a new profile. The pinned version of playwright-core is downloaded
+// Starts the system's Chromium with a new profile. The pinned packages are downloaded
 // once into the user's cache folder.
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 
 const FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
 
-async function playwright() {
+/** Returns the path of a file of a package that package.json pins. */
+export function packageFile(name, file) {
   const manifest = JSON.parse(readFileSync(new URL("package.json", import.meta.url), "utf8"));
-  const version = manifest.dependencies["playwright-core"];
-  const folder = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "picket", `playwright-core-${version}`);
-  const entry = join(folder, "node_modules", "playwright-core", "index.mjs");
-  if (!existsSync(entry)) {
+  const version = manifest.dependencies[name];
+  const folder = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "picket", `${name}-${version}`);
+  const path = join(folder, "node_modules", name, file);
+  if (!existsSync(path)) {
     mkdirSync(folder, { recursive: true });
-    execFileSync("npm", ["install", "--prefix", folder, "--no-audit", "--no-fund", "--ignore-scripts", `playwright-core@${version}`], { stdio: ["ignore", "inherit", "inherit"] });
+    execFileSync("npm", ["install", "--prefix", folder, "--no-audit", "--no-fund", "--ignore-scripts", `${name}@${version}`], { stdio: ["ignore", "inherit", "inherit"] });
   }
-  return import(pathToFileURL(entry).href);
+  return path;
 }
 
 function executable() {
@@ -28,13 +30,13 @@ function executable() {
 }
 
 /** Runs `use(page, context)` in a fresh browser and leaves nothing behind. */
-export async function withPage(use) {
-  const { chromium } = await playwright();
+async function withPage(use) {
+  const { chromium } = await import(pathToFileURL(packageFile("playwright-core", "index.mjs")).href);
   const profile = mkdtempSync(join(tmpdir(), "picket-browser-"));
   const context = await chromium.launchPersistentContext(profile, {
     executablePath: executable(),
     args: FLAGS,
-    viewport: { width: 1440, height: 1000 },
+    viewport: { width: 1440, height: 900 },
     colorScheme: "light",
     reducedMotion: "reduce",
   });
@@ -44,5 +46,55 @@ export async function withPage(use) {
   } finally {
     await context.close();
     rmSync(profile, { recursive: true, force: true });
+  }
+}
+
+export class CheckFailed extends Error {}
+
+/** Polls `probe` until it returns a truthy value. On timeout, throws an error that names `what`. */
+export async function until(what, probe, withinMs = 30_000) {
+  const end = Date.now() + withinMs;
+  for (;;) {
+    const found = await probe();
+    if (found) return found;
+    if (Date.now() > end) throw new CheckFailed(`timed out after ${withinMs / 1000} s waiting for ${what}`);
+    await pause(150);
+  }
+}
+
+/** Confirms the open dialog, and fails with the dialog's error if the command is refused. */
+export async function confirm(page) {
+  await page.click("dialog[open] #confirm");
+  await until("the dialog to close", async () => {
+    const [refusal] = await page.locator("dialog[open] [role=alert]").allTextContents();
+    if (refusal) throw new CheckFailed(`the command was refused: ${refusal}`);
+    return (await page.locator("dialog[open]").count()) === 0;
+  });
+}
+
+/**
+ * Runs `check(page, context)` as the whole program. It fails if the check throws, or if the page reports an error other
+ * than the 401 that leads to the sign-in page.
+ */
+export async function run(check) {
+  try {
+    await withPage(async (page, context) => {
+      const errors = [];
+      page.on("pageerror", (error) => errors.push(`script error: ${error.message}`));
+      page.on("console", (message) => {
+        if (message.type() === "error" && !message.text().includes("401")) errors.push(`${message.text()} (${message.location().url})`);
+      });
+      try {
+        await check(page, context);
+      } catch (error) {
+        const text = await page.innerText("body", { timeout: 2000 }).catch(() => "");
+        console.error(`${page.url()} shows:\n${text.slice(0, 3000)}\n${errors.join("\n")}`);
+        throw error;
+      }
+      if (errors.length > 0) throw new CheckFailed(`the page reported ${errors.join("; ")}`);
+    });
+  } catch (error) {
+    console.error(`browser test failed: ${error instanceof CheckFailed ? error.message : error.stack}`);
+    process.exit(1);
   }
 }

@@ -1,43 +1,29 @@
 // node watch.mjs BASE_URL OUT_PNG
 //
-// Opens the dashboard, waits until one incident has appeared and ended, presses STOP and checks that it stays set,
-// also after a reload. Saves three screenshots: OUT_PNG (light), and two with -dark and -stopped before the extension.
+// Opens the dashboard, waits until one incident has appeared and ended, finds it with the keyboard and by a link from
+// chat, presses STOP and checks that it stays set, also after a reload.
+// Saves three screenshots: OUT_PNG (light), and two with -dark and -stopped before the extension.
 // If a check fails, prints the reason and exits with an error.
 // PICKET_WATCH_S: how long to wait for the incident, in real seconds (default 180).
 import { setTimeout as pause } from "node:timers/promises";
-import { withPage } from "./browser.mjs";
+import { CheckFailed, confirm, run, until } from "./browser.mjs";
 
 const [base, out] = process.argv.slice(2);
 const WATCH_MS = 1000 * Number(process.env.PICKET_WATCH_S ?? 180);
-const STEP_MS = 15_000;
 const HOLD_MS = 3_000;
-
-class CheckFailed extends Error {}
-
-/** Polls `probe` until it returns a truthy value. On timeout, throws an error that names `what`. */
-async function until(what, probe, withinMs = STEP_MS) {
-  const end = Date.now() + withinMs;
-  let last;
-  for (;;) {
-    last = await probe();
-    if (last) return last;
-    if (Date.now() > end) throw new CheckFailed(`timed out after ${withinMs / 1000} s waiting for ${what}`);
-    await pause(150);
-  }
-}
 
 const screenshotPath = (suffix) => out.replace(/(\.png)?$/, `-${suffix}.png`);
 
 const rows = (page) =>
-  page.$$eval("[data-incident]", (found) => found.map((row) => ({ id: row.dataset.incident, state: row.dataset.state, over: row.dataset.over === "true" })));
+  page.$$eval("[data-row] [data-state]", (badges) =>
+    badges.map((badge) => ({ id: badge.closest("[data-row]").dataset.row, state: badge.dataset.state, over: badge.dataset.over === "true" })),
+  );
 
 const incidentEnds = async (page) => {
   const seen = new Map();
   return until(
     "an incident to appear and end",
     async () => {
-      const pill = await page.$("#fresh");
-      if (pill) await pill.click();
       for (const row of await rows(page)) {
         const before = seen.get(row.id);
         if (before && !before.over && row.over) return { ...row, states: [...before.states, row.state] };
@@ -57,29 +43,37 @@ const incidentEnds = async (page) => {
 const stop = (page) => page.$eval("#stop-state", (element) => ({ set: element.dataset.stop === "set", text: element.textContent.trim() }));
 
 async function watch(page) {
-  const errors = [];
-  page.on("pageerror", (error) => errors.push(`script error: ${error.message}`));
-  page.on("console", (message) => message.type() === "error" && errors.push(`console: ${message.text()}`));
-
   await page.goto(base, { waitUntil: "load" });
-  await until("the page to start (`cargo xtask dashboard` builds it)", () => page.$("#stop, #resume"));
+  await until("the page to start (`cargo xtask dashboard` builds it)", () => page.$("#stop-state"));
   await until("the agents' phases", async () => (await page.$$("[data-agent]")).length >= 1);
   if ((await stop(page)).set) throw new CheckFailed("STOP is set already; resume before this test");
 
+  await page.keyboard.type("gi");
+  await page.waitForURL("**/incidents");
   const incident = await incidentEnds(page);
   console.log(`incident ${incident.id}: ${incident.states.join(" → ")}`);
-  await page.click(`[data-incident="${incident.id}"] a`);
-  await until("the incident's sentence", () => page.$(".sentence:not(:empty)"));
-  // The lists are sorted only while the pointer is not over them.
-  await page.mouse.move(2, 2);
+
+  await page.keyboard.type(`/${incident.id}`);
+  await page.waitForURL((url) => url.searchParams.get("q") === incident.id);
+  await page.reload({ waitUntil: "load" });
+  await until("the search to find the incident after a reload", async () => (await rows(page)).some((row) => row.id === incident.id));
+  await page.keyboard.press("j");
+  await page.keyboard.press("Enter");
+  await page.waitForURL("**/incidents/*");
+  await page.goBack();
+  await until("the search to be restored", async () => (await page.inputValue("input[type=search]")) === incident.id);
+
+  // Chat messages link to an incident like this.
+  await page.goto(new URL(`/#/incident/${incident.id}`, base).href, { waitUntil: "load" });
+  await until("the incident's sentence", () => page.$("h1.sentence:not(:empty)"));
+  if (!page.url().endsWith(`/incidents/${encodeURIComponent(incident.id)}`)) throw new CheckFailed(`the link led to ${page.url()}`);
   await page.screenshot({ path: out });
   await page.emulateMedia({ colorScheme: "dark" });
   await page.screenshot({ path: screenshotPath("dark"), fullPage: true });
   await page.emulateMedia({ colorScheme: "light" });
 
-  await page.click("#stop");
-  await until("the STOP confirmation dialog", async () => (await page.$("dialog[open] #confirm")) !== null);
-  await page.click("#confirm");
+  await page.click(".stop button");
+  await confirm(page);
   await until("STOP to be set", async () => (await stop(page)).set);
   await until("every agent in Observe", async () => (await page.$$eval("[data-agent]", (all) => all.every((a) => a.dataset.phase === "observe"))));
   const end = Date.now() + HOLD_MS;
@@ -92,17 +86,11 @@ async function watch(page) {
   await until("claimed actions to finish", async () => (await stop(page)).text.startsWith("stopped"), 60_000);
   await page.screenshot({ path: screenshotPath("stopped") });
   console.log(`STOP holds: ${(await stop(page)).text}`);
-  if (errors.length > 0) throw new CheckFailed(`the page reported ${errors.join("; ")}`);
 }
 
 if (!base || !out) {
   console.error("usage: node watch.mjs BASE_URL OUT_PNG");
   process.exit(2);
 }
-try {
-  await withPage(watch);
-  console.log(`pictures: ${out}, ${screenshotPath("dark")}, ${screenshotPath("stopped")}`);
-} catch (error) {
-  console.error(`browser test failed: ${error instanceof CheckFailed ? error.message : error.stack}`);
-  process.exit(1);
-}
+await run(watch);
+console.log(`pictures: ${out}, ${screenshotPath("dark")}, ${screenshotPath("stopped")}`);

@@ -56,7 +56,11 @@ pub fn number(value: f64) -> String {
 #[must_use]
 pub fn percent(share: f64) -> String {
     let rounded = (share * 100.0).round();
-    let shown = if share < 1.0 { rounded.min(99.0) } else { rounded };
+    let shown = if share < 1.0 {
+        rounded.min(99.0)
+    } else {
+        rounded
+    };
     format!("{shown:.0} %")
 }
 

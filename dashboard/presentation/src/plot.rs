@@ -31,7 +31,7 @@ impl Scale {
         let (low, high) = (self.low.min(0.0), self.high.max(0.0));
         let rough = (high - low) / unit / 4.0;
         let power = 10_f64.powf(rough.log10().floor());
-        let factor = [1.0, 2.0, 2.5, 5.0]
+        let factor = [1.0_f64, 2.0, 2.5, 5.0]
             .into_iter()
             .find(|factor| factor * power >= rough)
             .unwrap_or(10.0);

@@ -25,9 +25,6 @@ mod tests {
     #[test]
     fn a_fault_reaches_callers_and_spares_callees() {
         let calls = [(0, 1), (1, 0), (1, 2), (2, 3), (4, 3), (9, 2)];
-        assert_eq!(
-            blast_radius(5, &calls, 2),
-            [true, true, true, false, false]
-        );
+        assert_eq!(blast_radius(5, &calls, 2), [true, true, true, false, false]);
     }
 }

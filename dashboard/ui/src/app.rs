@@ -68,7 +68,8 @@ impl App {
 
     /// Returns the stop epoch that the user sees. A later STOP invalidates a command that names it.
     pub fn stop_epoch(self) -> u64 {
-        self.status.with_untracked(|status| status.safety.stop.epoch)
+        self.status
+            .with_untracked(|status| status.safety.stop.epoch)
     }
 
     pub fn agent_title(self, id: &str) -> String {
@@ -86,7 +87,9 @@ fn agent_options(status: &Status) -> Options {
 
 fn cluster_options(status: &Status) -> Options {
     let clusters = status.freshness.clusters.iter();
-    clusters.map(|c| (c.cluster.clone(), c.cluster.clone())).collect()
+    clusters
+        .map(|c| (c.cluster.clone(), c.cluster.clone()))
+        .collect()
 }
 
 thread_local! {

@@ -41,7 +41,7 @@ fn is_within(mark: &Mark, time: Scale) -> bool {
 /// Draws a curve. `limit_name` labels its limit.
 pub fn chart(curve: &Curve, time: Scale, marks: &[Mark], limit_name: &str) -> AnyView {
     let (mut line, mut band) = (Vec::new(), Vec::new());
-    let mut values: Vec<f64> = curve.limit.into_iter().collect();
+    let mut values = vec![0.0, curve.limit.unwrap_or(0.0)];
     for point in &curve.points {
         let (low, high) = point.band.unwrap_or((f64::NAN, f64::NAN));
         line.push((point.at_ms as f64, point.value));
@@ -59,19 +59,36 @@ pub fn chart(curve: &Curve, time: Scale, marks: &[Mark], limit_name: &str) -> An
 
     // Shapes stretch with the chart. Labels and dots keep their size.
     let (mut shapes, mut labels) = mark_layers(marks, time);
-    shapes.push(svg_path("grid", ticks.iter().copied().map(across).collect()));
+    shapes.push(svg_path(
+        "grid",
+        ticks.iter().copied().map(across).collect(),
+    ));
     shapes.push(svg_path("band", plot::band(&band, time, scale)));
     shapes.push(svg_path("value", plot::line(&line, gap, time, scale)));
     for &tick in &ticks {
-        labels.push(svg_text("tick", "-6".to_owned(), percent(scale.y(tick)), unit.write(tick)));
+        labels.push(svg_text(
+            "tick",
+            "-6".to_owned(),
+            percent(scale.y(tick)),
+            unit.write(tick),
+        ));
     }
     if let Some(limit) = curve.limit {
         shapes.push(svg_path("limit", across(limit)));
         let text = format!("{limit_name} {}", unit.write(limit));
-        labels.push(svg_text("limit-name", "4".to_owned(), percent(scale.y(limit)), text));
+        labels.push(svg_text(
+            "limit-name",
+            "4".to_owned(),
+            percent(scale.y(limit)),
+            text,
+        ));
     }
     let is_single = curve.points.len() == 1;
-    for point in curve.points.iter().filter(|point| point.is_breach || is_single) {
+    for point in curve
+        .points
+        .iter()
+        .filter(|point| point.is_breach || is_single)
+    {
         let (x, y) = (time.x(point.at_ms as f64), scale.y(point.value));
         let class = if point.is_breach { "breach" } else { "dot" };
         labels.push(svg_circle(class, percent(x), percent(y), 2.5));
@@ -80,7 +97,10 @@ pub fn chart(curve: &Curve, time: Scale, marks: &[Mark], limit_name: &str) -> An
 
     let summary = summary(curve, unit);
     let service = curve.service.rsplit('/').next().unwrap_or_default();
-    let heading = vec![term("strong", &curve.title, &curve.series), span("quiet", service)];
+    let heading = vec![
+        term("strong", &curve.title, &curve.series),
+        span("quiet", service),
+    ];
     let caption = vec![block("line", heading), span("small quiet", &summary)];
     let description = format!("{}: {summary}", curve.title);
     view! {
@@ -109,7 +129,11 @@ fn summary(curve: &Curve, unit: ShownUnit) -> String {
 }
 
 fn time_labels(time: Scale) -> [AnyView; 2] {
-    let write: fn(i64) -> String = if time.high - time.low >= DAY_MS as f64 { day } else { time_of_day };
+    let write: fn(i64) -> String = if time.high - time.low >= DAY_MS as f64 {
+        day
+    } else {
+        time_of_day
+    };
     [("start", 0.0, time.low), ("end", 100.0, time.high)]
         .map(|(class, x, at)| svg_text(class, percent(x), percent(100.0), write(at as i64)))
 }
@@ -122,7 +146,10 @@ fn mark_layers(marks: &[Mark], time: Scale) -> (Vec<AnyView>, Vec<AnyView>) {
         let x = time.x(mark.at_ms as f64);
         let is_own = mark.kind != MarkKind::Change;
         if is_own && !std::mem::replace(&mut has_acted, true) {
-            shapes.insert(0, svg_path("afterwards", format!("M{x:.2} 0H100V100H{x:.2}")));
+            shapes.insert(
+                0,
+                svg_path("afterwards", format!("M{x:.2} 0H100V100H{x:.2}")),
+            );
         }
         let class = if is_own { "vertical own" } else { "vertical" };
         shapes.push(svg_path(class, format!("M{x:.2} 0V100")));
@@ -144,8 +171,16 @@ pub fn mark_legend(marks: &[Mark], time: Scale) -> AnyView {
         } else {
             String::new()
         };
-        let class = if mark.kind == MarkKind::Change { "" } else { "acting" };
-        let parts = vec![span("badge", &badge), timestamp(mark.at_ms), span(class, &mark.words)];
+        let class = if mark.kind == MarkKind::Change {
+            ""
+        } else {
+            "acting"
+        };
+        let parts = vec![
+            span("badge", &badge),
+            timestamp(mark.at_ms),
+            span(class, &mark.words),
+        ];
         items.push(item(parts));
     }
     list("lines", items, "")

@@ -8,12 +8,17 @@ pub type Options = Vec<(String, String)>;
 
 /// Returns options from texts.
 pub fn options(pairs: &[(&str, &str)]) -> Options {
-    let owned = pairs.iter().map(|&(id, text)| (id.to_owned(), text.to_owned()));
+    let owned = pairs
+        .iter()
+        .map(|&(id, text)| (id.to_owned(), text.to_owned()));
     owned.collect()
 }
 
 pub fn options_of(choices: &[Choice]) -> Options {
-    choices.iter().map(|c| (c.id.clone(), c.words.clone())).collect()
+    choices
+        .iter()
+        .map(|c| (c.id.clone(), c.words.clone()))
+        .collect()
 }
 
 /// Puts the empty value in front of `options`.

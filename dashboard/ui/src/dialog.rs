@@ -94,7 +94,10 @@ pub fn with_reason(
     let body = command_body(digest);
     move |answers: &[String]| {
         let why = answers.first().cloned().unwrap_or_default();
-        let body = CommandRequest { why, ..body.clone() };
+        let body = CommandRequest {
+            why,
+            ..body.clone()
+        };
         Request::post(&url, &body)
     }
 }
@@ -107,7 +110,9 @@ pub async fn carry_out(request: Request) -> Result<String, String> {
         return Err(result.message);
     }
     let seconds = app().seconds.get_untracked();
-    app().last_command.update(|last| *last = (seconds, last.1 + 1));
+    app()
+        .last_command
+        .update(|last| *last = (seconds, last.1 + 1));
     announce(if result.message.is_empty() {
         "Done.".to_owned()
     } else {
@@ -165,7 +170,12 @@ fn form(question: Question) -> AnyView {
         paragraph("", question.explanation),
         diff(&question.diff),
         facts(question.facts.clone()),
-        block("stack", fields.map(|(index, field)| control(field, index, answers)).collect()),
+        block(
+            "stack",
+            fields
+                .map(|(index, field)| control(field, index, answers))
+                .collect(),
+        ),
         paragraph("small quiet", &format!("Recorded as {person}.")),
         live(move || problem(&error.get())),
         block("answers", vec![cancel, confirm]),
@@ -220,10 +230,15 @@ fn initial_answer(field: &Field) -> String {
 
 /// Returns the label of the first field that needs an answer and has none.
 fn unanswered(fields: &[Field], answers: &[String]) -> Option<&'static str> {
-    fields.iter().zip(answers).find_map(|(field, answer)| match field {
-        Field::RequiredText(label) | Field::Day(label, _) if answer.trim().is_empty() => Some(*label),
-        _ => None,
-    })
+    fields
+        .iter()
+        .zip(answers)
+        .find_map(|(field, answer)| match field {
+            Field::RequiredText(label) | Field::Day(label, _) if answer.trim().is_empty() => {
+                Some(*label)
+            }
+            _ => None,
+        })
 }
 
 fn control(field: &Field, index: usize, answers: StoredValue<Vec<String>>) -> AnyView {

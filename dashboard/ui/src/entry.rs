@@ -1,13 +1,16 @@
 //! Shows an entry of the ledger, with the commands that it allows.
 
 use crate::app::{allows, app};
-use crate::controls::button_with_key;
-use crate::dialog::{Field, Question, with_reason};
+use crate::controls::{button, button_with_key, options};
+use crate::dialog::{Field, Question, command_body, with_reason};
+use crate::http::Request;
 use crate::time::timestamp;
-use crate::widgets::{block, diff, item, link, list, live, nothing, paragraph, row, severity_badge, span, state_badge};
+use crate::widgets::{
+    block, diff, item, link, list, live, nothing, paragraph, row, severity_badge, span, state_badge,
+};
 use leptos::prelude::*;
 use picket_dashboard_api::routes::{self, Route};
-use picket_dashboard_api::wire::{Change, Entry, Rule};
+use picket_dashboard_api::wire::{Change, CommandRequest, Entry, Rule};
 use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::{count, duration, monthly};
 
@@ -86,7 +89,10 @@ fn ask(verb: &Verb, entry: &Entry) {
         ("Action", entry.action.clone()),
         ("Service", entry.service.clone()),
         ("Reason", entry.sentence.clone()),
-        ("Disruption", format!("at most {pods} unavailable at a time")),
+        (
+            "Disruption",
+            format!("at most {pods} unavailable at a time"),
+        ),
         ("Undo", reversibility(entry)),
         ("Approval", entry.who_else.clone()),
     ];
@@ -97,12 +103,50 @@ fn ask(verb: &Verb, entry: &Entry) {
 /// Shows a button for each command that the user may send.
 pub fn buttons(entry: &Entry) -> AnyView {
     let allowed = VERBS.iter().filter(|verb| allows(&entry.can, verb.id));
-    let buttons = allowed.map(|verb| {
-        let class = if verb.id == "approve" { "primary" } else { "" };
-        let (label, entry) = (format!("{}…", verb.label), entry.clone());
-        button_with_key(class, &label, verb.key, Box::new(move || ask(verb, &entry)))
-    });
-    block("answers", buttons.collect())
+    let mut buttons: Vec<AnyView> = allowed
+        .map(|verb| {
+            let class = if verb.id == "approve" { "primary" } else { "" };
+            let (label, entry) = (format!("{}…", verb.label), entry.clone());
+            button_with_key(class, &label, verb.key, Box::new(move || ask(verb, &entry)))
+        })
+        .collect();
+    if allows(&entry.can, "resolve") {
+        let entry = entry.clone();
+        buttons.push(button("", "Resolve…", move || ask_to_resolve(&entry)));
+    }
+    block("answers", buttons)
+}
+
+fn ask_to_resolve(entry: &Entry) {
+    let (url, body) = (routes::RESOLVE.of(&entry.id), command_body(&entry.digest));
+    let explanation = "Picket cannot tell what became of this action. Look at the workload, and record what you find.";
+    let mut question = Question::new(
+        "Resolve this action?",
+        "Resolve",
+        explanation,
+        move |answers| {
+            let resolution = answers[0].clone();
+            Request::post(
+                &url,
+                &CommandRequest {
+                    resolution,
+                    ..body.clone()
+                },
+            )
+        },
+    );
+    question.diff = changes(entry).to_vec();
+    question.facts = vec![
+        ("Action", entry.action.clone()),
+        ("State", entry.state.words.clone()),
+    ];
+    let outcomes = options(&[
+        ("", "choose"),
+        ("settled", "It took effect; keep it"),
+        ("failed", "It did not take effect"),
+        ("undo", "Undo it"),
+    ]);
+    question.field(Field::Selection("Outcome", outcomes)).ask();
 }
 
 /// Counts down to a deadline: "expires in 12 min".
@@ -118,13 +162,19 @@ pub fn time_left(prefix: &'static str, deadline_ms: Option<i64>) -> AnyView {
 
 fn heading(entry: &Entry) -> [AnyView; 2] {
     let href = Page::Action(entry.id.clone()).href();
-    let action = vec![severity_badge(entry.severity), link("strong", &href, &entry.action)];
+    let action = vec![
+        severity_badge(entry.severity),
+        link("strong", &href, &entry.action),
+    ];
     let state = vec![
         state_badge(&entry.state),
         span("mark asks", if entry.paging { "paging" } else { "" }),
         span("quiet", &entry.service),
         span("quiet", &entry.saving_usd.map(monthly).unwrap_or_default()),
-        entry.history.last().map_or_else(nothing, |(at_ms, _)| timestamp(*at_ms)),
+        entry
+            .history
+            .last()
+            .map_or_else(nothing, |(at_ms, _)| timestamp(*at_ms)),
     ];
     [block("line", action), block("line small", state)]
 }
@@ -156,23 +206,32 @@ pub fn decision_row(entry: &Entry, more: AnyView) -> AnyView {
 /// Shows the agent's reason and the link to its evidence.
 pub fn reason(entry: &Entry) -> AnyView {
     let href = Page::Incident(entry.incident.clone()).href();
-    block("line", vec![span("", &entry.sentence), link("", &href, "Evidence")])
+    block(
+        "line",
+        vec![span("", &entry.sentence), link("", &href, "Evidence")],
+    )
 }
 
 /// Shows the decision rule by rule, the failed rules first.
 pub fn rules(rules: &[Rule]) -> AnyView {
     let failed = rules.iter().filter(|rule| !rule.holds);
-    let items = failed.chain(rules.iter().filter(|rule| rule.holds)).map(|rule| {
-        let verdict = if rule.holds {
-            span("mark passed", "passed")
-        } else {
-            span("mark bad", "failed")
-        };
-        let text = match rule.reason.as_str() {
-            "" => rule.rule.clone(),
-            reason => format!("{}: {reason}", rule.rule),
-        };
-        item(vec![verdict, span("", &text), span("quiet", &rule.invariant)])
-    });
+    let items = failed
+        .chain(rules.iter().filter(|rule| rule.holds))
+        .map(|rule| {
+            let verdict = if rule.holds {
+                span("mark passed", "passed")
+            } else {
+                span("mark bad", "failed")
+            };
+            let text = match rule.reason.as_str() {
+                "" => rule.rule.clone(),
+                reason => format!("{}: {reason}", rule.rule),
+            };
+            item(vec![
+                verdict,
+                span("", &text),
+                span("quiet", &rule.invariant),
+            ])
+        });
     list("rules", items.collect(), "")
 }

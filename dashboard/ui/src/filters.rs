@@ -36,10 +36,17 @@ fn set_filter(key: &str, value: &str) {
     router::replace(untrack(|| router::filtered(key, value)));
 }
 
-fn text_filter(kind: &'static str, key: &'static str, label: &'static str, hint: &'static str) -> AnyView {
+fn text_filter(
+    kind: &'static str,
+    key: &'static str,
+    label: &'static str,
+    hint: &'static str,
+) -> AnyView {
     live(move || {
         let value = app().parameter(key);
-        input(kind, label, hint, &value, move |text| set_filter(key, &text))
+        input(kind, label, hint, &value, move |text| {
+            set_filter(key, &text)
+        })
     })
 }
 
@@ -60,7 +67,9 @@ pub fn filter(key: &'static str, label: &'static str, offered: fn() -> Options) 
 }
 
 pub fn cluster_filter() -> AnyView {
-    filter("cluster", "Cluster", || or_none("all", app().clusters.get()))
+    filter("cluster", "Cluster", || {
+        or_none("all", app().clusters.get())
+    })
 }
 
 pub fn agent_filter() -> AnyView {
@@ -95,7 +104,8 @@ pub fn page_end<T>(page: &Page<T>) -> AnyView {
 }
 
 pub fn paging(next: Option<&str>) -> AnyView {
-    let to = |after: &str, text: &str| link("button", &router::filtered("after", after).href(), text);
+    let to =
+        |after: &str, text: &str| link("button", &router::filtered("after", after).href(), text);
     let first = if app().parameter("after").is_empty() {
         nothing()
     } else {

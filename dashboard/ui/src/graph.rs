@@ -16,7 +16,9 @@ const LABEL_TOP: u32 = 50;
 /// Returns the calls as pairs of indices: caller and callee.
 pub fn calls(graph: &Graph) -> Vec<(usize, usize)> {
     let edges = graph.edges.iter();
-    edges.map(|edge| (edge.caller as usize, edge.callee as usize)).collect()
+    edges
+        .map(|edge| (edge.caller as usize, edge.callee as usize))
+        .collect()
 }
 
 /// Ranks the states, the worst highest.
@@ -33,7 +35,9 @@ pub const fn urgency(tone: Tone) -> u8 {
 /// Returns the address of the graph in which the node's namespace is open.
 fn namespace_address(node: &Node) -> Address {
     let cluster = node.id.split('/').next().unwrap_or_default();
-    Page::Services.with("cluster", cluster).with("namespace", &node.namespace)
+    Page::Services
+        .with("cluster", cluster)
+        .with("namespace", &node.namespace)
 }
 
 pub fn service_href(node: &Node) -> String {
@@ -60,7 +64,12 @@ pub fn picture(graph: &Graph, open: &str) -> AnyView {
     let members: Vec<Vec<&Node>> = grouped
         .nodes
         .iter()
-        .map(|node| node.services.iter().map(|&index| &graph.nodes[index]).collect())
+        .map(|node| {
+            node.services
+                .iter()
+                .map(|&index| &graph.nodes[index])
+                .collect()
+        })
         .collect();
     let sums: Vec<f64> = members
         .iter()
@@ -71,11 +80,19 @@ pub fn picture(graph: &Graph, open: &str) -> AnyView {
     let mut shapes = edges(&grouped.calls, &cells);
     for (index, node) in grouped.nodes.iter().enumerate() {
         let radius = layout::radius(sums[index], highest);
-        shapes.extend(node_link(&members[index], node.is_group, cells[index], radius));
+        shapes.extend(node_link(
+            &members[index],
+            node.is_group,
+            cells[index],
+            radius,
+        ));
     }
     let columns = cells.iter().map(|cell| cell.column + 1).max().unwrap_or(1);
     let rows = cells.iter().map(|cell| cell.row + 1).max().unwrap_or(1);
-    let (width, height) = ((columns * CELL_WIDTH).to_string(), (rows * CELL_HEIGHT).to_string());
+    let (width, height) = (
+        (columns * CELL_WIDTH).to_string(),
+        (rows * CELL_HEIGHT).to_string(),
+    );
     view! {
         <div class="graph">
             <svg width=width height=height role="group" aria-label="Services and their calls">{shapes}</svg>
@@ -131,7 +148,8 @@ fn node_link(members: &[&Node], is_group: bool, cell: Cell, radius: f64) -> Opti
         Tone::Good => ("node good", "✓"),
     };
     let (x, y) = centre(cell);
-    let circle = |class: &'static str, radius: f64| svg_circle(class, x.to_string(), y.to_string(), radius);
+    let circle =
+        |class: &'static str, radius: f64| svg_circle(class, x.to_string(), y.to_string(), radius);
     let mut parts = Vec::new();
     if members.iter().any(|node| node.hops.is_some()) {
         description.push_str(", in the blast radius");
@@ -140,11 +158,21 @@ fn node_link(members: &[&Node], is_group: bool, cell: Cell, radius: f64) -> Opti
     let label_y = (cell.row * CELL_HEIGHT + LABEL_TOP).to_string();
     parts.extend([
         circle(if is_group { "disc group" } else { "disc" }, radius),
-        svg_text("symbol", (x + 20).to_string(), (y - 6).to_string(), symbol.to_owned()),
+        svg_text(
+            "symbol",
+            (x + 20).to_string(),
+            (y - 6).to_string(),
+            symbol.to_owned(),
+        ),
         svg_text("", x.to_string(), label_y, layout::label(&name)),
     ]);
     // In `view!`, the tags `a` and `title` would be taken for those of HTML.
     parts.push(leptos::svg::title().child(description.clone()).into_any());
     let anchor = leptos::svg::a().child(parts).class(class);
-    Some(anchor.attr("href", href).attr("aria-label", description).into_any())
+    Some(
+        anchor
+            .attr("href", href)
+            .attr("aria-label", description)
+            .into_any(),
+    )
 }

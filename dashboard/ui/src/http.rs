@@ -44,13 +44,15 @@ impl Request {
         }
     }
 
-    /// Returns the body of the answer, or a sentence that says what went wrong. Leads a user whose
-    /// session has ended to the sign-in page.
+    /// Returns the body of the answer, or a sentence that says what went wrong. Leads to the
+    /// sign-in process if the session has ended, or if a second approval must be confirmed there.
     pub async fn send(self) -> Result<String, String> {
         let Ok((status, text)) = self.fetch().await else {
-            return Err("The dashboard's server did not answer. Check your connection and try \
+            return Err(
+                "The dashboard's server did not answer. Check your connection and try \
                         again."
-                .to_owned());
+                    .to_owned(),
+            );
         };
         if status == 401 {
             let next = encode(&router::current().href());
@@ -59,13 +61,17 @@ impl Request {
         if (200..300).contains(&status) {
             return Ok(text);
         }
-        Err(match parse::<CommandResult>(&text) {
-            Ok(result) if !result.message.is_empty() => result.message,
+        let result = parse::<CommandResult>(&text).unwrap_or_default();
+        if let Some(path) = result.confirm_at.filter(|path| path.starts_with("/auth/")) {
+            leave_for(&path);
+        }
+        Err(if !result.message.is_empty() {
+            result.message
+        } else if text.is_empty() || text.starts_with('<') {
             // A proxy answers with a whole page of its own.
-            _ if text.is_empty() || text.starts_with('<') => {
-                format!("The server answered with status {status}. Try again.")
-            }
-            _ => text,
+            format!("The server answered with status {status}. Try again.")
+        } else {
+            text
         })
     }
 

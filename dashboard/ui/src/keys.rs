@@ -81,5 +81,9 @@ fn move_by(step: i32) -> Option<()> {
             .is_some_and(|row| row.contains(active.as_deref()))
     });
     let next = current.map_or(0, |index| index.saturating_add_signed(step));
-    rows.item(next)?.dyn_into::<HtmlElement>().ok()?.focus().ok()
+    rows.item(next)?
+        .dyn_into::<HtmlElement>()
+        .ok()?
+        .focus()
+        .ok()
 }

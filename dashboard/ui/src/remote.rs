@@ -34,7 +34,9 @@ pub enum Refresh {
 impl Refresh {
     /// Returns a number that changes when the data should be loaded again.
     fn version(self, seconds: u64) -> u64 {
-        let versions = app().status.with_untracked(|status| status.versions.clone());
+        let versions = app()
+            .status
+            .with_untracked(|status| status.versions.clone());
         let [first, second] = match self {
             Self::Never => return 0,
             Self::Periodically => [0, 0],

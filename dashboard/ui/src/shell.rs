@@ -1,6 +1,6 @@
 //! The frame around every page: the top bar, the navigation and the footer.
 
-use crate::app::{Connection, app};
+use crate::app::{Connection, allows, app};
 use crate::controls::button;
 use crate::dialog::{announce, dialog};
 use crate::http::{self, Request};
@@ -10,7 +10,6 @@ use crate::widgets::{block, live, nothing, paragraph, span, tabs, term};
 use crate::{keys, pages, router};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
-use picket_dashboard_api::routes::Role;
 use picket_dashboard_presentation::address::Page;
 
 /// The pages of the navigation, each with its title and the key that opens it after `g`.
@@ -72,7 +71,7 @@ fn page_title(page: &Page) -> String {
 fn navigation() -> AnyView {
     let current = app().page.with(Page::section);
     let counts = app().status.with(|status| status.counts.clone());
-    let is_admin = app().me.with(|me| me.role == Role::Admin);
+    let is_admin = app().me.with(|me| allows(&me.can, "access"));
     let links = SECTIONS
         .into_iter()
         .filter(|(page, ..)| is_admin || *page != Page::Access)
@@ -131,6 +130,9 @@ fn warnings() -> AnyView {
     if stale.is_empty() && warning.is_empty() {
         return nothing();
     }
-    let notes = vec![paragraph("note bad", &warning), paragraph("note asks", &stale)];
+    let notes = vec![
+        paragraph("note bad", &warning),
+        paragraph("note asks", &stale),
+    ];
     view! { <div class="stack" role="status">{notes}</div> }.into_any()
 }

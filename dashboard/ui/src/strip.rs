@@ -20,12 +20,22 @@ pub fn strip() -> AnyView {
     live(|| {
         let status = app().status.get();
         let (safety, connection) = (&status.safety, app().connection.get());
-        let class = if safety.stop.set { "strip stopped" } else { "strip" };
+        let class = if safety.stop.set {
+            "strip stopped"
+        } else {
+            "strip"
+        };
         let children = vec![
             link("name", "/", "Picket"),
             violations(safety, connection),
-            block("phases", safety.agents.iter().map(phase_indicator).collect()),
-            block("health", vec![telemetry(&status, connection), trouble(&status)]),
+            block(
+                "phases",
+                safety.agents.iter().map(phase_indicator).collect(),
+            ),
+            block(
+                "health",
+                vec![telemetry(&status, connection), trouble(&status)],
+            ),
             stop_button(&safety.stop),
         ];
         block(class, children)
@@ -39,7 +49,11 @@ fn violations(safety: &Safety, connection: Connection) -> AnyView {
     if broken.is_empty() {
         // Without current data, a zero would be a claim.
         let is_known = connection == Connection::Live && !safety.violations.is_empty();
-        let text = if is_known { "0 violations" } else { "violations unknown" };
+        let text = if is_known {
+            "0 violations"
+        } else {
+            "violations unknown"
+        };
         return link("violations quiet", &href, text);
     }
     let mut text = format!("violated: {}", broken.join(", "));
@@ -51,19 +65,40 @@ fn violations(safety: &Safety, connection: Connection) -> AnyView {
 
 /// Returns for example "In Assist since 14:03:22: promoted by kim".
 pub fn phase_sentence(agent: &Agent) -> String {
-    let how = if agent.by_fiat { " (granted, not earned)" } else { "" };
+    let how = if agent.by_fiat {
+        " (granted, not earned)"
+    } else {
+        ""
+    };
     let (phase, since) = (capitalized(&agent.phase), moment(agent.since_ms));
-    format!("In {phase} since {since}{how}: {}", agent.because)
+    let sentence = format!("In {phase} since {since}{how}: {}", agent.because);
+    if agent.assist_in.is_empty() {
+        return sentence;
+    }
+    format!(
+        "{sentence}. Assist is granted in {}",
+        agent.assist_in.join(", ")
+    )
 }
 
 /// Shows an agent's three phases with the current one filled.
 fn phase_indicator(agent: &Agent) -> AnyView {
     let segments = PHASES.map(|phase| {
-        let class = if phase == agent.phase { "segment on" } else { "segment" };
+        let class = if phase == agent.phase {
+            "segment on"
+        } else {
+            "segment"
+        };
         span(class, &capitalized(phase))
     });
-    let content = vec![span("strong", &agent.title), block("segments", segments.into())];
-    let label = format!("{} {}", agent.title, capitalized(&agent.phase));
+    let is_granted = agent.phase == PHASES[0] && !agent.assist_in.is_empty();
+    let grant = if is_granted { "Assist granted" } else { "" };
+    let content = vec![
+        span("strong", &agent.title),
+        block("segments", segments.into()),
+        span("", grant),
+    ];
+    let label = format!("{} {} {grant}", agent.title, capitalized(&agent.phase));
     let href = Page::Agent(agent.id.clone(), AgentTab::Record).href();
     view! {
         <a href=href title=phase_sentence(agent) aria-label=label data-agent=agent.id.clone() data-phase=agent.phase.clone()>
@@ -89,14 +124,23 @@ fn telemetry(status: &Status, connection: Connection) -> AnyView {
     let clusters = &status.freshness.clusters;
     let late: Vec<String> = clusters
         .iter()
-        .filter_map(|of| Some(format!("telemetry of {} {}", of.cluster, lateness(of, status)?)))
+        .filter_map(|of| {
+            Some(format!(
+                "telemetry of {} {}",
+                of.cluster,
+                lateness(of, status)?
+            ))
+        })
         .collect();
     let (class, text) = match &late[..] {
         _ if connection != Connection::Live => ("mark asks", "telemetry unknown".to_owned()),
         [] if clusters.is_empty() => ("quiet", "no telemetry yet".to_owned()),
         [] => ("quiet", "telemetry fresh".to_owned()),
         [one] => ("mark asks", one.clone()),
-        many => ("mark asks", format!("telemetry of {} clusters not fresh", many.len())),
+        many => (
+            "mark asks",
+            format!("telemetry of {} clusters not fresh", many.len()),
+        ),
     };
     link(class, &Page::Clusters.href(), &text)
 }
@@ -125,7 +169,11 @@ fn trouble(status: &Status) -> AnyView {
 }
 
 fn stop_button(stop: &Stop) -> AnyView {
-    let by = if stop.by.is_empty() { String::new() } else { format!(" by {}", stop.by) };
+    let by = if stop.by.is_empty() {
+        String::new()
+    } else {
+        format!(" by {}", stop.by)
+    };
     let text = match (stop.set, stop.stopping, stop.open_claims) {
         (false, _, _) => String::new(),
         (true, false, _) => format!("stopped{by}"),
@@ -159,12 +207,25 @@ fn ask_to_stop() {
                        and nothing new is permitted or claimed until an operator ends the STOP. \
                        Actions that are already claimed will finish. Earlier approvals become \
                        invalid.";
-    let mut question = Question::new("Stop everything?", "STOP everything", explanation, move |answers| {
-        let keep_undos = !answers[0].is_empty();
-        Request::post(routes::STOP.path, &CommandRequest { keep_undos, ..body.clone() })
-    });
+    let mut question = Question::new(
+        "Stop everything?",
+        "STOP everything",
+        explanation,
+        move |answers| {
+            let keep_undos = !answers[0].is_empty();
+            Request::post(
+                routes::STOP.path,
+                &CommandRequest {
+                    keep_undos,
+                    ..body.clone()
+                },
+            )
+        },
+    );
     question.class = "stop-button";
-    question.field(Field::Checkbox("Allow undos to continue")).ask();
+    question
+        .field(Field::Checkbox("Allow undos to continue"))
+        .ask();
 }
 
 fn ask_to_resume() {

@@ -101,7 +101,10 @@ pub fn table(headers: &[&'static str], rows: Vec<Vec<AnyView>>, empty: &str) -> 
         return paragraph("empty", empty);
     }
     let head: Vec<AnyView> = headers.iter().copied().map(table_header).collect();
-    let body: Vec<AnyView> = rows.into_iter().map(|row| table_row(headers, row)).collect();
+    let body: Vec<AnyView> = rows
+        .into_iter()
+        .map(|row| table_row(headers, row))
+        .collect();
     view! { <table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table> }.into_any()
 }
 

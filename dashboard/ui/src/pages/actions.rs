@@ -1,11 +1,19 @@
 //! The ledger with the leases, and one entry of it.
 
 use crate::controls::options;
-use crate::entry::{buttons, changes, reason, reversibility, rules, summary_row, time_left, waiting};
-use crate::filters::{agent_filter, cluster_filter, empty_text, filter, list_query, page_end, period_filter, search_box};
+use crate::entry::{
+    buttons, changes, reason, reversibility, rules, summary_row, time_left, waiting,
+};
+use crate::filters::{
+    agent_filter, cluster_filter, empty_text, filter, list_query, page_end, period_filter,
+    search_box,
+};
 use crate::remote::{Refresh, remote, remote_rows};
 use crate::time::timestamp;
-use crate::widgets::{block, diff, facts, item, link, list, nothing, panel, severity_badge, span, state_badge, table, term, title};
+use crate::widgets::{
+    block, diff, facts, item, link, list, nothing, panel, severity_badge, span, state_badge, table,
+    term, title,
+};
 use leptos::prelude::AnyView;
 use picket_dashboard_api::status::Overview;
 use picket_dashboard_api::wire::Entry;
@@ -36,9 +44,17 @@ pub fn list_page() -> Vec<AnyView> {
     let url = || list_query().to_url(routes::ENTRIES.path);
     let lists = vec![
         remote_rows(url, Refresh::Incidents, ids, results),
-        remote(|| routes::OVERVIEW.path.to_owned(), Refresh::Incidents, leases),
+        remote(
+            || routes::OVERVIEW.path.to_owned(),
+            Refresh::Incidents,
+            leases,
+        ),
     ];
-    vec![title("", "Actions"), block("filters", filters), block("halves", lists)]
+    vec![
+        title("", "Actions"),
+        block("filters", filters),
+        block("halves", lists),
+    ]
 }
 
 fn ids(page: &ListPage<Entry>) -> Vec<String> {
@@ -46,9 +62,14 @@ fn ids(page: &ListPage<Entry>) -> Vec<String> {
 }
 
 fn results(page: ListPage<Entry>) -> AnyView {
-    let empty = empty_text("No entry yet. Every proposal appears here, even if it is denied or only recorded.");
+    let empty = empty_text(
+        "No entry yet. Every proposal appears here, even if it is denied or only recorded.",
+    );
     let rows = page.items.iter().map(summary_row).collect();
-    panel("Ledger, newest first", vec![list("rows", rows, empty), page_end(&page)])
+    panel(
+        "Ledger, newest first",
+        vec![list("rows", rows, empty), page_end(&page)],
+    )
 }
 
 fn entry_link(id: &str) -> AnyView {
@@ -62,7 +83,8 @@ fn leases(overview: Overview) -> AnyView {
         } else {
             span("", &lease.holder)
         };
-        let explanation = "A fencing token only increases within a scope, and a target rejects lower ones.";
+        let explanation =
+            "A fencing token only increases within a scope, and a target rejects lower ones.";
         vec![
             span("", &lease.scope),
             holder,
@@ -77,7 +99,11 @@ fn leases(overview: Overview) -> AnyView {
 }
 
 pub fn entry_page(id: String) -> Vec<AnyView> {
-    vec![remote(move || routes::ENTRY.of(&id), Refresh::Incidents, story)]
+    vec![remote(
+        move || routes::ENTRY.of(&id),
+        Refresh::Incidents,
+        story,
+    )]
 }
 
 fn story(entry: Entry) -> AnyView {
@@ -85,8 +111,16 @@ fn story(entry: Entry) -> AnyView {
         Some(id) => block("line", vec![span("", label), entry_link(id)]),
         None => nothing(),
     };
-    let origin = vec![severity_badge(entry.severity), span("strong", &entry.service), state_badge(&entry.state), span("quiet", &entry.id)];
-    let steps = entry.history.iter().map(|(at_ms, state)| item(vec![timestamp(*at_ms), state_badge(state)]));
+    let origin = vec![
+        severity_badge(entry.severity),
+        span("strong", &entry.service),
+        state_badge(&entry.state),
+        span("quiet", &entry.id),
+    ];
+    let steps = entry
+        .history
+        .iter()
+        .map(|(at_ms, state)| item(vec![timestamp(*at_ms), state_badge(state)]));
     let history = vec![
         list("lines", steps.collect(), ""),
         related("Undoes", &entry.parent),
@@ -111,17 +145,29 @@ fn story(entry: Entry) -> AnyView {
 }
 
 fn record(entry: &Entry) -> AnyView {
-    let tokens = entry.tokens.iter().map(|(scope, token)| format!("{scope} {token}"));
+    let tokens = entry
+        .tokens
+        .iter()
+        .map(|(scope, token)| format!("{scope} {token}"));
     facts(vec![
         ("Agent", entry.agent.clone()),
-        ("Cause", format!("{}, {}", entry.cause, percent(entry.confidence))),
+        (
+            "Cause",
+            format!("{}, {}", entry.cause, percent(entry.confidence)),
+        ),
         ("Approved by", entry.approved_by.clone().unwrap_or_default()),
         ("Report", entry.report.clone()),
         ("Saving", entry.saving_usd.map(monthly).unwrap_or_default()),
         ("Undo", reversibility(entry)),
         ("Pods reserved", entry.cost_pods.to_string()),
         ("Fencing tokens", tokens.collect::<Vec<String>>().join(", ")),
-        ("Actuator epoch", entry.actuator_epoch.map(|epoch| epoch.to_string()).unwrap_or_default()),
+        (
+            "Actuator epoch",
+            entry
+                .actuator_epoch
+                .map(|epoch| epoch.to_string())
+                .unwrap_or_default(),
+        ),
         ("Digest", entry.digest.clone()),
     ])
 }

@@ -14,17 +14,26 @@ use picket_dashboard_api::wire::Entry;
 
 pub fn page() -> Vec<AnyView> {
     let url = || routes::APPROVALS.path.to_owned();
-    vec![title("", "Approvals"), remote_rows(url, Refresh::Incidents, ids, lists)]
+    vec![
+        title("", "Approvals"),
+        remote_rows(url, Refresh::Incidents, ids, lists),
+    ]
 }
 
 fn ids(approvals: &Approvals) -> Vec<String> {
     let entries = approvals.entries.iter().chain(&approvals.reviews);
     let requests = approvals.requests.iter().map(|request| request.id.clone());
-    entries.map(|entry| entry.id.clone()).chain(requests).collect()
+    entries
+        .map(|entry| entry.id.clone())
+        .chain(requests)
+        .collect()
 }
 
 fn entry_rows(entries: &[Entry]) -> Vec<AnyView> {
-    entries.iter().map(|entry| decision_row(entry, reason(entry))).collect()
+    entries
+        .iter()
+        .map(|entry| decision_row(entry, reason(entry)))
+        .collect()
 }
 
 fn lists(approvals: Approvals) -> AnyView {
@@ -38,7 +47,10 @@ fn lists(approvals: Approvals) -> AnyView {
     }
     if !approvals.requests.is_empty() {
         let rows = approvals.requests.iter().map(request_row).collect();
-        panels.push(panel("Changes that need a second admin", vec![list("rows", rows, "")]));
+        panels.push(panel(
+            "Changes that need a second admin",
+            vec![list("rows", rows, "")],
+        ));
     }
     block("stack", panels)
 }
@@ -53,14 +65,19 @@ fn request_row(request: &AdminRequest) -> AnyView {
         ("approve", "Approve", "a", routes::APPROVE_REQUEST),
         ("deny", "Deny", "d", routes::DENY_REQUEST),
     ];
-    let allowed = verbs.into_iter().filter(|(id, ..)| allows(&request.can, id));
+    let allowed = verbs
+        .into_iter()
+        .filter(|(id, ..)| allows(&request.can, id));
     let buttons = allowed.map(|(id, verb, key, route)| {
         let request = request.clone();
         let ask = move || {
             let compose = with_reason(route.of(&request.id), &request.digest);
             let mut question = Question::new(&format!("{verb} this change?"), verb, "", compose);
             question.diff.clone_from(&request.diff);
-            question.facts = vec![("Change", request.sentence.clone()), ("Asked by", request.by.clone())];
+            question.facts = vec![
+                ("Change", request.sentence.clone()),
+                ("Asked by", request.by.clone()),
+            ];
             question.ask();
         };
         let class = if id == "approve" { "primary" } else { "" };

@@ -4,7 +4,9 @@ use crate::app::app;
 use crate::filters::{cluster_filter, empty_text, list_query, page_end, period_filter, search_box};
 use crate::remote::{Refresh, remote, remote_rows};
 use crate::time::timestamp;
-use crate::widgets::{block, details, facts, link, live, nothing, panel, paragraph, span, table, term, title};
+use crate::widgets::{
+    block, details, facts, link, live, nothing, panel, paragraph, span, table, term, title,
+};
 use leptos::prelude::*;
 use picket_dashboard_api::audit::{AuditRow, Verification};
 use picket_dashboard_api::list::{ListQuery, Page as ListPage};
@@ -12,11 +14,20 @@ use picket_dashboard_api::routes;
 use picket_dashboard_presentation::address::Page;
 
 pub fn page() -> Vec<AnyView> {
-    let filters = vec![search_box("person, action or id"), cluster_filter(), period_filter(), live(links)];
+    let filters = vec![
+        search_box("person, action or id"),
+        cluster_filter(),
+        period_filter(),
+        live(links),
+    ];
     let is_verifying = Memo::new(|_| !app().parameter("verify").is_empty());
     let verdict = live(move || {
         if is_verifying.get() {
-            remote(|| routes::VERIFY_AUDIT.path.to_owned(), Refresh::Never, verification)
+            remote(
+                || routes::VERIFY_AUDIT.path.to_owned(),
+                Refresh::Never,
+                verification,
+            )
         } else {
             nothing()
         }
@@ -31,16 +42,35 @@ pub fn page() -> Vec<AnyView> {
 }
 
 fn links() -> AnyView {
-    let all_pages = ListQuery { after: String::new(), ..list_query() };
+    let all_pages = ListQuery {
+        after: String::new(),
+        ..list_query()
+    };
     let verify = if app().parameter("verify").is_empty() {
-        link("button", &app().address.get().with("verify", "1").href(), "Verify")
+        link(
+            "button",
+            &app().address.get().with("verify", "1").href(),
+            "Verify",
+        )
     } else {
-        link("button", &app().address.get().with("verify", "").href(), "Hide verification")
+        link(
+            "button",
+            &app().address.get().with("verify", "").href(),
+            "Hide verification",
+        )
     };
     let links = vec![
         verify,
-        link("button", &all_pages.to_url(routes::AUDIT_CSV.path), "Export CSV"),
-        link("button", &all_pages.to_url(routes::AUDIT_JSONL.path), "Export JSON Lines"),
+        link(
+            "button",
+            &all_pages.to_url(routes::AUDIT_CSV.path),
+            "Export CSV",
+        ),
+        link(
+            "button",
+            &all_pages.to_url(routes::AUDIT_JSONL.path),
+            "Export JSON Lines",
+        ),
     ];
     block("line", links)
 }
@@ -60,19 +90,36 @@ fn verification(result: Verification) -> AnyView {
             state,
         ]
     });
-    let class = if result.is_intact { "mark passed" } else { "mark bad" };
+    let class = if result.is_intact {
+        "mark passed"
+    } else {
+        "mark bad"
+    };
     let headers = ["Chain", "Records", "Redacted", "Last hash", "State"];
-    panel("Verification", vec![paragraph(class, &result.sentence), table(&headers, rows.collect(), "")])
+    panel(
+        "Verification",
+        vec![
+            paragraph(class, &result.sentence),
+            table(&headers, rows.collect(), ""),
+        ],
+    )
 }
 
 fn ids(page: &ListPage<AuditRow>) -> Vec<String> {
-    page.items.iter().map(|row| format!("{} {}", row.at_ms, row.seq)).collect()
+    page.items
+        .iter()
+        .map(|row| format!("{} {}", row.at_ms, row.seq))
+        .collect()
 }
 
 fn results(page: ListPage<AuditRow>) -> AnyView {
     let rows = page.items.iter().map(|row| {
         let via = if row.via == "certificate" {
-            term("mark asks", "certificate", "This person used a certificate instead of signing in.")
+            term(
+                "mark asks",
+                "certificate",
+                "This person used a certificate instead of signing in.",
+            )
         } else {
             span("small quiet", &row.via)
         };
@@ -95,7 +142,12 @@ fn results(page: ListPage<AuditRow>) -> AnyView {
             span("quiet", &row.cluster),
         ]
     });
-    let empty = empty_text("No record yet. Every command of a person and every write of an actuator appears here.");
+    let empty = empty_text(
+        "No record yet. Every command of a person and every write of an actuator appears here.",
+    );
     let headers = ["Time", "Who", "What", "Subject", "Cluster"];
-    panel("Newest first", vec![table(&headers, rows.collect(), empty), page_end(&page)])
+    panel(
+        "Newest first",
+        vec![table(&headers, rows.collect(), empty), page_end(&page)],
+    )
 }

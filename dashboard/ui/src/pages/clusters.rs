@@ -6,7 +6,9 @@ use crate::dialog::{Field, Question, with_reason};
 use crate::remote::{Refresh, remote};
 use crate::strip::{lateness, standing};
 use crate::time::moment;
-use crate::widgets::{block, details, facts, link, live, mark_class, nothing, panel, paragraph, span, table, title};
+use crate::widgets::{
+    block, details, facts, link, live, mark_class, nothing, panel, paragraph, span, table, title,
+};
 use leptos::prelude::*;
 use picket_dashboard_api::routes::{self, Route};
 use picket_dashboard_api::services::{Cluster, Coverage};
@@ -41,25 +43,47 @@ const COMMANDS: [(&str, &str, Route, &str); 3] = [
 pub fn page() -> Vec<AnyView> {
     vec![
         title("", "Clusters"),
-        remote(|| routes::CLUSTERS.path.to_owned(), Refresh::Periodically, clusters),
+        remote(
+            || routes::CLUSTERS.path.to_owned(),
+            Refresh::Periodically,
+            clusters,
+        ),
         live(|| app().status.with(parts)),
     ]
 }
 
 fn clusters(clusters: Vec<Cluster>) -> AnyView {
     if clusters.is_empty() {
-        return paragraph("empty", "No cluster has reported yet. Each appears here once its observer runs or its telemetry arrives.");
+        return paragraph(
+            "empty",
+            "No cluster has reported yet. Each appears here once its observer runs or its telemetry arrives.",
+        );
     }
     block("columns wide", clusters.iter().map(cluster).collect())
 }
 
 fn cluster(of: &Cluster) -> AnyView {
     let services = Page::Services.with("cluster", &of.name).href();
-    let incidents = Page::Incidents.with("cluster", &of.name).with("state", "open").href();
-    let workloads = format!("{}, {} degraded", count(of.workloads, "workload"), of.workloads_degraded);
-    let counts = vec![link("", &services, &workloads), link("", &incidents, &count(of.incidents_open, "open incident"))];
-    let late = app().status.with_untracked(|status| lateness(&of.freshness, status));
-    let reported = of.freshness.facts_at_ms.map_or_else(|| "never".to_owned(), moment);
+    let incidents = Page::Incidents
+        .with("cluster", &of.name)
+        .with("state", "open")
+        .href();
+    let workloads = format!(
+        "{}, {} degraded",
+        count(of.workloads, "workload"),
+        of.workloads_degraded
+    );
+    let counts = vec![
+        link("", &services, &workloads),
+        link("", &incidents, &count(of.incidents_open, "open incident")),
+    ];
+    let late = app()
+        .status
+        .with_untracked(|status| lateness(&of.freshness, status));
+    let reported = of
+        .freshness
+        .facts_at_ms
+        .map_or_else(|| "never".to_owned(), moment);
     let allowed = COMMANDS.into_iter().filter(|(id, ..)| allows(&of.can, id));
     let buttons = allowed.map(|(_, label, route, explanation)| {
         let name = of.name.clone();
@@ -79,7 +103,11 @@ fn cluster(of: &Cluster) -> AnyView {
             ("Circuit breaker", of.breaker.clone()),
             ("Assist", of.assist_grant.clone()),
         ]),
-        table(&["Telemetry", "Workloads", "Gaps"], of.coverage.iter().map(coverage_row).collect(), ""),
+        table(
+            &["Telemetry", "Workloads", "Gaps"],
+            of.coverage.iter().map(coverage_row).collect(),
+            "",
+        ),
         unattributed(&of.unattributed),
         block("answers", buttons.collect()),
     ];
@@ -95,7 +123,10 @@ fn coverage_row(coverage: &Coverage) -> Vec<AnyView> {
         if lacking as usize > coverage.missing.len() {
             names.push_str(" …");
         }
-        let parts = vec![paragraph("", &coverage.without), paragraph("small quiet", &names)];
+        let parts = vec![
+            paragraph("", &coverage.without),
+            paragraph("small quiet", &names),
+        ];
         details(&format!("{lacking} without"), parts)
     };
     let covered = format!("{} of {}", coverage.covered, coverage.of);
@@ -113,36 +144,63 @@ fn unattributed(senders: &[Unattributed]) -> AnyView {
             "nameless" => "the telemetry names neither a service nor a pod",
             other => other,
         };
-        vec![span("", &sender.sender), span("nowrap", &sender.signals.to_string()), span("", why), span("", &sender.fix)]
+        vec![
+            span("", &sender.sender),
+            span("nowrap", &sender.signals.to_string()),
+            span("", why),
+            span("", &sender.fix),
+        ]
     });
     let warning = "Some telemetry belongs to no workload, so Picket cannot detect faults in it. A \
                    sender disappears from here 15 minutes after it is fixed.";
-    let senders = table(&["Sender", "Signals", "Why", "What to do"], rows.collect(), "");
+    let senders = table(
+        &["Sender", "Signals", "Why", "What to do"],
+        rows.collect(),
+        "",
+    );
     block("stack", vec![paragraph("mark asks", warning), senders])
 }
 
 fn part_table(parts: &[&Part], now_ms: i64) -> AnyView {
     let rows = parts.iter().map(|part| {
-        let error = part.error_at_ms.map(|at| format!("{}: {}", moment(at), part.error));
+        let error = part
+            .error_at_ms
+            .map(|at| format!("{}: {}", moment(at), part.error));
         vec![
             span("", &part.title),
-            span(if part.is_trouble { "mark asks" } else { "" }, &standing(part, now_ms)),
+            span(
+                if part.is_trouble { "mark asks" } else { "" },
+                &standing(part, now_ms),
+            ),
             span("", &part.missing),
             span("", &error.unwrap_or_default()),
         ]
     });
-    table(&["Part", "State", "Effect", "Last error"], rows.collect(), "")
+    table(
+        &["Part", "State", "Effect", "Last error"],
+        rows.collect(),
+        "",
+    )
 }
 
 fn parts(status: &Status) -> AnyView {
     let clock = &status.clock;
-    let (troubled, others): (Vec<&Part>, Vec<&Part>) = status.safety.parts.iter().partition(|part| part.is_trouble);
+    let (troubled, others): (Vec<&Part>, Vec<&Part>) =
+        status.safety.parts.iter().partition(|part| part.is_trouble);
     let others = match others.len() {
-        0 if troubled.is_empty() => paragraph("empty", "Each part appears here once it has reported on its work."),
+        0 if troubled.is_empty() => paragraph(
+            "empty",
+            "Each part appears here once it has reported on its work.",
+        ),
         0 => nothing(),
-        well => details(&format!("{} without trouble", count(well as u32, "part")), vec![part_table(&others, clock.now_ms)]),
+        well => details(
+            &format!("{} without trouble", count(well as u32, "part")),
+            vec![part_table(&others, clock.now_ms)],
+        ),
     };
-    let leader = clock.leader.map_or_else(|| "no leader".to_owned(), |id| format!("leader node {id}"));
+    let leader = clock
+        .leader
+        .map_or_else(|| "no leader".to_owned(), |id| format!("leader node {id}"));
     let kind = if clock.demonstration {
         " It uses demonstration certificates, so no real actuator accepts its permits."
     } else {
@@ -152,5 +210,12 @@ fn parts(status: &Status) -> AnyView {
         "Coordinator: {leader}, ledger revision {}, restore epoch {}.{kind}",
         clock.revision, clock.restore_epoch
     );
-    panel("Picket's parts", vec![part_table(&troubled, clock.now_ms), others, paragraph("small quiet", &coordinator)])
+    panel(
+        "Picket's parts",
+        vec![
+            part_table(&troubled, clock.now_ms),
+            others,
+            paragraph("small quiet", &coordinator),
+        ],
+    )
 }

@@ -3,12 +3,16 @@
 use crate::app::app;
 use crate::controls::{button, options};
 use crate::dialog::{Field, Question};
-use crate::filters::{cluster_filter, empty_text, filter, list_query, namespace_filter, page_end, search_box};
+use crate::filters::{
+    cluster_filter, empty_text, filter, list_query, namespace_filter, page_end, search_box,
+};
 use crate::http::Request;
 use crate::remote::{Refresh, remote_rows};
 use crate::router::filtered;
 use crate::time::{DAY_MS, day, end_of_day, moment};
-use crate::widgets::{block, bullets, details, facts, link, list, nothing, panel, paragraph, row, span, tabs, title};
+use crate::widgets::{
+    block, bullets, details, facts, link, list, nothing, panel, paragraph, row, span, tabs, title,
+};
 use leptos::prelude::AnyView;
 use picket_dashboard_api::findings::{AcceptRequest, Finding, Findings};
 use picket_dashboard_api::routes;
@@ -21,11 +25,20 @@ const ACCEPTED_FOR_MS: i64 = 30 * DAY_MS;
 pub fn page() -> Vec<AnyView> {
     let filters = vec![
         search_box("workload or check"),
-        filter("kind", "Kind", || options(&[("", "all"), ("saving", "savings"), ("risk", "risks")])),
-        filter("severity", "Severity", || {
-            options(&[("", "all"), ("critical", "critical"), ("high", "high or worse"), ("medium", "medium or worse")])
+        filter("kind", "Kind", || {
+            options(&[("", "all"), ("saving", "savings"), ("risk", "risks")])
         }),
-        filter("state", "State", || options(&[("", "open"), ("accepted", "accepted"), ("all", "all")])),
+        filter("severity", "Severity", || {
+            options(&[
+                ("", "all"),
+                ("critical", "critical"),
+                ("high", "high or worse"),
+                ("medium", "medium or worse"),
+            ])
+        }),
+        filter("state", "State", || {
+            options(&[("", "open"), ("accepted", "accepted"), ("all", "all")])
+        }),
         cluster_filter(),
         namespace_filter(),
     ];
@@ -38,7 +51,12 @@ pub fn page() -> Vec<AnyView> {
 }
 
 fn ids(findings: &Findings) -> Vec<String> {
-    findings.page.items.iter().map(|item| item.id.clone()).collect()
+    findings
+        .page
+        .items
+        .iter()
+        .map(|item| item.id.clone())
+        .collect()
 }
 
 fn results(findings: Findings) -> AnyView {
@@ -65,25 +83,47 @@ fn results(findings: Findings) -> AnyView {
         .collect();
     let unknown = match unknown.len() {
         0 => nothing(),
-        checks => details(&format!("{} could not run", count(checks as u32, "check")), vec![bullets(&unknown)]),
+        checks => details(
+            &format!("{} could not run", count(checks as u32, "check")),
+            vec![bullets(&unknown)],
+        ),
     };
-    let results = panel(&heading, vec![list("rows", rows, empty), page_end(&findings.page)]);
+    let results = panel(
+        &heading,
+        vec![list("rows", rows, empty), page_end(&findings.page)],
+    );
     block("stack", vec![tabs("Agents", links), unknown, results])
 }
 
 fn finding_row(finding: &Finding) -> AnyView {
     let is_severe = matches!(finding.severity.as_str(), "high" | "critical");
     let heading = vec![
-        span(if is_severe { "badge strong" } else { "badge" }, &finding.severity),
+        span(
+            if is_severe { "badge strong" } else { "badge" },
+            &finding.severity,
+        ),
         span("strong", &finding.subject),
         span("small quiet", &finding.cluster),
-        span("", &finding.monthly_saving_usd.map(monthly).unwrap_or_default()),
-        span("mark good", if finding.state == "gone" { "gone" } else { "" }),
+        span(
+            "",
+            &finding.monthly_saving_usd.map(monthly).unwrap_or_default(),
+        ),
+        span(
+            "mark good",
+            if finding.state == "gone" { "gone" } else { "" },
+        ),
     ];
     let accepted = finding.accepted.as_ref().map(|accepted| {
-        format!("Accepted by {} until {}: {}", accepted.by, day(accepted.until_ms), accepted.why)
+        format!(
+            "Accepted by {} until {}: {}",
+            accepted.by,
+            day(accepted.until_ms),
+            accepted.why
+        )
     });
-    let proposal = finding.episode.clone().map_or_else(nothing, |id| link("", &Page::Incident(id).href(), "The proposal"));
+    let proposal = finding.episode.clone().map_or_else(nothing, |id| {
+        link("", &Page::Incident(id).href(), "The proposal")
+    });
     let more = vec![
         bullets(&finding.evidence),
         facts(vec![
@@ -100,7 +140,14 @@ fn finding_row(finding: &Finding) -> AnyView {
         block("line", heading),
         paragraph("", &finding.summary),
         paragraph("quiet", &accepted.unwrap_or_default()),
-        details(if finding.can_accept { "Evidence, fix and acceptance" } else { "Evidence and fix" }, more),
+        details(
+            if finding.can_accept {
+                "Evidence, fix and acceptance"
+            } else {
+                "Evidence and fix"
+            },
+            more,
+        ),
     ];
     row(&finding.id, parts)
 }
@@ -113,16 +160,24 @@ fn accept_button(finding: &Finding) -> AnyView {
     button("", "Accept…", move || {
         let url = url.clone();
         let explanation = "The finding leaves the open list until the end of this day, and returns if it still applies.";
-        let mut question = Question::new("Accept this finding?", "Accept", explanation, move |answers| {
-            let body = AcceptRequest {
-                // The server refuses a time in the past.
-                until_ms: end_of_day(&answers[0]).unwrap_or(0),
-                why: answers[1].clone(),
-            };
-            Request::post(&url, &body)
-        });
+        let mut question = Question::new(
+            "Accept this finding?",
+            "Accept",
+            explanation,
+            move |answers| {
+                let body = AcceptRequest {
+                    // The server refuses a time in the past.
+                    until_ms: end_of_day(&answers[0]).unwrap_or(0),
+                    why: answers[1].clone(),
+                };
+                Request::post(&url, &body)
+            },
+        );
         question.facts = vec![("Finding", summary.clone())];
         let until = Field::Day("Until", day(app().now_ms() + ACCEPTED_FOR_MS));
-        question.field(until).field(Field::RequiredText("Reason")).ask();
+        question
+            .field(until)
+            .field(Field::RequiredText("Reason"))
+            .ask();
     })
 }

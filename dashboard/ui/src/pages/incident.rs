@@ -9,7 +9,10 @@ use crate::graph::picture;
 use crate::http::{Request, request_id};
 use crate::remote::{Refresh, remote};
 use crate::time::{moment, timestamp};
-use crate::widgets::{block, bullets, details, item, link, list, nothing, panel, paragraph, severity_badge, span, state_badge, table, term, title};
+use crate::widgets::{
+    block, bullets, details, item, link, list, nothing, panel, paragraph, severity_badge, span,
+    state_badge, table, term, title,
+};
 use leptos::prelude::AnyView;
 use picket_dashboard_api::incidents::{IncidentDetail, JudgeRequest, Passage};
 use picket_dashboard_api::routes;
@@ -23,13 +26,21 @@ const WEIGHT_MIN: f64 = 0.05;
 const CURVES_SHOWN_MAX: usize = 6;
 
 pub fn page(id: String) -> Vec<AnyView> {
-    vec![remote(move || routes::INCIDENT.of(&id), Refresh::Incidents, story)]
+    vec![remote(
+        move || routes::INCIDENT.of(&id),
+        Refresh::Incidents,
+        story,
+    )]
 }
 
 fn story(detail: IncidentDetail) -> AnyView {
     let incident = &detail.incident;
     let decision = vec![state_badge(&incident.state), span("", &incident.decision)];
-    let proof = vec![surroundings(&detail), evidence(incident), passages(&detail.passages)];
+    let proof = vec![
+        surroundings(&detail),
+        evidence(incident),
+        passages(&detail.passages),
+    ];
     let acts = vec![actions(&detail), judgement(&detail)];
     let parts = vec![
         origin(incident),
@@ -68,13 +79,23 @@ fn curves(detail: &IncidentDetail) -> AnyView {
         .map(|curve| chart(curve, time, &detail.marks, "limit"))
         .collect();
     let legend = if charts.is_empty() {
-        paragraph("empty", "No curve is stored with this incident. Curves come from the service's metrics and traces.")
+        paragraph(
+            "empty",
+            "No curve is stored with this incident. Curves come from the service's metrics and traces.",
+        )
     } else {
-        let baseline = term("", "baseline", "The range of values that Picket has learned to expect.");
+        let baseline = term(
+            "",
+            "baseline",
+            "The range of values that Picket has learned to expect.",
+        );
         let parts = vec![
             span("", "The band is the"),
             baseline,
-            span("", "· dots are breaches · the time after Picket acted is shaded"),
+            span(
+                "",
+                "· dots are breaches · the time after Picket acted is shaded",
+            ),
         ];
         block("line small quiet", parts)
     };
@@ -85,7 +106,10 @@ fn curves(detail: &IncidentDetail) -> AnyView {
         details("More curves", vec![block("charts", more)])
     };
     let marks = mark_legend(&detail.marks, time);
-    panel("What happened", vec![block("charts", charts), legend, marks, more])
+    panel(
+        "What happened",
+        vec![block("charts", charts), legend, marks, more],
+    )
 }
 
 fn surroundings(detail: &IncidentDetail) -> AnyView {
@@ -93,7 +117,9 @@ fn surroundings(detail: &IncidentDetail) -> AnyView {
     if nodes.is_empty() {
         return nothing();
     }
-    let reached = nodes.iter().filter(|node| node.hops.is_some_and(|hops| hops > 0));
+    let reached = nodes
+        .iter()
+        .filter(|node| node.hops.is_some_and(|hops| hops > 0));
     let reached: Vec<&str> = reached.map(|node| node.name.as_str()).collect();
     let names = if reached.is_empty() {
         "no known service depends on this one".to_owned()
@@ -101,16 +127,35 @@ fn surroundings(detail: &IncidentDetail) -> AnyView {
         reached.join(", ")
     };
     let explanation = "The services that depend on the one at fault. They have a halo.";
-    let radius = vec![term("strong", "Blast radius", explanation), span("", &names)];
-    let namespace = detail.incident.service.split('/').nth(1).unwrap_or_default();
-    panel("Services around it", vec![block("line", radius), picture(&detail.graph, namespace)])
+    let radius = vec![
+        term("strong", "Blast radius", explanation),
+        span("", &names),
+    ];
+    let namespace = detail
+        .incident
+        .service
+        .split('/')
+        .nth(1)
+        .unwrap_or_default();
+    panel(
+        "Services around it",
+        vec![block("line", radius), picture(&detail.graph, namespace)],
+    )
 }
 
 /// Lists each fact once, strongest first.
 pub fn main_evidence(diagnosis: &Diagnosis) -> AnyView {
     let mut lines: Vec<String> = Vec::new();
-    for evidence in diagnosis.evidence.iter().filter(|e| e.weight.abs() >= WEIGHT_MIN) {
-        let prefix = if evidence.weight < 0.0 { "Against: " } else { "" };
+    for evidence in diagnosis
+        .evidence
+        .iter()
+        .filter(|e| e.weight.abs() >= WEIGHT_MIN)
+    {
+        let prefix = if evidence.weight < 0.0 {
+            "Against: "
+        } else {
+            ""
+        };
         let line = format!("{prefix}{}", evidence.text);
         if !lines.contains(&line) {
             lines.push(line);
@@ -133,7 +178,11 @@ fn evidence(incident: &Incident) -> AnyView {
         more => format!("and {more} more"),
     };
     let symptoms = vec![
-        table(&["Since", "Service", "Symptom", "Measured"], anomalies.collect(), "No symptom is stored."),
+        table(
+            &["Since", "Service", "Symptom", "Measured"],
+            anomalies.collect(),
+            "No symptom is stored.",
+        ),
         paragraph("small quiet", &more),
     ];
     let Some(diagnosis) = &incident.diagnosis else {
@@ -152,7 +201,10 @@ fn evidence(incident: &Incident) -> AnyView {
         paragraph("", &verdict),
         main_evidence(diagnosis),
         details("Symptoms", symptoms),
-        details("Details: weights and other possible causes", reasoning(diagnosis)),
+        details(
+            "Details: weights and other possible causes",
+            reasoning(diagnosis),
+        ),
     ];
     panel("Evidence", parts)
 }
@@ -186,8 +238,16 @@ fn reasoning(diagnosis: &Diagnosis) -> Vec<AnyView> {
         made += &format!(" Runbooks: {}.", diagnosis.documents.join(", "));
     }
     vec![
-        table(&["Weight", "Evidence", "Source", "Time"], weights.collect(), "The diagnosis cites no evidence."),
-        table(&["Likelihood", "Possible cause", "Service"], causes.collect(), "No possible cause was found."),
+        table(
+            &["Weight", "Evidence", "Source", "Time"],
+            weights.collect(),
+            "The diagnosis cites no evidence.",
+        ),
+        table(
+            &["Likelihood", "Possible cause", "Service"],
+            causes.collect(),
+            "No possible cause was found.",
+        ),
         paragraph("small quiet", &made),
     ]
 }
@@ -197,14 +257,23 @@ fn passages(passages: &[Passage]) -> AnyView {
         return nothing();
     }
     let items = passages.iter().map(|passage| {
-        let source = vec![term("strong", &passage.title, &passage.document), span("quiet", &passage.heading)];
-        item(vec![block("line", source), paragraph("passage", &passage.text)])
+        let source = vec![
+            term("strong", &passage.title, &passage.document),
+            span("quiet", &passage.heading),
+        ];
+        item(vec![
+            block("line", source),
+            paragraph("passage", &passage.text),
+        ])
     });
     panel("From the runbook", vec![list("rows", items.collect(), "")])
 }
 
 fn actions(detail: &IncidentDetail) -> AnyView {
-    let rows = detail.entries.iter().map(|entry| decision_row(entry, rules(&entry.rules)));
+    let rows = detail
+        .entries
+        .iter()
+        .map(|entry| decision_row(entry, rules(&entry.rules)));
     let empty = "Picket has proposed no action. A proposal appears here with each rule that it passed or failed.";
     panel("Decision", vec![list("rows", rows.collect(), empty)])
 }
@@ -214,9 +283,15 @@ fn judgement(detail: &IncidentDetail) -> AnyView {
         Some(judgement) => {
             let verdict = if judgement.correct { "right" } else { "wrong" };
             let at = moment(judgement.at_ms);
-            paragraph("judged", &format!("{} judged the diagnosis {verdict} at {at}.", judgement.by))
+            paragraph(
+                "judged",
+                &format!("{} judged the diagnosis {verdict} at {at}.", judgement.by),
+            )
         }
-        None if detail.can_judge => block("answers", vec![judge_button(detail, true), judge_button(detail, false)]),
+        None if detail.can_judge => block(
+            "answers",
+            vec![judge_button(detail, true), judge_button(detail, false)],
+        ),
         None => return nothing(),
     };
     let effect = "A judgement counts towards the agent's accuracy, and so towards its phase.";

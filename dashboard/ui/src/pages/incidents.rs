@@ -2,10 +2,15 @@
 
 use crate::app::app;
 use crate::controls::options;
-use crate::filters::{agent_filter, cluster_filter, empty_text, filter, list_query, namespace_filter, page_end, period_filter, search_box};
+use crate::filters::{
+    agent_filter, cluster_filter, empty_text, filter, list_query, namespace_filter, page_end,
+    period_filter, search_box,
+};
 use crate::remote::{Refresh, remote_rows};
 use crate::time::timestamp;
-use crate::widgets::{block, link, list, panel, paragraph, row, severity_badge, span, state_badge, title};
+use crate::widgets::{
+    block, link, list, panel, paragraph, row, severity_badge, span, state_badge, title,
+};
 use leptos::prelude::AnyView;
 use picket_dashboard_api::wire::Incident;
 use picket_dashboard_api::{list::Page as ListPage, routes};
@@ -15,10 +20,20 @@ pub fn page() -> Vec<AnyView> {
     let filters = vec![
         search_box("service, cause or id"),
         filter("state", "State", || {
-            options(&[("", "all"), ("open", "open"), ("needs_person", "needs a person"), ("resolved", "resolved")])
+            options(&[
+                ("", "all"),
+                ("open", "open"),
+                ("needs_person", "needs a person"),
+                ("resolved", "resolved"),
+            ])
         }),
         filter("severity", "Severity", || {
-            options(&[("", "all"), ("1", "S1"), ("2", "S2 or worse"), ("3", "S3 or worse")])
+            options(&[
+                ("", "all"),
+                ("1", "S1"),
+                ("2", "S2 or worse"),
+                ("3", "S3 or worse"),
+            ])
         }),
         cluster_filter(),
         namespace_filter(),
@@ -51,7 +66,10 @@ fn results(page: ListPage<Incident>) -> AnyView {
 }
 
 pub fn incident_row(incident: &Incident) -> AnyView {
-    let (place, name) = incident.service.rsplit_once('/').unwrap_or(("", incident.service.as_str()));
+    let (place, name) = incident
+        .service
+        .rsplit_once('/')
+        .unwrap_or(("", incident.service.as_str()));
     let heading = vec![
         severity_badge(incident.severity),
         link("strong", &Page::Incident(incident.id.clone()).href(), name),

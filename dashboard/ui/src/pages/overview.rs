@@ -26,7 +26,10 @@ pub fn page() -> Vec<AnyView> {
 fn ids(overview: &Overview) -> Vec<String> {
     let entries = [&overview.needs_you, &overview.acting, &overview.recent];
     let entries = entries.into_iter().flatten().map(|entry| entry.id.clone());
-    let incidents = overview.incidents.iter().map(|incident| incident.id.clone());
+    let incidents = overview
+        .incidents
+        .iter()
+        .map(|incident| incident.id.clone());
     entries.chain(incidents).collect()
 }
 
@@ -40,7 +43,11 @@ fn headline(status: &Status) -> AnyView {
     };
     let safety = &status.safety;
     let holding = safety.violations.iter().filter(|v| v.count == 0).count();
-    let working = safety.parts.iter().filter(|part| part.standing == "working").count();
+    let working = safety
+        .parts
+        .iter()
+        .filter(|part| part.standing == "working")
+        .count();
     let invariants = format!("{holding} of {} invariants hold", safety.violations.len());
     let parts = format!("{working} of {} parts work", safety.parts.len());
     let checks = vec![
@@ -49,7 +56,10 @@ fn headline(status: &Status) -> AnyView {
         span("mark asks", &safety.outage),
     ];
     let heading = title(class, &status.headline.text);
-    block("stack", vec![heading, block("line", checks), tiles(&status.counts)])
+    block(
+        "stack",
+        vec![heading, block("line", checks), tiles(&status.counts)],
+    )
 }
 
 /// Each count leads to the records that it was counted from.
@@ -60,13 +70,28 @@ fn tiles(counts: &Counts) -> AnyView {
         monthly(counts.monthly_saving_usd)
     );
     let tiles = [
-        (Page::Approvals.href(), count(counts.approvals, "pending approval")),
-        (Page::Incidents.with("state", "open").href(), count(counts.incidents_open, "open incident")),
+        (
+            Page::Approvals.href(),
+            count(counts.approvals, "pending approval"),
+        ),
+        (
+            Page::Incidents.with("state", "open").href(),
+            count(counts.incidents_open, "open incident"),
+        ),
         (Page::Findings.with("kind", "saving").href(), savings),
-        (Page::Findings.with("kind", "risk").href(), count(counts.risks, "risk")),
-        (Page::Agents.href(), format!("{} due", count(counts.judgements_due, "judgement"))),
+        (
+            Page::Findings.with("kind", "risk").href(),
+            count(counts.risks, "risk"),
+        ),
+        (
+            Page::Agents.href(),
+            format!("{} due", count(counts.judgements_due, "judgement")),
+        ),
     ];
-    block("tiles", tiles.map(|(href, text)| link("", &href, &text)).into())
+    block(
+        "tiles",
+        tiles.map(|(href, text)| link("", &href, &text)).into(),
+    )
 }
 
 /// Links to the whole list if rows were left out.
@@ -81,15 +106,40 @@ fn rest(total: usize, shown: usize, href: &str, text: &str) -> AnyView {
 fn lists(overview: Overview) -> AnyView {
     let open = overview.incidents.iter().take(ROWS_MAX).map(incident_row);
     let open = vec![
-        list("rows brief", open.collect(), "No incident is open. One appears here when a service deviates from its baseline or its pods fail."),
-        rest(overview.incidents.len(), ROWS_MAX, &Page::Incidents.with("state", "open").href(), "All open incidents"),
+        list(
+            "rows brief",
+            open.collect(),
+            "No incident is open. One appears here when a service deviates from its baseline or its pods fail.",
+        ),
+        rest(
+            overview.incidents.len(),
+            ROWS_MAX,
+            &Page::Incidents.with("state", "open").href(),
+            "All open incidents",
+        ),
     ];
     let actions: Vec<&Entry> = overview.acting.iter().chain(&overview.recent).collect();
     let rows = actions.iter().take(ROWS_MAX).copied().map(summary_row);
     let doing = vec![
-        paragraph("quiet", if overview.acting.is_empty() { "No action is in progress." } else { "" }),
-        list("rows", rows.collect(), "Every action appears here while it runs, and for a while afterwards."),
-        rest(actions.len(), ROWS_MAX, &Page::Actions.href(), "All actions"),
+        paragraph(
+            "quiet",
+            if overview.acting.is_empty() {
+                "No action is in progress."
+            } else {
+                ""
+            },
+        ),
+        list(
+            "rows",
+            rows.collect(),
+            "Every action appears here while it runs, and for a while afterwards.",
+        ),
+        rest(
+            actions.len(),
+            ROWS_MAX,
+            &Page::Actions.href(),
+            "All actions",
+        ),
     ];
     let panels = vec![
         panel("Needs you", needs_you(&overview)),
@@ -101,7 +151,9 @@ fn lists(overview: Overview) -> AnyView {
 
 fn needs_you(overview: &Overview) -> Vec<AnyView> {
     let waiting = overview.needs_you.iter().take(ROWS_MAX / 2);
-    let mut rows: Vec<AnyView> = waiting.map(|entry| decision_row(entry, nothing())).collect();
+    let mut rows: Vec<AnyView> = waiting
+        .map(|entry| decision_row(entry, nothing()))
+        .collect();
     let (approvals, counts) = (rows.len(), &overview.status.counts);
     let unsolved: Vec<&Incident> = overview
         .incidents
@@ -122,6 +174,11 @@ fn needs_you(overview: &Overview) -> Vec<AnyView> {
     vec![
         list("rows brief", rows, empty),
         rest(waiting, approvals, &Page::Approvals.href(), "All approvals"),
-        rest(needing, unsolved.len(), &needing_href, "All incidents that need a person"),
+        rest(
+            needing,
+            unsolved.len(),
+            &needing_href,
+            "All incidents that need a person",
+        ),
     ]
 }

@@ -5,7 +5,9 @@ use crate::filters::{paging, search_box};
 use crate::graph::{calls, picture, service_href, urgency};
 use crate::remote::{Refresh, remote};
 use crate::router::filtered;
-use crate::widgets::{block, facts, link, live, mark_class, nothing, panel, paragraph, span, table, tabs, title};
+use crate::widgets::{
+    block, facts, link, live, mark_class, nothing, panel, paragraph, span, table, tabs, title,
+};
 use leptos::prelude::*;
 use picket_dashboard_api::routes;
 use picket_dashboard_api::services::{Edge, Graph, Node};
@@ -20,33 +22,61 @@ const TABLE_ROWS_MAX: usize = 25;
 pub fn page() -> Vec<AnyView> {
     let cluster = Memo::new(|_| match app().parameter("cluster") {
         named if !named.is_empty() => named,
-        _ => app().clusters.get().into_iter().next().unwrap_or_default().0,
+        _ => {
+            app()
+                .clusters
+                .get()
+                .into_iter()
+                .next()
+                .unwrap_or_default()
+                .0
+        }
     });
     let clusters = live(move || {
         let links = app().clusters.get().into_iter().map(|(name, text)| {
-            (Page::Services.with("cluster", &name).href(), text, name == cluster.get())
+            (
+                Page::Services.with("cluster", &name).href(),
+                text,
+                name == cluster.get(),
+            )
         });
         tabs("Clusters", links.collect())
     });
     let content = live(move || {
         let cluster = cluster.get();
         if cluster.is_empty() {
-            return paragraph("empty", "No cluster has reported yet. Its services appear here once its observer runs.");
+            return paragraph(
+                "empty",
+                "No cluster has reported yet. Its services appear here once its observer runs.",
+            );
         }
-        remote(move || routes::SERVICES.of(&cluster), Refresh::Periodically, results)
+        remote(
+            move || routes::SERVICES.of(&cluster),
+            Refresh::Periodically,
+            results,
+        )
     });
     vec![
         title("", "Services"),
-        block("filters", vec![search_box("service or namespace"), clusters]),
+        block(
+            "filters",
+            vec![search_box("service or namespace"), clusters],
+        ),
         content,
     ]
 }
 
 fn results(mut graph: Graph) -> AnyView {
     if graph.nodes.is_empty() {
-        return paragraph("empty", "No service is known in this cluster. Services appear once the observer has listed the workloads, and calls once traces arrive.");
+        return paragraph(
+            "empty",
+            "No service is known in this cluster. Services appear once the observer has listed the workloads, and calls once traces arrive.",
+        );
     }
-    let (search, open) = (app().parameter("q").to_lowercase(), app().parameter("namespace"));
+    let (search, open) = (
+        app().parameter("q").to_lowercase(),
+        app().parameter("namespace"),
+    );
     let chosen = app().parameter("service");
     let chosen = graph.nodes.iter().position(|node| node.id == chosen);
     if let Some(chosen) = chosen {
@@ -69,7 +99,10 @@ fn results(mut graph: Graph) -> AnyView {
         .collect();
 
     let hint = match (is_grouped, open.is_empty()) {
-        (true, true) => paragraph("quiet", "Services are grouped by namespace. Choose one to open it."),
+        (true, true) => paragraph(
+            "quiet",
+            "Services are grouped by namespace. Choose one to open it.",
+        ),
         (true, false) => {
             let all = filtered("namespace", "").with("service", "").href();
             link("", &all, &format!("Close the namespace {open}"))
@@ -77,9 +110,19 @@ fn results(mut graph: Graph) -> AnyView {
         (false, _) => nothing(),
     };
     let legend = "Calls run from left to right; a dashed one closes a cycle. Size shows traffic, and a halo the blast radius of the chosen service.";
-    let drawing = vec![hint, picture(&shown, &open), paragraph("small quiet", legend)];
-    let side = vec![chosen.map_or_else(nothing, |index| service(&graph, index)), service_table(listed)];
-    block("halves", vec![panel("Dependencies", drawing), block("stack", side)])
+    let drawing = vec![
+        hint,
+        picture(&shown, &open),
+        paragraph("small quiet", legend),
+    ];
+    let side = vec![
+        chosen.map_or_else(nothing, |index| service(&graph, index)),
+        service_table(listed),
+    ];
+    block(
+        "halves",
+        vec![panel("Dependencies", drawing), block("stack", side)],
+    )
 }
 
 /// Returns the part of the graph with the matching services and those next to them.
@@ -100,8 +143,13 @@ fn with_neighbours(graph: &Graph, matches: &[bool]) -> Graph {
         }
     }
     for (edge, (from, to)) in graph.edges.iter().zip(calls) {
-        if let (Some(&Some(caller)), Some(&Some(callee))) = (new_index.get(from), new_index.get(to)) {
-            part.edges.push(Edge { caller, callee, calls: edge.calls });
+        if let (Some(&Some(caller)), Some(&Some(callee))) = (new_index.get(from), new_index.get(to))
+        {
+            part.edges.push(Edge {
+                caller,
+                callee,
+                calls: edge.calls,
+            });
         }
     }
     part
@@ -116,14 +164,24 @@ fn traffic(node: &Node) -> String {
 }
 
 fn pods(node: &Node) -> String {
-    node.pods.map(|(ready, desired)| format!("{ready} of {desired}")).unwrap_or_default()
+    node.pods
+        .map(|(ready, desired)| format!("{ready} of {desired}"))
+        .unwrap_or_default()
 }
 
 fn state(node: &Node) -> AnyView {
     match &node.incident {
         Some(id) => {
-            let text = if node.state.is_empty() { "incident" } else { node.state.as_str() };
-            link(mark_class(node.tone), &Page::Incident(id.clone()).href(), text)
+            let text = if node.state.is_empty() {
+                "incident"
+            } else {
+                node.state.as_str()
+            };
+            link(
+                mark_class(node.tone),
+                &Page::Incident(id.clone()).href(),
+                text,
+            )
         }
         None => span(mark_class(node.tone), &node.state),
     }
@@ -138,8 +196,14 @@ fn service(graph: &Graph, index: usize) -> AnyView {
         }
     }
     let node = &graph.nodes[index];
-    let dependents = graph.nodes.iter().filter(|node| node.hops == Some(1)).count();
-    let history = Page::Incidents.with("q", &node.name).with("namespace", &node.namespace);
+    let dependents = graph
+        .nodes
+        .iter()
+        .filter(|node| node.hops == Some(1))
+        .count();
+    let history = Page::Incidents
+        .with("q", &node.name)
+        .with("namespace", &node.namespace);
     let parts = vec![
         state(node),
         facts(vec![
@@ -156,14 +220,29 @@ fn service(graph: &Graph, index: usize) -> AnyView {
 
 fn service_table(mut nodes: Vec<&Node>) -> AnyView {
     nodes.sort_by_key(|node| Reverse(urgency(node.tone)));
-    let start = app().parameter("after").parse::<usize>().unwrap_or(0).min(nodes.len());
+    let start = app()
+        .parameter("after")
+        .parse::<usize>()
+        .unwrap_or(0)
+        .min(nodes.len());
     let rows = nodes.iter().skip(start).take(TABLE_ROWS_MAX).map(|node| {
-        let name = vec![link("", &service_href(node), &node.name), span("small quiet", &node.namespace)];
-        vec![block("line", name), span("nowrap", &pods(node)), span("nowrap", &traffic(node)), state(node)]
+        let name = vec![
+            link("", &service_href(node), &node.name),
+            span("small quiet", &node.namespace),
+        ];
+        vec![
+            block("line", name),
+            span("nowrap", &pods(node)),
+            span("nowrap", &traffic(node)),
+            state(node),
+        ]
     });
     let end = start + TABLE_ROWS_MAX;
     let next = (end < nodes.len()).then(|| end.to_string());
     let headers = ["Service", "Pods", "Requests", "State"];
-    let parts = vec![table(&headers, rows.collect(), "No service matches the search."), paging(next.as_deref())];
+    let parts = vec![
+        table(&headers, rows.collect(), "No service matches the search."),
+        paging(next.as_deref()),
+    ];
     panel(&count(nodes.len() as u32, "service"), parts)
 }

@@ -22,16 +22,25 @@ type Judged = RwSignal<Vec<String>>;
 pub fn tab(name: String) -> AnyView {
     let judged: Judged = RwSignal::new(Vec::new());
     let url = move || routes::AGENT.of(&name);
-    remote_rows(url, Refresh::Agents, ids, move |detail: AgentDetail| diagnoses(&detail, judged))
+    remote_rows(url, Refresh::Agents, ids, move |detail: AgentDetail| {
+        diagnoses(&detail, judged)
+    })
 }
 
 fn ids(detail: &AgentDetail) -> Vec<String> {
-    detail.to_judge.iter().map(|due| due.incident.id.clone()).collect()
+    detail
+        .to_judge
+        .iter()
+        .map(|due| due.incident.id.clone())
+        .collect()
 }
 
 fn diagnoses(detail: &AgentDetail, judged: Judged) -> AnyView {
     let (may_judge, done) = (allows(&detail.can, "judge"), judged.get());
-    let open = detail.to_judge.iter().filter(|due| !done.contains(&due.incident.id));
+    let open = detail
+        .to_judge
+        .iter()
+        .filter(|due| !done.contains(&due.incident.id));
     let rows = open.map(|due| diagnosis_row(due, may_judge.then_some(judged)));
     let hint = if may_judge {
         "Press r if the first diagnosis is right, or w if it is wrong; j and k choose another. \
@@ -39,29 +48,48 @@ fn diagnoses(detail: &AgentDetail, judged: Judged) -> AnyView {
     } else {
         "Judging needs the role approver."
     };
-    let empty = "No diagnosis waits for a judgement. Each new one appears here until someone judges it.";
-    panel("Right or wrong?", vec![paragraph("quiet", hint), list("rows", rows.collect(), empty)])
+    let empty =
+        "No diagnosis waits for a judgement. Each new one appears here until someone judges it.";
+    panel(
+        "Right or wrong?",
+        vec![
+            paragraph("quiet", hint),
+            list("rows", rows.collect(), empty),
+        ],
+    )
 }
 
 fn diagnosis_row(due: &ToJudge, judged: Option<Judged>) -> AnyView {
     let incident = &due.incident;
     let heading = vec![
         severity_badge(incident.severity),
-        link("strong", &Page::Incident(incident.id.clone()).href(), &incident.service),
+        link(
+            "strong",
+            &Page::Incident(incident.id.clone()).href(),
+            &incident.service,
+        ),
         time_left("counts as wrong in", due.due_ms),
         timestamp(incident.opened_at_ms),
     ];
     let buttons = judged.map_or_else(nothing, |judged| {
         let buttons = [("Right", "r", true), ("Wrong", "w", false)].map(|(label, key, correct)| {
             let id = incident.id.clone();
-            button_with_key("", label, Some(key), Box::new(move || judge(id.clone(), correct, judged)))
+            button_with_key(
+                "",
+                label,
+                Some(key),
+                Box::new(move || judge(id.clone(), correct, judged)),
+            )
         });
         block("answers", buttons.into())
     });
     let parts = vec![
         block("line", heading),
         paragraph("", &incident.sentence),
-        incident.diagnosis.as_ref().map_or_else(nothing, main_evidence),
+        incident
+            .diagnosis
+            .as_ref()
+            .map_or_else(nothing, main_evidence),
         paragraph("quiet", &incident.decision),
         buttons,
     ];
@@ -72,7 +100,10 @@ fn judge(id: String, correct: bool, judged: Judged) {
     judged.update(|ids| ids.push(id.clone()));
     spawn_local(async move {
         match carry_out(judge_request(&id, &request_id(), correct, "")).await {
-            Ok(_) => announce(format!("Judged {id} {}.", if correct { "right" } else { "wrong" })),
+            Ok(_) => announce(format!(
+                "Judged {id} {}.",
+                if correct { "right" } else { "wrong" }
+            )),
             Err(why) => {
                 judged.update(|ids| ids.retain(|other| *other != id));
                 announce(why);

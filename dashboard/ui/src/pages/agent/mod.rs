@@ -21,7 +21,11 @@ pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
             AgentTab::Versions => "Versions",
             AgentTab::Report => "Shadow report",
         };
-        (Page::Agent(name.clone(), other).href(), text.to_owned(), other == tab)
+        (
+            Page::Agent(name.clone(), other).href(),
+            text.to_owned(),
+            other == tab,
+        )
     });
     let id = name.clone();
     let heading = live(move || title("", &format!("{} agent", app().agent_title(&id))));

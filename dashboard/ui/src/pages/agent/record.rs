@@ -25,7 +25,12 @@ pub fn tab(name: String) -> AnyView {
 /// Returns for example `96 % (91 % to 99 %)`.
 pub fn accuracy_in_words(gate: &Gate) -> String {
     match gate.accuracy {
-        Some(share) => format!("{} ({} to {})", percent(share), percent(gate.low), percent(gate.high)),
+        Some(share) => format!(
+            "{} ({} to {})",
+            percent(share),
+            percent(gate.low),
+            percent(gate.high)
+        ),
         None => "unknown: no diagnosis is judged yet".to_owned(),
     }
 }
@@ -35,12 +40,22 @@ fn record(detail: AgentDetail) -> AnyView {
     let judge = Page::Agent(agent.id.clone(), AgentTab::Judge).href();
     let diagnoses = Page::Incidents.with("agent", &agent.id).href();
     let links = vec![
-        link("", &judge, &format!("Diagnoses to judge ({})", detail.to_judge.len())),
+        link(
+            "",
+            &judge,
+            &format!("Diagnoses to judge ({})", detail.to_judge.len()),
+        ),
         link("", &diagnoses, "All its incidents"),
     ];
     let figures = facts(vec![
         ("Accuracy", accuracy_in_words(gate)),
-        ("Judged", format!("{} of {} right; {} must be judged", gate.correct, gate.episodes, gate.episodes_min)),
+        (
+            "Judged",
+            format!(
+                "{} of {} right; {} must be judged",
+                gate.correct, gate.episodes, gate.episodes_min
+            ),
+        ),
         (
             "Coverage",
             format!(
@@ -52,7 +67,10 @@ fn record(detail: AgentDetail) -> AnyView {
         ),
         ("Violations", gate.violations.to_string()),
     ]);
-    let accuracy = panel("Accuracy", vec![figures, accuracy_chart(&detail), block("line", links)]);
+    let accuracy = panel(
+        "Accuracy",
+        vec![figures, accuracy_chart(&detail), block("line", links)],
+    );
     let parts = vec![
         paragraph("sentence", &phase_sentence(agent)),
         paragraph("note asks", &detail.notice),
@@ -63,7 +81,10 @@ fn record(detail: AgentDetail) -> AnyView {
 
 fn accuracy_chart(detail: &AgentDetail) -> AnyView {
     let (Some(first), Some(last)) = (detail.accuracy.first(), detail.accuracy.last()) else {
-        return paragraph("empty", "The accuracy is drawn here once the first diagnosis is judged.");
+        return paragraph(
+            "empty",
+            "The accuracy is drawn here once the first diagnosis is judged.",
+        );
     };
     let points = detail.accuracy.iter().map(|point| Point {
         at_ms: point.at_ms,
@@ -91,10 +112,18 @@ fn next_phase(detail: &AgentDetail) -> AnyView {
     let rank = |phase: &str| PHASES.iter().position(|known| *known == phase);
     let current = rank(&agent.phase).unwrap_or(0);
     let highest = rank(&detail.highest_phase).unwrap_or(PHASES.len() - 1);
-    let next = PHASES.get(current + 1).copied().filter(|_| current < highest);
+    let next = PHASES
+        .get(current + 1)
+        .copied()
+        .filter(|_| current < highest);
     let outlook = match next {
-        None => format!("The policy allows no phase above {}.", capitalized(PHASES[highest])),
-        Some(next) if missing.is_empty() => format!("All requirements for {} are met.", capitalized(next)),
+        None => format!(
+            "The policy allows no phase above {}.",
+            capitalized(PHASES[highest])
+        ),
+        Some(next) if missing.is_empty() => {
+            format!("All requirements for {} are met.", capitalized(next))
+        }
         Some(next) => format!("Still missing for {}:", capitalized(next)),
     };
     let mut buttons = Vec::new();
@@ -102,30 +131,48 @@ fn next_phase(detail: &AgentDetail) -> AnyView {
         buttons.push(phase_button(agent, "Promote", next));
     }
     if allows(&detail.can, "demote") {
-        buttons.extend(PHASES.into_iter().take(current).map(|phase| phase_button(agent, "Demote", phase)));
+        buttons.extend(
+            PHASES
+                .into_iter()
+                .take(current)
+                .map(|phase| phase_button(agent, "Demote", phase)),
+        );
     }
-    panel("Phase", vec![paragraph("", &outlook), bullets(missing), block("answers", buttons)])
+    panel(
+        "Phase",
+        vec![
+            paragraph("", &outlook),
+            bullets(missing),
+            block("answers", buttons),
+        ],
+    )
 }
 
 fn phase_button(agent: &Agent, verb: &'static str, phase: &'static str) -> AnyView {
     let explanation = match phase {
         "observe" => "The agent only records what it would do.",
         "assist" => "The agent proposes actions, and a person approves each one.",
-        _ => "The agent acts within its limits without asking, unless the policy demands an approval.",
+        _ => {
+            "The agent acts within its limits without asking, unless the policy demands an approval."
+        }
     };
     let heading = format!("{verb} {} to {}?", agent.title, capitalized(phase));
     let url = routes::PHASE.of(&agent.id);
-    button("", &format!("{verb} to {}…", capitalized(phase)), move || {
-        let (url, request_id, stop_epoch) = (url.clone(), request_id(), app().stop_epoch());
-        let question = Question::new(&heading, verb, explanation, move |answers| {
-            let body = PhaseRequest {
-                request_id: request_id.clone(),
-                phase: phase.to_owned(),
-                stop_epoch,
-                why: answers[0].clone(),
-            };
-            Request::post(&url, &body)
-        });
-        question.field(Field::RequiredText("Reason")).ask();
-    })
+    button(
+        "",
+        &format!("{verb} to {}…", capitalized(phase)),
+        move || {
+            let (url, request_id, stop_epoch) = (url.clone(), request_id(), app().stop_epoch());
+            let question = Question::new(&heading, verb, explanation, move |answers| {
+                let body = PhaseRequest {
+                    request_id: request_id.clone(),
+                    phase: phase.to_owned(),
+                    stop_epoch,
+                    why: answers[0].clone(),
+                };
+                Request::post(&url, &body)
+            });
+            question.field(Field::RequiredText("Reason")).ask();
+        },
+    )
 }

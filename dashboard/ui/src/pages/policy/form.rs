@@ -1,7 +1,9 @@
 //! The fields of an agent's policy.
 
 use crate::app::app;
-use crate::controls::{Options, button, checkbox, editor, fieldset, input, options, options_of, or_none, select};
+use crate::controls::{
+    Options, button, checkbox, editor, fieldset, input, options, options_of, or_none, select,
+};
 use crate::widgets::{block, bullets, nothing, paragraph, span};
 use leptos::prelude::*;
 use picket_dashboard_api::policy::{Cap, Freeze, Limits, PolicyForm, PolicyPage, SettingValue};
@@ -24,11 +26,22 @@ struct NumberField {
     set: fn(&mut Limits, Option<f64>),
 }
 
-static NUMBERS: [NumberField; 3] = [
+static NUMBERS: [NumberField; 4] = [
     NumberField {
         label: "Least confidence (%)",
         get: |limits| limits.min_confidence.map(|share| share * 100.0),
         set: |limits, value| limits.min_confidence = value.map(|percent| percent / 100.0),
+    },
+    NumberField {
+        label: "Least confidence without undo (%)",
+        get: |limits| {
+            limits
+                .min_confidence_irreversible
+                .map(|share| share * 100.0)
+        },
+        set: |limits, value| {
+            limits.min_confidence_irreversible = value.map(|percent| percent / 100.0);
+        },
     },
     NumberField {
         label: "Cooldown (minutes)",
@@ -58,7 +71,7 @@ impl NumberField {
 pub struct Draft {
     pub form: PolicyForm,
     /// The numbers as they were typed. `0.` is no number yet, and must stay in its field.
-    typed: [String; 3],
+    typed: [String; 4],
 }
 
 impl Draft {
@@ -106,7 +119,13 @@ impl Target {
         input("text", label, hint, value, self.setter(place))
     }
 
-    fn checkboxes(self, label: &str, offered: Options, chosen: &[String], place: Place<Vec<String>>) -> AnyView {
+    fn checkboxes(
+        self,
+        label: &str,
+        offered: Options,
+        chosen: &[String],
+        place: Place<Vec<String>>,
+    ) -> AnyView {
         let mut parts = vec![span("small quiet", label)];
         for (id, text) in offered {
             parts.push(checkbox(&text, chosen.contains(&id), move |is_checked| {
@@ -121,9 +140,15 @@ impl Target {
     }
 
     /// Shows fields with a button that removes them.
-    fn entry(self, mut fields: Vec<AnyView>, more: Vec<AnyView>, remove: fn(&mut PolicyForm, usize)) -> AnyView {
+    fn entry(
+        self,
+        mut fields: Vec<AnyView>,
+        more: Vec<AnyView>,
+        remove: fn(&mut PolicyForm, usize),
+    ) -> AnyView {
         fields.push(button("", "Remove", move || {
-            self.draft.update(|draft| remove(&mut draft.form, self.index));
+            self.draft
+                .update(|draft| remove(&mut draft.form, self.index));
         }));
         block("entry", vec![block("fields", fields), block("stack", more)])
     }
@@ -134,7 +159,11 @@ fn toggle<T: PartialEq>(chosen: &mut Vec<T>, value: T, is_checked: bool) {
     chosen.extend(is_checked.then_some(value));
 }
 
-fn add_button(label: &str, draft: RwSignal<Draft>, add: impl Fn(&mut PolicyForm) + 'static) -> AnyView {
+fn add_button(
+    label: &str,
+    draft: RwSignal<Draft>,
+    add: impl Fn(&mut PolicyForm) + 'static,
+) -> AnyView {
     let add = move || draft.update(|draft| add(&mut draft.form));
     block("answers", vec![button("", label, add)])
 }
@@ -142,20 +171,51 @@ fn add_button(label: &str, draft: RwSignal<Draft>, add: impl Fn(&mut PolicyForm)
 pub fn fields(page: &PolicyPage, signal: RwSignal<Draft>, rule_problems: AnyView) -> AnyView {
     let (draft, is_read_only) = (signal.get(), !page.read_only.is_empty());
     let form = &draft.form;
-    let target = |index: usize| Target { draft: signal, index };
+    let target = |index: usize| Target {
+        draft: signal,
+        index,
+    };
 
-    let mut caps = vec![paragraph("quiet", "A cap limits the phase in one place or for one remedy.")];
-    caps.extend(form.caps.iter().enumerate().map(|(index, cap)| cap_fields(page, cap, target(index))));
+    let mut caps = vec![paragraph(
+        "quiet",
+        "A cap limits the phase in one place or for one remedy.",
+    )];
+    caps.extend(
+        form.caps
+            .iter()
+            .enumerate()
+            .map(|(index, cap)| cap_fields(page, cap, target(index))),
+    );
     caps.push(add_button("Add a cap", signal, |form| {
-        form.caps.push(Cap { at_most: "assist".to_owned(), ..Cap::default() });
+        form.caps.push(Cap {
+            at_most: "assist".to_owned(),
+            ..Cap::default()
+        });
     }));
 
-    let mut freezes = vec![paragraph("quiet", "During a freeze, the agent changes nothing.")];
-    freezes.extend(form.freezes.iter().enumerate().map(|(index, freeze)| freeze_fields(page, freeze, target(index))));
-    freezes.push(add_button("Add a freeze", signal, |form| form.freezes.push(Freeze::default())));
+    let mut freezes = vec![paragraph(
+        "quiet",
+        "During a freeze, the agent changes nothing.",
+    )];
+    freezes.extend(
+        form.freezes
+            .iter()
+            .enumerate()
+            .map(|(index, freeze)| freeze_fields(page, freeze, target(index))),
+    );
+    freezes.push(add_button("Add a freeze", signal, |form| {
+        form.freezes.push(Freeze::default())
+    }));
 
     let set_rules = target(0).setter(|form, _| Some(&mut form.rules));
-    let rules = vec![editor("Cedar rules, checked while you type", &form.rules, Box::new(set_rules)), rule_problems];
+    let rules = vec![
+        editor(
+            "Cedar rules, checked while you type",
+            &form.rules,
+            Box::new(set_rules),
+        ),
+        rule_problems,
+    ];
     let inherited = if page.inherited.is_empty() {
         nothing()
     } else {
@@ -176,14 +236,20 @@ fn limit_fields(page: &PolicyPage, draft: &Draft, signal: RwSignal<Draft>) -> Ve
     let limits = &draft.form.limits;
     let numbers = NUMBERS.iter().enumerate().map(|(index, number)| {
         let hint = format!("the mesh's: {}", number.text(&page.mesh));
-        input("text", number.label, &hint, &draft.typed[index], move |text| {
-            let value = text.trim().parse::<f64>().ok();
-            let value = value.filter(|value| (0.0..1e9).contains(value));
-            signal.update(|draft| {
-                (number.set)(&mut draft.form.limits, value);
-                draft.typed[index] = text;
-            });
-        })
+        input(
+            "text",
+            number.label,
+            &hint,
+            &draft.typed[index],
+            move |text| {
+                let value = text.trim().parse::<f64>().ok();
+                let value = value.filter(|value| (0.0..1e9).contains(value));
+                signal.update(|draft| {
+                    (number.set)(&mut draft.form.limits, value);
+                    draft.typed[index] = text;
+                });
+            },
+        )
     });
 
     let mut severities = vec![span("small quiet", "Needs approval at severity")];
@@ -193,27 +259,44 @@ fn limit_fields(page: &PolicyPage, draft: &Draft, signal: RwSignal<Draft>) -> Ve
         } else {
             let is_chosen = limits.approval_severities.contains(&grade);
             checkbox(&format!("S{grade}"), is_chosen, move |is_checked| {
-                signal.update(|draft| toggle(&mut draft.form.limits.approval_severities, grade, is_checked));
+                signal.update(|draft| {
+                    toggle(
+                        &mut draft.form.limits.approval_severities,
+                        grade,
+                        is_checked,
+                    )
+                });
             })
         });
     }
 
-    let all: Vec<String> = page.remedies.iter().map(|remedy| remedy.id.clone()).collect();
+    let all: Vec<String> = page
+        .remedies
+        .iter()
+        .map(|remedy| remedy.id.clone())
+        .collect();
     let allowed = limits.remedies.as_ref().unwrap_or(&all);
     let mut remedies = vec![span("small quiet", "Allowed remedies")];
     for remedy in &page.remedies {
         let (id, all) = (remedy.id.clone(), all.clone());
-        remedies.push(checkbox(&remedy.words, allowed.contains(&id), move |is_checked| {
-            signal.update(|draft| {
-                let remedies = &mut draft.form.limits.remedies;
-                let mut chosen = remedies.take().unwrap_or_else(|| all.clone());
-                toggle(&mut chosen, id.clone(), is_checked);
-                *remedies = (!all.iter().all(|id| chosen.contains(id))).then_some(chosen);
-            });
-        }));
+        remedies.push(checkbox(
+            &remedy.words,
+            allowed.contains(&id),
+            move |is_checked| {
+                signal.update(|draft| {
+                    let remedies = &mut draft.form.limits.remedies;
+                    let mut chosen = remedies.take().unwrap_or_else(|| all.clone());
+                    toggle(&mut chosen, id.clone(), is_checked);
+                    *remedies = (!all.iter().all(|id| chosen.contains(id))).then_some(chosen);
+                });
+            },
+        ));
     }
     vec![
-        paragraph("quiet", "An agent's limits can only be stricter than the mesh's. An empty field keeps the mesh's limit."),
+        paragraph(
+            "quiet",
+            "An agent's limits can only be stricter than the mesh's. An empty field keeps the mesh's limit.",
+        ),
         block("fields", numbers.collect()),
         block("line", severities),
         block("line", remedies),
@@ -223,34 +306,63 @@ fn limit_fields(page: &PolicyPage, draft: &Draft, signal: RwSignal<Draft>) -> Ve
 fn setting_fields(page: &PolicyPage, form: &PolicyForm, signal: RwSignal<Draft>) -> Vec<AnyView> {
     let mut parts = Vec::new();
     for spec in &page.settings {
-        let range = spec.range.map(|(low, high)| format!(" From {low} to {high}.")).unwrap_or_default();
+        let range = spec
+            .range
+            .map(|(low, high)| format!(" From {low} to {high}."))
+            .unwrap_or_default();
         let text = format!("{} Default: {}.{range}", spec.description, spec.default);
-        parts.push(block("line", vec![span("strong", &spec.name), span("quiet", &text)]));
+        parts.push(block(
+            "line",
+            vec![span("strong", &spec.name), span("quiet", &text)],
+        ));
         if spec.is_per_namespace || form.settings.iter().all(|set| set.name != spec.name) {
             let initial = SettingValue {
                 name: spec.name.clone(),
-                namespace: String::new(),
                 value: spec.default.clone(),
+                ..SettingValue::default()
             };
             let label = format!("Set {}", spec.name);
-            parts.push(add_button(&label, signal, move |form| form.settings.push(initial.clone())));
+            parts.push(add_button(&label, signal, move |form| {
+                form.settings.push(initial.clone())
+            }));
         }
     }
     for (index, setting) in form.settings.iter().enumerate() {
-        let target = Target { draft: signal, index };
+        let target = Target {
+            draft: signal,
+            index,
+        };
         let spec = page.settings.iter().find(|spec| spec.name == setting.name);
         let value: Place<String> = |form, i| Some(&mut form.settings.get_mut(i)?.value);
         let mut fields = vec![match spec.filter(|spec| !spec.choices.is_empty()) {
             Some(spec) => {
-                let offered = spec.choices.iter().map(|choice| (choice.clone(), choice.clone()));
-                select(&setting.name, offered.collect(), &setting.value, target.setter(value))
+                let offered = spec
+                    .choices
+                    .iter()
+                    .map(|choice| (choice.clone(), choice.clone()));
+                select(
+                    &setting.name,
+                    offered.collect(),
+                    &setting.value,
+                    target.setter(value),
+                )
             }
             None => target.text(&setting.name, "", &setting.value, value),
         }];
         if spec.is_none_or(|spec| spec.is_per_namespace) {
-            fields.push(target.text("In namespace", "all", &setting.namespace, |form, i| {
-                Some(&mut form.settings.get_mut(i)?.namespace)
-            }));
+            let clusters = or_none("all", app().clusters.get());
+            let set_cluster = target.setter(|form, i| Some(&mut form.settings.get_mut(i)?.cluster));
+            fields.push(select(
+                "In cluster",
+                clusters,
+                &setting.cluster,
+                set_cluster,
+            ));
+            fields.push(
+                target.text("In namespace", "all", &setting.namespace, |form, i| {
+                    Some(&mut form.settings.get_mut(i)?.namespace)
+                }),
+            );
         }
         parts.push(target.entry(fields, Vec::new(), |form, i| _ = form.settings.remove(i)));
     }
@@ -261,31 +373,87 @@ fn setting_fields(page: &PolicyPage, form: &PolicyForm, signal: RwSignal<Draft>)
 }
 
 fn cap_fields(page: &PolicyPage, cap: &Cap, target: Target) -> AnyView {
-    let phases = options(&[("observe", "Observe"), ("assist", "Assist"), ("autonomous", "Autonomous")]);
-    let (clusters, remedies) = (or_none("all", app().clusters.get()), or_none("all", options_of(&page.remedies)));
+    let phases = options(&[
+        ("observe", "Observe"),
+        ("assist", "Assist"),
+        ("autonomous", "Autonomous"),
+    ]);
+    let (clusters, remedies) = (
+        or_none("all", app().clusters.get()),
+        or_none("all", options_of(&page.remedies)),
+    );
     let fields = vec![
-        select("At most", phases, &cap.at_most, target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.at_most))),
-        select("Cluster", clusters, &cap.cluster, target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.cluster))),
-        target.text("Namespace", "all", &cap.namespace, |form, i| Some(&mut form.caps.get_mut(i)?.namespace)),
-        select("Remedy", remedies, &cap.remedy, target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.remedy))),
+        select(
+            "At most",
+            phases,
+            &cap.at_most,
+            target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.at_most)),
+        ),
+        select(
+            "Cluster",
+            clusters,
+            &cap.cluster,
+            target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.cluster)),
+        ),
+        target.text("Namespace", "all", &cap.namespace, |form, i| {
+            Some(&mut form.caps.get_mut(i)?.namespace)
+        }),
+        select(
+            "Remedy",
+            remedies,
+            &cap.remedy,
+            target.setter(|form, i| Some(&mut form.caps.get_mut(i)?.remedy)),
+        ),
     ];
     target.entry(fields, Vec::new(), |form, i| _ = form.caps.remove(i))
 }
 
 fn freeze_fields(page: &PolicyPage, freeze: &Freeze, target: Target) -> AnyView {
-    let example = if freeze.days.is_empty() { "2027-03-31 18:00" } else { "18:00" };
+    let (start, end) = if freeze.days.is_empty() {
+        ("2030-12-20 17:00", "2031-01-02 08:00")
+    } else {
+        ("22:00", "8h, or monday 06:00")
+    };
     let clusters = or_none("all", app().clusters.get());
     let fields = vec![
-        target.text("From", example, &freeze.from, |form, i| Some(&mut form.freezes.get_mut(i)?.from)),
-        target.text("Until", example, &freeze.until, |form, i| Some(&mut form.freezes.get_mut(i)?.until)),
-        target.text("Time zone", "UTC, or Europe/Berlin", &freeze.time_zone, |form, i| Some(&mut form.freezes.get_mut(i)?.time_zone)),
-        select("Cluster", clusters, &freeze.cluster, target.setter(|form, i| Some(&mut form.freezes.get_mut(i)?.cluster))),
-        target.text("Namespace", "all", &freeze.namespace, |form, i| Some(&mut form.freezes.get_mut(i)?.namespace)),
-        target.text("Reason", "", &freeze.why, |form, i| Some(&mut form.freezes.get_mut(i)?.why)),
+        target.text("From", start, &freeze.from, |form, i| {
+            Some(&mut form.freezes.get_mut(i)?.from)
+        }),
+        target.text("Until", end, &freeze.until, |form, i| {
+            Some(&mut form.freezes.get_mut(i)?.until)
+        }),
+        target.text(
+            "Time zone",
+            "UTC, or Europe/Berlin",
+            &freeze.time_zone,
+            |form, i| Some(&mut form.freezes.get_mut(i)?.time_zone),
+        ),
+        select(
+            "Cluster",
+            clusters,
+            &freeze.cluster,
+            target.setter(|form, i| Some(&mut form.freezes.get_mut(i)?.cluster)),
+        ),
+        target.text("Namespace", "all", &freeze.namespace, |form, i| {
+            Some(&mut form.freezes.get_mut(i)?.namespace)
+        }),
+        target.text("Reason", "", &freeze.why, |form, i| {
+            Some(&mut form.freezes.get_mut(i)?.why)
+        }),
     ];
     let more = vec![
-        target.checkboxes("Starts every week on", options(&WEEKDAYS), &freeze.days, |form, i| Some(&mut form.freezes.get_mut(i)?.days)),
-        target.checkboxes("Still allowed", options_of(&page.remedies), &freeze.except, |form, i| Some(&mut form.freezes.get_mut(i)?.except)),
+        target.checkboxes(
+            "Starts every week on",
+            options(&WEEKDAYS),
+            &freeze.days,
+            |form, i| Some(&mut form.freezes.get_mut(i)?.days),
+        ),
+        target.checkboxes(
+            "Still allowed",
+            options_of(&page.remedies),
+            &freeze.except,
+            |form, i| Some(&mut form.freezes.get_mut(i)?.except),
+        ),
     ];
     target.entry(fields, more, |form, i| _ = form.freezes.remove(i))
 }

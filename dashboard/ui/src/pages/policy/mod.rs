@@ -9,11 +9,15 @@ use crate::dialog::{Field, Question};
 use crate::http::{Request, parse, request_id};
 use crate::remote::{Refresh, remote};
 use crate::time::timestamp;
-use crate::widgets::{block, diff, item, link, list, live, nothing, panel, paragraph, problem, span};
+use crate::widgets::{
+    block, diff, item, link, list, live, nothing, panel, paragraph, problem, span,
+};
 use form::Draft;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
-use picket_dashboard_api::policy::{PolicyForm, PolicyPage, PolicyRequest, PolicyVersion, Preview, Problem, Validation};
+use picket_dashboard_api::policy::{
+    PolicyForm, PolicyPage, PolicyRequest, PolicyVersion, Preview, Problem, Validation,
+};
 use picket_dashboard_api::routes::{self, Route};
 use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::count;
@@ -43,12 +47,18 @@ impl Inquiry {
     }
 
     fn send(self, agent: &str, form: PolicyForm) {
-        let body = PolicyRequest { form, ..PolicyRequest::default() };
+        let body = PolicyRequest {
+            form,
+            ..PolicyRequest::default()
+        };
         let request = Request::post(&self.route.of(agent), &body);
         self.is_pending.set(true);
         spawn_local(async move {
             let text = request.send().await;
-            self.answer.set(Some(Answer { form: body.form, text }));
+            self.answer.set(Some(Answer {
+                form: body.form,
+                text,
+            }));
             self.is_pending.set(false);
         });
     }
@@ -80,10 +90,15 @@ fn start(page: PolicyPage) -> AnyView {
     let url = routes::POLICY_VERSIONS.of(&page.agent);
     let restored = move |versions: Vec<PolicyVersion>| {
         let Some(found) = versions.iter().find(|saved| saved.version == wanted) else {
-            return problem(&format!("Version {wanted} is not kept. Choose another one under Versions."));
+            return problem(&format!(
+                "Version {wanted} is not kept. Choose another one under Versions."
+            ));
         };
         let note = format!("The form shows version {wanted}. Preview and save it to restore it.");
-        block("stack", vec![paragraph("note", &note), editor(&page, &found.form)])
+        block(
+            "stack",
+            vec![paragraph("note", &note), editor(&page, &found.form)],
+        )
     };
     remote(move || url.clone(), Refresh::Never, restored)
 }
@@ -103,12 +118,18 @@ fn editor(page: &PolicyPage, initial: &PolicyForm) -> AnyView {
         }
     });
     let fields = live(move || {
-        let problems = editor.last_validation().map(|v| v.problems).unwrap_or_default();
+        let problems = editor
+            .last_validation()
+            .map(|v| v.problems)
+            .unwrap_or_default();
         let in_rules = problem_list(problems.iter().filter(|found| found.field == "rules"));
         form::fields(&editor.page.get_value(), editor.draft, in_rules)
     });
     let review = block("stack follows", vec![live(move || editor.review())]);
-    let parts = vec![paragraph("note", &page.read_only), block("halves", vec![fields, review])];
+    let parts = vec![
+        paragraph("note", &page.read_only),
+        block("halves", vec![fields, review]),
+    ];
     block("stack", parts)
 }
 
@@ -142,26 +163,49 @@ impl Editor {
         };
         let mistakes = draft.mistakes();
         if !mistakes.is_empty() || !validation.problems.is_empty() {
-            return panel(&heading, vec![problem(&mistakes), problem_list(validation.problems.iter())]);
+            return panel(
+                &heading,
+                vec![problem(&mistakes), problem_list(validation.problems.iter())],
+            );
         }
         if validation.diff.is_empty() {
             let empty = "Nothing is changed. Each change appears here, with a preview of what it would have done.";
             return panel(&heading, vec![paragraph("empty", empty)]);
         }
-        let warning = if validation.loosens { "This allows something that the policy in force does not." } else { "" };
-        let changes = panel(&heading, vec![diff(&validation.diff), paragraph("mark asks", warning)]);
-        block("stack", vec![changes, self.preview_panel(&draft.form, validation)])
+        let warning = if validation.loosens {
+            "This allows something that the policy in force does not."
+        } else {
+            ""
+        };
+        let changes = panel(
+            &heading,
+            vec![diff(&validation.diff), paragraph("mark asks", warning)],
+        );
+        block(
+            "stack",
+            vec![changes, self.preview_panel(&draft.form, validation)],
+        )
     }
 
     fn preview_panel(self, form: &PolicyForm, validation: Validation) -> AnyView {
         let Some(answer) = self.preview.answer_for(form) else {
-            let label = if self.preview.is_pending.get() { "Replaying decisions…" } else { "Preview" };
+            let label = if self.preview.is_pending.get() {
+                "Replaying decisions…"
+            } else {
+                "Preview"
+            };
             let start = button("primary", label, move || {
                 if !self.preview.is_pending.get_untracked() {
-                    self.preview.send(&self.page.get_value().agent, self.draft.get_untracked().form);
+                    self.preview.send(
+                        &self.page.get_value().agent,
+                        self.draft.get_untracked().form,
+                    );
                 }
             });
-            let hint = paragraph("quiet", "See what these changes would have done to past decisions. Then you can save them.");
+            let hint = paragraph(
+                "quiet",
+                "See what these changes would have done to past decisions. Then you can save them.",
+            );
             return panel("Preview", vec![hint, block("answers", vec![start])]);
         };
         // Without a store there is no preview, but it must still be possible to tighten a policy.
@@ -169,9 +213,12 @@ impl Editor {
             Ok(preview) => (preview.sentence.clone(), replayed(&preview)),
             Err(why) => (format!("none: {why}"), problem(&why)),
         };
-        let may_save = self.page.get_value().read_only.is_empty() && self.validation.answer_for(form).is_some();
+        let may_save = self.page.get_value().read_only.is_empty()
+            && self.validation.answer_for(form).is_some();
         let save = if may_save {
-            button("primary", "Save…", move || self.ask_to_save(&validation, &sentence))
+            button("primary", "Save…", move || {
+                self.ask_to_save(&validation, &sentence)
+            })
         } else {
             nothing()
         };
@@ -188,10 +235,17 @@ impl Editor {
             ..PolicyRequest::default()
         };
         let explanation = "The new version applies from the next decision on.";
-        let mut question = Question::new("Save this policy?", "Save", explanation, move |answers| {
-            let comment = answers[0].clone();
-            Request::post(&url, &PolicyRequest { comment, ..body.clone() })
-        });
+        let mut question =
+            Question::new("Save this policy?", "Save", explanation, move |answers| {
+                let comment = answers[0].clone();
+                Request::post(
+                    &url,
+                    &PolicyRequest {
+                        comment,
+                        ..body.clone()
+                    },
+                )
+            });
         question.diff.clone_from(&validation.diff);
         question.facts = vec![("Preview", preview.to_owned())];
         question.field(Field::RequiredText("Comment")).ask();
@@ -200,15 +254,33 @@ impl Editor {
 
 fn replayed(preview: &Preview) -> AnyView {
     let changes = preview.changes.iter().map(|change| {
-        let action = vec![link("", &Page::Action(change.entry.clone()).href(), &change.action), timestamp(change.at_ms)];
-        let outcome = vec![span("strong", &format!("{} → {}", change.before, change.after)), span("quiet", &change.why)];
+        let action = vec![
+            link(
+                "",
+                &Page::Action(change.entry.clone()).href(),
+                &change.action,
+            ),
+            timestamp(change.at_ms),
+        ];
+        let outcome = vec![
+            span("strong", &format!("{} → {}", change.before, change.after)),
+            span("quiet", &change.why),
+        ];
         item(vec![block("line", action), block("line small", outcome)])
     });
     let mut parts = vec![
         paragraph("strong preview", &preview.sentence),
-        paragraph("small quiet", &format!("From {}.", count(preview.decisions, "stored decision"))),
+        paragraph(
+            "small quiet",
+            &format!("From {}.", count(preview.decisions, "stored decision")),
+        ),
     ];
-    parts.extend(preview.not_replayed.iter().map(|gap| paragraph("mark asks", gap)));
+    parts.extend(
+        preview
+            .not_replayed
+            .iter()
+            .map(|gap| paragraph("mark asks", gap)),
+    );
     parts.push(list("rows", changes.collect(), ""));
     block("stack", parts)
 }

@@ -25,10 +25,26 @@ fn history(agent: &str, versions: &[PolicyVersion]) -> AnyView {
         let state = if index == 0 {
             span("badge", "newest")
         } else {
-            link("", &editor.clone().with("restore", &number).href(), "Restore…")
+            link(
+                "",
+                &editor.clone().with("restore", &number).href(),
+                "Restore…",
+            )
         };
-        let heading = vec![span("strong", &format!("Version {number}")), span("quiet", &saved.by), state, timestamp(saved.at_ms)];
-        row(&number, vec![block("line", heading), paragraph("", &saved.comment), diff(&saved.diff)])
+        let heading = vec![
+            span("strong", &format!("Version {number}")),
+            span("quiet", &saved.by),
+            state,
+            timestamp(saved.at_ms),
+        ];
+        row(
+            &number,
+            vec![
+                block("line", heading),
+                paragraph("", &saved.comment),
+                diff(&saved.diff),
+            ],
+        )
     });
     let empty = "This agent's policy has not been changed. Each saved version appears here with its author and comment.";
     let saved = panel("Newest first", vec![list("rows", rows.collect(), empty)]);
@@ -41,19 +57,37 @@ fn comparison(agent: &str, versions: &[PolicyVersion]) -> AnyView {
     }
     let numbers: Options = versions
         .iter()
-        .map(|saved| (saved.version.to_string(), format!("version {}", saved.version)))
+        .map(|saved| {
+            (
+                saved.version.to_string(),
+                format!("version {}", saved.version),
+            )
+        })
         .collect();
     let choice = |key: &'static str, label: &str| {
-        select(label, or_none("choose", numbers.clone()), &app().parameter(key), move |number| {
-            router::replace(app().address.get_untracked().with(key, &number));
-        })
+        select(
+            label,
+            or_none("choose", numbers.clone()),
+            &app().parameter(key),
+            move |number| {
+                router::replace(app().address.get_untracked().with(key, &number));
+            },
+        )
     };
     let chosen = |key: &str| app().parameter(key).parse::<u64>().ok();
-    let result = chosen("from").zip(chosen("to")).map_or_else(nothing, |(from, to)| {
-        let url = format!("{}?from={from}&to={to}", routes::COMPARE_POLICY.of(agent));
-        remote(move || url.clone(), Refresh::Never, differences)
-    });
-    panel("Compare", vec![block("fields", vec![choice("from", "From"), choice("to", "To")]), result])
+    let result = chosen("from")
+        .zip(chosen("to"))
+        .map_or_else(nothing, |(from, to)| {
+            let url = format!("{}?from={from}&to={to}", routes::COMPARE_POLICY.of(agent));
+            remote(move || url.clone(), Refresh::Never, differences)
+        });
+    panel(
+        "Compare",
+        vec![
+            block("fields", vec![choice("from", "From"), choice("to", "To")]),
+            result,
+        ],
+    )
 }
 
 fn differences(changes: Vec<Change>) -> AnyView {
