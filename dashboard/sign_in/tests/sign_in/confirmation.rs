@@ -1,0 +1,194 @@
+//! Tests that a second approval needs a new proof of identity, for exactly one action.
+
+use crate::browser::Browser;
+use crate::mesh::{Mesh, PASSWORD, operator};
+use picket_coordinator_client::OnBehalfOf;
+use picket_core::access::{Binding, Role};
+use picket_core::action::{Action, Remediation};
+use picket_core::anomaly::Symptom;
+use picket_core::cause::Cause;
+use picket_core::coordination::{Answer, Command, LedgerEntry};
+use picket_core::facts::{ClusterFacts, ServiceFacts};
+use picket_core::guard::Guard;
+use picket_core::ids::{AgentKind, Principal, ServiceId};
+use picket_core::limits::LimitRule;
+use picket_core::phase::Phase;
+use picket_core::ports::Coordinator as _;
+use picket_core::proposal::Proposal;
+use picket_core::secret::Secret;
+use picket_core::severity::Severity;
+use picket_sign_in::api::{self, Session};
+
+fn approval_of(entry: &LedgerEntry) -> Command {
+    Command::Approve {
+        entry: entry.id.clone(),
+        digest: entry.digest.clone(),
+        stop_epoch: 0,
+    }
+}
+
+/// Returns an action that one person has approved, and its confirmation page.
+async fn half_approved_action(mesh: &Mesh) -> (LedgerEntry, String) {
+    mesh.submit(Command::SetPhase {
+        agent: AgentKind::Sre,
+        phase: Phase::Assist,
+        stop_epoch: 0,
+        why: "test".into(),
+    })
+    .await;
+    let observer = mesh.client(&Principal::Observer("east".into()));
+    let Ok(Answer::Epoch { epoch }) = observer.submit_once(Command::Register).await else {
+        panic!("the observer must get an epoch");
+    };
+    let now = observer.status().await.unwrap().now;
+    let service = |n: usize| ServiceId::new("east", "shop", &format!("s{n}"));
+    let healthy = ServiceFacts {
+        ready: 4,
+        total: 4,
+        desired: 4,
+        tier: 2,
+        namespaces_touched: vec!["shop".into()],
+        guard: Guard::Free,
+        kept_ready: Some(3),
+        ..ServiceFacts::default()
+    };
+    let facts = Box::new(ClusterFacts {
+        cluster: "east".into(),
+        observer_epoch: epoch,
+        seq: 1,
+        echo: now,
+        services: (0..40).map(|n| (service(n), healthy.clone())).collect(),
+        ..ClusterFacts::default()
+    });
+    let posted = observer.submit_once(Command::PostFacts { facts }).await;
+    assert_eq!(posted, Ok(Answer::Done));
+    let proposal = Box::new(Proposal {
+        id: "p1".into(),
+        agent: AgentKind::Sre,
+        incident: "inc-1".into(),
+        cause: Cause::MemoryLimitTooLow,
+        severity: Severity::Three,
+        confidence: 0.95,
+        services_degraded: 1,
+        symptoms: vec![Symptom::OomKilled],
+        action: Action {
+            service: service(1),
+            remediation: Remediation::SetMemoryLimit {
+                container: "app".to_owned(),
+                limit_bytes: 1 << 30,
+            },
+        },
+        evidence_echo: now,
+        replay: false,
+        monthly_saving_usd: None,
+        sentence: "<b> needs memory".into(),
+    });
+    let agent = mesh.client(&Principal::Agent(AgentKind::Sre));
+    agent
+        .submit_once(Command::Propose { proposal })
+        .await
+        .unwrap();
+    let entry = read_entry(mesh).await;
+    mesh.submit(approval_of(&entry)).await;
+    let (id, digest) = (&entry.id, &entry.digest);
+    let page = format!(
+        "{}?entry={id}&digest={digest}&next=%2Fapprovals",
+        api::CONFIRM
+    );
+    (entry, page)
+}
+
+async fn read_entry(mesh: &Mesh) -> LedgerEntry {
+    let client = mesh.client(&operator());
+    client.entries(10).await.unwrap().remove(0)
+}
+
+/// Sends a command as the dashboard does, with the Picket token of the browser's session.
+async fn submit_as_dashboard(mesh: &Mesh, browser: &mut Browser, command: Command) -> Answer {
+    let session: Session = serde_json::from_str(&browser.get(api::SESSION).await.text).unwrap();
+    let user = mesh
+        .client(&Principal::Dashboard)
+        .on_behalf_of(OnBehalfOf::Token {
+            token: Secret::new(session.token),
+            confirmation: None,
+        });
+    user.submit_once(command).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn local_user_confirms_with_the_password() {
+    let mesh = Mesh::start().await;
+    let mut kim = mesh.add_user("kim", Role::Approver).await;
+    let mut lee = mesh.add_user("lee", Role::Viewer).await;
+    let (entry, target) = half_approved_action(&mesh).await;
+    let answer = submit_as_dashboard(&mesh, &mut kim, approval_of(&entry)).await;
+    let Answer::Refused { violations } = &answer else {
+        panic!("{answer:?}");
+    };
+    assert_eq!(violations[0].rule, LimitRule::Unconfirmed);
+
+    assert_eq!(mesh.browser().get(&target).await.url.path(), api::SIGN_IN);
+    let page = kim.get(&target).await;
+    page.assert(200, "&lt;b&gt; needs memory");
+    page.assert(200, "human:operator");
+    let (action, proof) = (page.action(), |name: &str| {
+        format!("name={name}&password={PASSWORD}")
+    });
+    kim.submit(&action, "name=kim").await.assert(401, "wrong");
+    kim.submit(&action, &proof("lee"))
+        .await
+        .assert(403, "you proved to be lee");
+    lee.submit(&action, &proof("lee"))
+        .await
+        .assert(409, "Refused");
+    let changed = action.replace(&entry.digest.0, &"0".repeat(64));
+    kim.submit(&changed, &proof("kim"))
+        .await
+        .assert(404, "has changed");
+    assert_eq!(read_entry(&mesh).await.approved_by, None);
+
+    assert_eq!(
+        kim.submit(&action, &proof("kim")).await.url.path(),
+        "/approvals"
+    );
+    assert_eq!(read_entry(&mesh).await.approved_by.unwrap(), "user:kim");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn providers_user_confirms_by_signing_in_again() {
+    let (mesh, _provider) = Mesh::with_provider().await;
+    let mut kim = mesh.browser();
+    kim.use_provider(api::SIGN_IN, "kim")
+        .await
+        .assert(200, "kim");
+    let (_, target) = half_approved_action(&mesh).await;
+    let action = kim.get(&target).await.action();
+    // The provider shows its login page although Kim has a session there.
+    let callback = kim.visit_provider(&action, "kim").await;
+    assert_eq!(read_entry(&mesh).await.approved_by, None);
+    assert_eq!(kim.get(callback.as_str()).await.url.path(), "/approvals");
+    let approved_by = read_entry(&mesh).await.approved_by;
+    assert_eq!(approved_by.unwrap(), "user:kim@example.com");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn second_admin_confirms_a_request() {
+    let mesh = Mesh::start().await;
+    let mut ada = mesh.add_user("ada", Role::Admin).await;
+    mesh.require_second_admin_for_grants().await;
+    mesh.grant("user:eve", Role::Operator).await;
+    let admin = mesh.client(&operator());
+    let request = admin.roles().await.unwrap().requests.remove(0);
+    let target = format!(
+        "{}?request={}&digest={}",
+        api::CONFIRM,
+        request.id,
+        request.digest
+    );
+    let page = ada.get(&target).await;
+    page.assert(200, "bind user:eve as operator");
+    let form = format!("name=ada&password={PASSWORD}");
+    assert_eq!(ada.submit(&page.action(), &form).await.text, "ada");
+    let eve = Binding::everywhere("user:eve".parse().unwrap(), Role::Operator);
+    assert!(admin.roles().await.unwrap().bindings.all.contains(&eve));
+}

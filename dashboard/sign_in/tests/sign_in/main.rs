@@ -1,0 +1,10 @@
+//! Tests the sign-in process over mutual TLS, with a real coordinator node and a real provider.
+
+mod browser;
+mod confirmation;
+mod local_users;
+mod mesh;
+mod oidc;
+#[path = "../../../../tests/oidc/provider.rs"]
+mod provider;
+mod service_tokens;
