@@ -2,8 +2,9 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease, member,
-    model, openapi, phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
+    account, act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease,
+    login, member, model, openapi, phase, pki, policy, reference, replay, savings, shadow,
+    support_bundle, top,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
@@ -75,6 +76,8 @@ enum Command {
         #[arg(long, default_value = DEFAULT_USER)]
         person: String,
     },
+    /// Run the sign-in process, which checks who the dashboard's users are.
+    SignIn,
     /// Run the telemetry bus of a local mesh.
     #[command(hide = true)]
     Bus {
@@ -92,6 +95,20 @@ enum Command {
     /// Validate a configuration file, or print its schema.
     #[command(subcommand)]
     Config(config::ConfigCommand),
+    /// Sign in to a dashboard, so that commands work through its address without a certificate.
+    Login(login::LoginOptions),
+    /// End the session of `picket login`.
+    Logout {
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Add, list and remove the users who sign in with a password.
+    #[command(subcommand)]
+    User(account::UserCommand),
+    /// Create, list and revoke the tokens with which scripts sign in.
+    #[command(subcommand)]
+    Token(account::TokenCommand),
     /// Check all configured components and suggest fixes.
     Doctor(doctor::DoctorOptions),
     /// Show agents' autonomy phases, open incidents and open actions, refreshed every two seconds.
@@ -175,6 +192,7 @@ impl Command {
     const fn role(&self) -> Option<&'static str> {
         Some(match self {
             Self::Gateway(_) => "gateway",
+            Self::SignIn => "sign-in",
             Self::Observer { .. } => "observer",
             Self::Agent { command: None, .. } => "agent",
             Self::Coordinator { .. } => "coordinator",
@@ -184,6 +202,21 @@ impl Command {
         })
     }
 
+    /// Returns false for commands that need a certificate or the mesh's own files.
+    const fn works_with_login(&self) -> bool {
+        !matches!(
+            self,
+            Self::Doctor(_)
+                | Self::SupportBundle(_)
+                | Self::Backup(_)
+                | Self::Restore(_)
+                | Self::Member(_)
+                | Self::Db(_)
+                | Self::Audit(_)
+                | Self::Kb(_)
+        )
+    }
+
     /// Returns true for commands that print an answer and exit. Only these may be killed by
     /// SIGPIPE. The others write to child processes, such as git, and must handle a closed pipe as
     /// an error.
@@ -191,6 +224,8 @@ impl Command {
         match self {
             Self::Config(_)
             | Self::Scan(_)
+            | Self::User(_)
+            | Self::Token(_)
             | Self::Doctor(_)
             | Self::Top(_)
             | Self::Savings { .. }
@@ -240,7 +275,14 @@ fn main() -> ExitCode {
 }
 
 async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCode> {
-    let wiring = || options.load_wiring();
+    let (is_role, works_with_login) = (command.role().is_some(), command.works_with_login());
+    let wiring = || {
+        if is_role {
+            options.load_wiring()
+        } else {
+            options.load_wiring_or_login(works_with_login)
+        }
+    };
     match command {
         Command::Gateway(options) => roles::gateway::run(&wiring()?, &options).await?,
         Command::Observer { cluster } => roles::observer::run(&wiring()?, &cluster).await?,
@@ -269,9 +311,14 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Actuator { cluster } => roles::actuator::run(&wiring()?, &cluster).await?,
         Command::Dashboard { person } => roles::dashboard::run(&wiring()?, &person).await?,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,
+        Command::SignIn => roles::sign_in::run(&wiring()?).await?,
         Command::Up(options) => up::run(&options).await?,
         Command::Scan(options) => return scan::run(&options).await,
         Command::Config(command) => return config::run(&command),
+        Command::Login(options) => login::login(&options).await?,
+        Command::Logout { json } => login::logout(json).await?,
+        Command::User(command) => account::run_user(&wiring()?, &command).await?,
+        Command::Token(command) => account::run_token(&wiring()?, &command).await?,
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Top(options) => top::run(&wiring()?, &options).await?,
         Command::Savings { json } => savings::run(&wiring()?, json).await?,

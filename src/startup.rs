@@ -2,11 +2,14 @@
 //! runtime.
 
 use crate::log_limit::RateLimitedLogWriter;
+use crate::login::Login;
 use crate::own_telemetry::OwnTelemetry;
 use crate::wiring::Wiring;
 use crate::{local_mesh, metrics_endpoint};
 use anyhow::Context as _;
 use metrics_util::layers::FanoutBuilder;
+use picket_adapters::clock::RunClock;
+use picket_core::config::Config;
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -15,8 +18,8 @@ use std::process::ExitCode;
 /// The options of every command.
 #[derive(Clone, Debug, clap::Args)]
 pub struct GlobalOptions {
-    /// Path to the configuration file. Defaults to the one from the most recent `picket demo` or
-    /// `picket up`.
+    /// Path to the configuration file. Without it, commands use the session of `picket login`, or
+    /// else the most recent `picket demo` or `picket up`.
     #[arg(long, global = true, env = "PICKET_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
     /// Increase log verbosity. Use -vv to include debug logs of libraries.
@@ -48,6 +51,32 @@ impl GlobalOptions {
     pub fn load_wiring(&self) -> anyhow::Result<Wiring> {
         Wiring::load(&self.config_file())
             .context("pass --config FILE, or start `picket demo` first")
+    }
+
+    /// Like [`Self::load_wiring`], but a login takes the place of the default configuration file.
+    ///
+    /// # Errors
+    /// Returns an error if there is a login and the command does not work with one.
+    pub fn load_wiring_or_login(&self, works_with_login: bool) -> anyhow::Result<Wiring> {
+        let is_first_call = Login::active().is_none();
+        let login = match self.config {
+            Some(_) => None,
+            None => Login::activate()?,
+        };
+        let Some(login) = login else {
+            return self.load_wiring();
+        };
+        if !works_with_login {
+            return Err(login.needs_certificate());
+        }
+        // Someone who has tried the demo must not mistake the one mesh for the other.
+        if is_first_call && local_mesh::current_config_file().exists() {
+            eprintln!("using {}", login.url);
+        }
+        Ok(Wiring {
+            config: Config::default(),
+            clock: RunClock::real(),
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! Builds adapters from the configuration.
 
+use crate::login::Login;
 use anyhow::Context as _;
 use picket_adapters::clock::RunClock;
 use picket_coordinator_client::CoordinatorClient;
@@ -108,6 +109,9 @@ impl Wiring {
     /// # Errors
     /// Returns an error if the server does not answer or its streams have different settings.
     pub async fn connect_bus(&self) -> anyhow::Result<JetStreamBus> {
+        if let Some(login) = Login::active() {
+            return Err(login.needs_certificate());
+        }
         let url = &self.config.mesh.nats_url;
         JetStreamBus::connect(url, StreamSettings::default())
             .await

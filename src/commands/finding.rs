@@ -2,19 +2,18 @@
 
 use super::incident::{ACCEPT_CHECK_INTERVAL, ACCEPT_CHECKS_MAX, parse_reason};
 use super::table;
-use crate::roles::store::client::read_stored_findings;
+use crate::records::{RecordQuery, RecordSource};
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::config::Span;
 use picket_core::finding::FindingSeverity;
-use picket_core::finding_record::{
-    CheckCoverage, FindingAcceptance, FindingRecord, FindingState, read_findings,
-};
+use picket_core::finding_record::{FindingAcceptance, FindingRecord, FindingState};
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
-use picket_nats::JetStreamBus;
-use picket_store::{FindingQuery, format_utc};
+use picket_dashboard_api::findings::AcceptRequest;
+use picket_dashboard_api::routes;
+use picket_store::format_utc;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -116,15 +115,15 @@ impl FindingFilter {
 /// # Errors
 /// Returns an error if the bus does not answer or the finding is unknown.
 pub async fn run(wiring: &Wiring, command: &FindingCommand) -> anyhow::Result<()> {
-    let (bus, now) = (wiring.connect_bus().await?, wiring.clock.now());
+    let (source, now) = (RecordSource::connect(wiring).await?, wiring.clock.now());
     match command {
         FindingCommand::Ls { filter, json } => {
             let agents = Vec::from_iter(filter.agent);
             super::agent::check_registered(|| super::user_client(wiring), agents).await?;
-            list(&bus, filter, *json, now).await
+            list(&source, filter, *json, now).await
         }
         FindingCommand::Show { id, json } => {
-            let record = find(&bus, id).await?;
+            let record = find(&source, id).await?;
             if *json {
                 return super::print_json(&with_state(&record, now));
             }
@@ -149,7 +148,7 @@ pub async fn run(wiring: &Wiring, command: &FindingCommand) -> anyhow::Result<()
                 why: why.clone(),
                 at: now,
             };
-            let record = accept(&bus, id, &acceptance).await?;
+            let record = accept(&source, id, &acceptance).await?;
             if *json {
                 return super::print_json(&with_state(&record, now));
             }
@@ -172,12 +171,12 @@ fn with_state(record: &FindingRecord, now: Timestamp) -> FindingWithState<'_> {
 }
 
 async fn list(
-    bus: &JetStreamBus,
+    source: &RecordSource,
     filter: &FindingFilter,
     json: bool,
     now: Timestamp,
 ) -> anyhow::Result<()> {
-    let mut records = read_records(bus, filter.all).await?;
+    let mut records = read_records(source, filter.all).await?;
     records.retain(|record| filter.selects(record, now));
     records.sort_by_cached_key(|record| {
         let finding = &record.finding;
@@ -185,12 +184,8 @@ async fn list(
         let place = (record.cluster.clone(), finding.subject.clone());
         (record.state(now), Reverse((finding.severity, cents)), place)
     });
-    let values = bus.latest(CheckCoverage::TOPIC_PREFIX, 0).await?;
-    let coverage: Vec<CheckCoverage> = values
-        .iter()
-        .filter_map(|value| serde_json::from_slice::<CheckCoverage>(&value.value).ok())
-        .filter(|one| filter.covers(&one.cluster, one.agent, None))
-        .collect();
+    let mut coverage = source.read(RecordQuery::Coverage).await?.coverage;
+    coverage.retain(|one| filter.covers(&one.cluster, one.agent, None));
     let mut unknown: Vec<_> = coverage
         .iter()
         .flat_map(|of| of.unknown.iter().map(move |(check, why)| (of, check, why)))
@@ -226,36 +221,40 @@ async fn list(
     Ok(())
 }
 
+async fn read_findings(source: &RecordSource, prefix: &str) -> anyhow::Result<Vec<FindingRecord>> {
+    let prefix = prefix.to_owned();
+    Ok(source
+        .read(RecordQuery::Findings { prefix })
+        .await?
+        .findings)
+}
+
 /// Returns the findings on the bus. `with_stored` adds those that only the store still has.
-async fn read_records(bus: &JetStreamBus, with_stored: bool) -> anyhow::Result<Vec<FindingRecord>> {
+async fn read_records(
+    source: &RecordSource,
+    with_stored: bool,
+) -> anyhow::Result<Vec<FindingRecord>> {
     let mut records = Vec::new();
     if with_stored {
-        let query = FindingQuery {
-            with_gone: true,
-            ..FindingQuery::default()
-        };
-        match read_stored_findings(bus, query).await {
-            Ok(stored) => records = stored,
+        match source.read(RecordQuery::StoredFindings { id: None }).await {
+            Ok(stored) => records = stored.findings,
             Err(error) => eprintln!("findings that went over a week ago are missing: {error:#}"),
         }
     }
-    records.extend(read_findings(bus, FindingRecord::TOPIC_PREFIX).await?);
+    records.extend(read_findings(source, FindingRecord::TOPIC_PREFIX).await?);
     let by_id = records.into_iter().map(|one| (one.finding.id.clone(), one));
     Ok(by_id.collect::<BTreeMap<_, _>>().into_values().collect())
 }
 
 /// Returns a finding from the bus, which has the newest state, or else from the store.
-async fn find(bus: &JetStreamBus, id: &str) -> anyhow::Result<FindingRecord> {
-    let mut records = read_findings(bus, FindingRecord::TOPIC_PREFIX).await?;
+async fn find(source: &RecordSource, id: &str) -> anyhow::Result<FindingRecord> {
+    let mut records = read_findings(source, FindingRecord::TOPIC_PREFIX).await?;
     records.retain(|record| record.finding.id == id);
     if records.is_empty() && !id.is_empty() {
-        let query = FindingQuery {
-            id: Some(id.to_owned()),
-            with_gone: true,
-            ..FindingQuery::default()
-        };
+        let id = Some(id.to_owned());
         // Without a store, only findings on the bus are found.
-        records = read_stored_findings(bus, query).await.unwrap_or_default();
+        let stored = source.read(RecordQuery::StoredFindings { id }).await;
+        records = stored.unwrap_or_default().findings;
     }
     let missing = || format!("no finding `{id}` (`picket finding ls --all` lists them)");
     records.pop().with_context(missing)
@@ -263,22 +262,37 @@ async fn find(bus: &JetStreamBus, id: &str) -> anyhow::Result<FindingRecord> {
 
 /// Asks the agent to accept a finding, and returns the finding once the agent has done so.
 async fn accept(
-    bus: &JetStreamBus,
+    source: &RecordSource,
     id: &str,
     acceptance: &FindingAcceptance,
 ) -> anyhow::Result<FindingRecord> {
-    let record = find(bus, id).await?;
+    let record = find(source, id).await?;
     anyhow::ensure!(record.gone_at.is_none(), "{id} is gone already");
-    let topic = format!("{}{id}", FindingAcceptance::topic_prefix(&record.cluster));
-    bus.put(&topic, serde_json::to_vec(acceptance)?).await?;
+    match source {
+        RecordSource::Bus(bus) => {
+            let topic = format!("{}{id}", FindingAcceptance::topic_prefix(&record.cluster));
+            bus.put(&topic, serde_json::to_vec(acceptance)?).await?;
+        }
+        RecordSource::Dashboard(login) => {
+            let request = AcceptRequest {
+                until_ms: acceptance.until.0,
+                why: acceptance.why.clone(),
+            };
+            login.command(&routes::ACCEPT.of(id), &request).await?;
+        }
+    }
     let agent = record.finding.agent;
     let prefix = FindingRecord::topic_prefix(&record.cluster, agent);
     let page = format!("{prefix}{}", FindingRecord::page_of(id));
     for _ in 0..ACCEPT_CHECKS_MAX {
         tokio::time::sleep(ACCEPT_CHECK_INTERVAL).await;
-        let mut records = read_findings(bus, &page).await?.into_iter();
-        let is_accepted =
-            |now: &FindingRecord| now.finding.id == id && now.accepted.as_ref() == Some(acceptance);
+        let mut records = read_findings(source, &page).await?.into_iter();
+        // The dashboard fills in the name and the time itself.
+        let is_this =
+            |one: &FindingAcceptance| one.until == acceptance.until && one.why == acceptance.why;
+        let is_accepted = |now: &FindingRecord| {
+            now.finding.id == id && now.accepted.as_ref().is_some_and(is_this)
+        };
         if let Some(accepted) = records.find(is_accepted) {
             return Ok(accepted);
         }

@@ -1,13 +1,14 @@
 //! `picket incident ls | show | silence | accept | adjudicate`.
 
-use super::db::unexpected_response_error;
 use super::table;
-use crate::roles::store::client::query_store;
+use crate::login::Login;
+use crate::records::{RecordQuery, RecordSource};
+use crate::relay;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::cause::Cause;
 use picket_core::config::Span;
-use picket_core::coordination::Command;
+use picket_core::coordination::{Answer, Command};
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::IncidentId;
 use picket_core::incident::{Incident, IncidentStatus};
@@ -15,8 +16,11 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
+use picket_dashboard_api::incidents::JudgeRequest;
+use picket_dashboard_api::routes;
 use picket_detection::Acceptance;
-use picket_store::{GRADE_TOPIC_PREFIX, StoreRequest, StoreResponse, incident_matches_search};
+use picket_nats::JetStreamBus;
+use picket_store::{GRADE_TOPIC_PREFIX, incident_matches_search};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -117,7 +121,7 @@ async fn check_cause(wiring: &Wiring, cause: Cause) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(super) fn parse_reason(text: &str) -> Result<String, String> {
+pub(crate) fn parse_reason(text: &str) -> Result<String, String> {
     let text = text.trim();
     let is_valid =
         (1..=REASON_CHARS_MAX).contains(&text.chars().count()) && !text.contains(char::is_control);
@@ -127,15 +131,9 @@ pub(super) fn parse_reason(text: &str) -> Result<String, String> {
 }
 
 async fn read_incidents_from_bus(wiring: &Wiring) -> anyhow::Result<Vec<IncidentRecord>> {
-    let values = wiring
-        .connect_bus()
-        .await?
-        .latest(IncidentRecord::TOPIC_PREFIX, 0)
-        .await?;
-    let mut records: Vec<IncidentRecord> = values
-        .iter()
-        .filter_map(|v| serde_json::from_slice(&v.value).ok())
-        .collect();
+    let source = RecordSource::connect(wiring).await?;
+    let query = RecordQuery::Incidents { id: None };
+    let mut records = source.read(query).await?.incidents;
     records.sort_by_key(|r| std::cmp::Reverse(r.incident.opened_at));
     Ok(records)
 }
@@ -148,28 +146,13 @@ async fn read_incidents_from_store(
     id: Option<IncidentId>,
     search: &str,
 ) -> anyhow::Result<Vec<IncidentRecord>> {
-    let bus = wiring.connect_bus().await?;
-    let (mut all, mut after) = (Vec::new(), None);
-    loop {
-        let StoreResponse::Incidents { records, next } = query_store(
-            &bus,
-            &StoreRequest::Incidents {
-                since_ms,
-                id: id.clone(),
-                after,
-                search: search.to_owned(),
-            },
-        )
-        .await?
-        else {
-            return unexpected_response_error();
-        };
-        all.extend(records);
-        after = next;
-        if after.is_none() {
-            return Ok(all);
-        }
-    }
+    let query = RecordQuery::StoredIncidents {
+        since_ms,
+        id,
+        search: search.to_owned(),
+    };
+    let source = RecordSource::connect(wiring).await?;
+    Ok(source.read(query).await?.incidents)
 }
 
 /// Returns an incident. Reads the bus first, which keeps the newest state for a week, and then the
@@ -288,29 +271,7 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                 check_cause(wiring, *cause).await?;
             }
             let record = find_incident(wiring, id).await?;
-            let cause = cause.map_or_else(|| cause_label(&record), |cause| cause.to_string());
-            let adjudication = Adjudication {
-                incident: record.incident.id.clone(),
-                agent: record.incident.agent,
-                episode: format!("{}|{}", record.incident.service, cause),
-                correct: *correct,
-                stated: record
-                    .diagnosis
-                    .as_ref()
-                    .and_then(Diagnosis::uncalibrated_probability),
-                diagnosed: matches!(
-                    record.diagnosis.as_ref().map(|d| &d.verdict),
-                    Some(Verdict::Cause { .. })
-                ),
-                by: String::new(),
-                at: Timestamp::default(),
-            };
-            let grade = adjudication.clone();
-            let answer =
-                super::submit_as_user(wiring, Command::Adjudicate { adjudication }).await?;
-            if let Err(error) = publish_adjudication(wiring, grade).await {
-                eprintln!("adjudication recorded, but not in the shadow report: {error:#}");
-            }
+            let answer = adjudicate(wiring, &record, *correct, *cause).await?;
             if *json {
                 return super::print_json(&answer);
             }
@@ -321,6 +282,47 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             Ok(())
         }
     }
+}
+
+async fn adjudicate(
+    wiring: &Wiring,
+    record: &IncidentRecord,
+    correct: bool,
+    cause: Option<Cause>,
+) -> anyhow::Result<Answer> {
+    if let Some(login) = Login::active() {
+        let request = JudgeRequest {
+            request_id: super::new_request_id().0,
+            correct,
+            cause: cause.map(|cause| cause.to_string()).unwrap_or_default(),
+        };
+        let path = routes::JUDGE.of(record.incident.id.as_str());
+        login.command(&path, &request).await?;
+        return Ok(Answer::Done);
+    }
+    let cause = cause.map_or_else(|| cause_label(record), |cause| cause.to_string());
+    let adjudication = Adjudication {
+        incident: record.incident.id.clone(),
+        agent: record.incident.agent,
+        episode: format!("{}|{}", record.incident.service, cause),
+        correct,
+        stated: record
+            .diagnosis
+            .as_ref()
+            .and_then(Diagnosis::uncalibrated_probability),
+        diagnosed: matches!(
+            record.diagnosis.as_ref().map(|d| &d.verdict),
+            Some(Verdict::Cause { .. })
+        ),
+        by: String::new(),
+        at: Timestamp::default(),
+    };
+    let grade = adjudication.clone();
+    let answer = super::submit_as_user(wiring, Command::Adjudicate { adjudication }).await?;
+    if let Err(error) = publish_adjudication(wiring, grade).await {
+        eprintln!("adjudication recorded, but not in the shadow report: {error:#}");
+    }
+    Ok(answer)
 }
 
 /// Asks the agent to accept an incident's levels, and returns the incident once it has ended.
@@ -340,17 +342,29 @@ async fn accept(wiring: &Wiring, id: &str, why: &str) -> anyhow::Result<Incident
         "{id} is the episode of a finding: run `picket finding accept {}`",
         incident.fingerprint
     );
-    let acceptance = Acceptance::new(incident, super::current_user().to_string(), why.to_owned());
-    let prefix = Acceptance::topic_prefix(&incident.service.cluster);
-    let bus = wiring.connect_bus().await?;
-    bus.put(&format!("{prefix}{id}"), serde_json::to_vec(&acceptance)?)
-        .await?;
+    let source = RecordSource::connect(wiring).await?;
+    match &source {
+        RecordSource::Bus(bus) => {
+            let by = super::current_user().to_string();
+            publish_acceptance(bus, incident, by, why.to_owned()).await?;
+        }
+        RecordSource::Dashboard(login) => {
+            let path = format!("{}{}", relay::PREFIX, relay::ACCEPT_INCIDENT);
+            let request = relay::IncidentAcceptance {
+                id: incident.id.clone(),
+                why: why.to_owned(),
+            };
+            login.post::<()>(&path, &request).await?;
+        }
+    }
     for _ in 0..ACCEPT_CHECKS_MAX {
         tokio::time::sleep(ACCEPT_CHECK_INTERVAL).await;
-        let values = bus.latest(&IncidentRecord::topic(&incident.id), 0).await?;
-        let ended = values
-            .iter()
-            .filter_map(|value| serde_json::from_slice::<IncidentRecord>(&value.value).ok())
+        let query = RecordQuery::Incidents {
+            id: Some(incident.id.clone()),
+        };
+        let records = source.read(query).await?.incidents;
+        let ended = records
+            .into_iter()
             .find(|now| now.incident.id == incident.id && now.incident.status != incident.status);
         if let Some(ended) = ended {
             return Ok(ended);
@@ -361,6 +375,17 @@ async fn accept(wiring: &Wiring, id: &str, why: &str) -> anyhow::Result<Incident
          a fault remains, and `picket doctor` whether the {} agent runs",
         incident.agent
     )
+}
+
+pub(crate) async fn publish_acceptance(
+    bus: &JetStreamBus,
+    incident: &Incident,
+    by: String,
+    why: String,
+) -> anyhow::Result<()> {
+    let prefix = Acceptance::topic_prefix(&incident.service.cluster);
+    let value = serde_json::to_vec(&Acceptance::new(incident, by, why))?;
+    Ok(bus.put(&format!("{prefix}{}", incident.id), value).await?)
 }
 
 /// Publishes the user's verdict on a diagnosis, so that the store records it. The coordinator keeps

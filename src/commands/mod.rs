@@ -1,5 +1,6 @@
 //! The CLI commands that read or change the mesh's state. Each has its own module.
 
+pub mod account;
 pub mod act;
 pub mod agent;
 pub mod audit;
@@ -12,6 +13,7 @@ pub mod finding;
 pub mod incident;
 pub mod kb;
 pub mod lease;
+pub mod login;
 pub mod member;
 pub mod model;
 pub mod openapi;
@@ -31,12 +33,15 @@ mod table;
 pub mod top;
 
 use crate::local_mesh::DEFAULT_USER;
+use crate::login::Login;
 use crate::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
+use picket_core::access::AccessChange;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::{Principal, RequestId};
-use picket_core::limits::Violation;
+use picket_core::limits::{LimitRule, Violation};
 use picket_core::ports::Coordinator as _;
+use picket_sign_in::api;
 
 /// Environment variable with the name of the user who runs the command.
 const USER_ENV_VAR: &str = "PICKET_AS";
@@ -48,9 +53,12 @@ pub fn current_user() -> Principal {
     Principal::Human(std::env::var(USER_ENV_VAR).unwrap_or_else(|_| DEFAULT_USER.to_owned()))
 }
 
-/// Returns a coordinator client that uses the current user's certificate.
+/// Returns a coordinator client that uses the active login, or else the current user's certificate.
 fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
-    wiring.coordinator_client(&current_user())
+    match Login::active() {
+        Some(login) => Ok(login.coordinator_client()),
+        None => wiring.coordinator_client(&current_user()),
+    }
 }
 
 fn new_request_id() -> RequestId {
@@ -66,10 +74,33 @@ pub(crate) async fn submit_with_client(
     client: &CoordinatorClient,
     command: Command,
 ) -> anyhow::Result<Answer> {
-    match client.submit(new_request_id(), command).await? {
-        Answer::Refused { violations } => Err(refusal_error(&violations)),
-        answer => Ok(answer),
+    let link = confirmation_link(&command);
+    let answer = client.submit(new_request_id(), command).await?;
+    let Answer::Refused { violations } = &answer else {
+        return Ok(answer);
+    };
+    let needs_confirmation = violations.iter().any(|v| v.rule == LimitRule::Unconfirmed);
+    match link.filter(|_| needs_confirmation) {
+        Some(link) => anyhow::bail!("a second approval counts only once you confirm it at {link}"),
+        None => Err(refusal_error(violations)),
     }
+}
+
+/// Returns the page on which a signed-in user confirms this command, if it is an approval.
+fn confirmation_link(command: &Command) -> Option<String> {
+    let url = &Login::active()?.url;
+    let (key, id, digest) = match command {
+        Command::Approve { entry, digest, .. } => ("entry", entry.as_str(), digest),
+        Command::ChangeAccess { change } => match change.as_ref() {
+            AccessChange::ConfirmRequest { request, digest } => {
+                ("request", request.as_str(), digest)
+            }
+            _ => return None,
+        },
+        _ => return None,
+    };
+    let (page, id) = (api::CONFIRM, api::encode(id));
+    Some(format!("{url}{page}?{key}={id}&digest={digest}"))
 }
 
 fn refusal_error(violations: &[Violation]) -> anyhow::Error {

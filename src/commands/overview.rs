@@ -1,13 +1,13 @@
 //! Reads the coordinator's status, actions and open incidents for commands such as `picket top`.
 
+use crate::records::{RecordQuery, RecordSource};
 use crate::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::policy::Policy;
-use picket_core::ports::{Bus as _, Coordinator as _};
-use picket_nats::JetStreamBus;
+use picket_core::ports::Coordinator as _;
 
 #[derive(serde::Serialize)]
 pub struct MeshOverview {
@@ -20,14 +20,14 @@ pub struct MeshOverview {
 
 pub struct OverviewReader {
     coordinator: CoordinatorClient,
-    bus: JetStreamBus,
+    source: RecordSource,
 }
 
 impl OverviewReader {
     pub async fn connect(wiring: &Wiring) -> anyhow::Result<Self> {
         Ok(Self {
             coordinator: super::user_client(wiring)?,
-            bus: wiring.connect_bus().await?,
+            source: RecordSource::connect(wiring).await?,
         })
     }
 
@@ -36,20 +36,17 @@ impl OverviewReader {
         Ok(MeshOverview {
             status: self.coordinator.status().await?,
             policy: self.coordinator.policy().await?,
-            incidents: fetch_open_incidents(&self.bus).await?,
+            incidents: fetch_open_incidents(&self.source).await?,
             actions: self.coordinator.entries(ended_max).await?,
         })
     }
 }
 
 /// Returns the open incidents and episodes, the most severe first.
-pub async fn fetch_open_incidents(bus: &JetStreamBus) -> anyhow::Result<Vec<IncidentRecord>> {
-    let values = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
-    let mut records: Vec<_> = values
-        .iter()
-        .filter_map(|one| serde_json::from_slice::<IncidentRecord>(&one.value).ok())
-        .filter(|record| record.incident.status == IncidentStatus::Open)
-        .collect();
+pub async fn fetch_open_incidents(source: &RecordSource) -> anyhow::Result<Vec<IncidentRecord>> {
+    let query = RecordQuery::Incidents { id: None };
+    let mut records = source.read(query).await?.incidents;
+    records.retain(|record| record.incident.status == IncidentStatus::Open);
     records.sort_by_key(|record| (record.incident.severity.number(), record.incident.opened_at));
     Ok(records)
 }

@@ -1,16 +1,14 @@
 //! `picket shadow report`.
 
-use super::db::unexpected_response_error;
 use super::table;
-use crate::roles::store::client::query_store;
+use crate::records::{RecordQuery, RecordSource};
 use crate::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;
-use picket_nats::JetStreamBus;
 use picket_store::{
-    AgentSummary, EntryContribution, ShadowedAction, StoreRequest, StoreResponse,
-    format_occurrence_count, format_utc, render_shadow_csv, render_shadow_html, summarize_by_agent,
+    AgentSummary, EntryContribution, ShadowedAction, format_occurrence_count, format_utc,
+    render_shadow_csv, render_shadow_html, summarize_by_agent,
 };
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -51,23 +49,23 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
         html: as_html,
     } = command;
     super::agent::check_registered(|| super::user_client(wiring), Vec::from_iter(*agent)).await?;
-    let bus = wiring.connect_bus().await?;
-    let acts = fetch_shadow_actions(&bus, since.ms(), *agent).await?;
+    let query = RecordQuery::Shadow {
+        since_ms: since.ms(),
+        agent: *agent,
+    };
+    let records = RecordSource::connect(wiring).await?.read(query).await?;
+    let (acts, now, known_since) = (records.shadowed, records.now, records.known_since);
     if *as_csv {
         print!("{}", render_shadow_csv(&acts));
         return Ok(());
     }
-    let StoreResponse::Status { status } = query_store(&bus, &StoreRequest::Status).await? else {
-        return unexpected_response_error();
-    };
-    let known_since = status.store.and_then(|store| store.since);
     let agents = summarize_by_agent(&acts);
     if *json {
         return super::print_json(
             &json!({ "since": since, "known_since": known_since, "agents": agents, "acts": acts }),
         );
     }
-    let period = describe_period(status.now.plus_ms(-since.ms()), status.now, known_since);
+    let period = describe_period(now.plus_ms(-since.ms()), now, known_since);
     if *as_html {
         print!("{}", render_shadow_html(&acts, &period));
     } else {
@@ -75,33 +73,6 @@ pub async fn run(wiring: &Wiring, command: &ShadowCommand) -> anyhow::Result<()>
         println!("{period}");
     }
     Ok(())
-}
-
-async fn fetch_shadow_actions(
-    bus: &JetStreamBus,
-    since_ms: i64,
-    agent: Option<AgentKind>,
-) -> anyhow::Result<Vec<ShadowedAction>> {
-    let (mut all, mut after) = (Vec::new(), None);
-    loop {
-        let StoreResponse::ShadowedActs { acts, next } = query_store(
-            bus,
-            &StoreRequest::ShadowedActs {
-                since_ms,
-                agent,
-                after,
-            },
-        )
-        .await?
-        else {
-            return unexpected_response_error();
-        };
-        all.extend(acts);
-        after = next;
-        if after.is_none() {
-            return Ok(all);
-        }
-    }
 }
 
 fn print_shadow_report(acts: &[ShadowedAction], agents: &BTreeMap<AgentKind, AgentSummary>) {

@@ -3,6 +3,7 @@
 use super::doctor::{self, with_timeout};
 use super::overview::fetch_open_incidents;
 use super::user_client;
+use crate::records::RecordSource;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::config::Config;
@@ -62,7 +63,7 @@ async fn collect_bundle(wiring: &Wiring) -> Value {
     };
     let incidents = async {
         Ok(json!(
-            fetch_open_incidents(&wiring.connect_bus().await?).await?
+            fetch_open_incidents(&RecordSource::connect(wiring).await?).await?
         ))
     };
     let (doctor, coordinator, incidents) = tokio::join!(

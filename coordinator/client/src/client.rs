@@ -18,8 +18,10 @@ use picket_core::permit::Permit;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator, PortError, PortResult};
 use picket_core::retry::Backoff;
+use picket_core::secret::Secret;
 use rand::{RngExt as _, SeedableRng as _};
 use serde::de::DeserializeOwned;
+use std::hash::BuildHasher as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -33,7 +35,7 @@ const RETRY_BACKOFF: Backoff = Backoff {
 /// whole deadline of the call.
 const ATTEMPT_TIMEOUT_MS: u64 = 6_000;
 /// Maximum size of a response.
-const RESPONSE_MAX_BYTES: usize = 64 << 20;
+pub(crate) const RESPONSE_MAX_BYTES: usize = 64 << 20;
 
 /// The coordinator's nodes and the caller's credentials.
 #[derive(Clone)]
@@ -167,6 +169,27 @@ impl CoordinatorClient {
             }),
             user: None,
         })
+    }
+
+    /// Creates a client that calls the coordinator's API under `url` at a dashboard, which trades
+    /// `session` for the user's Picket token.
+    #[must_use]
+    pub fn through_dashboard(http: reqwest::Client, url: String, session: Secret) -> Self {
+        let seed = std::hash::RandomState::new().hash_one(&url);
+        Self {
+            inner: Arc::new(SharedClientState {
+                http,
+                connections: Vec::new(),
+                route: NodeSelector::of_url(url),
+                timeout: Duration::from_secs(15),
+                jitter: Mutex::new(rand::rngs::SmallRng::seed_from_u64(seed)),
+                once: SingleUseIds::new(format!("once-{seed:016x}")),
+            }),
+            user: Some(Arc::new(OnBehalfOf::Token {
+                token: session,
+                confirmation: None,
+            })),
+        }
     }
 
     /// Returns a client that shares this one's connections, and sends commands and reads as a user.

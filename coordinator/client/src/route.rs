@@ -56,6 +56,13 @@ impl NodeSelector {
         }
     }
 
+    /// Creates a selector with one endpoint, which is called under exactly this URL.
+    pub(crate) fn of_url(url: String) -> Self {
+        let mut selector = Self::new(std::slice::from_ref(&url));
+        selector.endpoints[0].url = url;
+        selector
+    }
+
     fn lock_state(&self) -> MutexGuard<'_, NodeSelectorState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,0 +1,197 @@
+//! `picket user add | ls | rm` and `picket token create | ls | revoke`.
+
+use super::{current_user, print_json, table};
+use crate::login::{Login, read_json, send};
+use crate::wiring::Wiring;
+use anyhow::Context as _;
+use picket_coordinator::tls::TlsIdentity;
+use picket_core::config::Span;
+use picket_sign_in::api::{self, NewServiceToken, NewUser, Secret, ServiceToken, User};
+use picket_sign_in::client::SignInClient;
+use reqwest::{Method, RequestBuilder};
+use serde_json::json;
+
+/// Manage the users who sign in with a password.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum UserCommand {
+    /// Add a user, and print the one-time link with which they choose a password.
+    Add {
+        /// Name of the user.
+        name: String,
+        /// Group of the user. Repeat it for several.
+        #[arg(long, value_name = "NAME")]
+        group: Vec<String>,
+        /// Replace the password of an existing user, and end their sessions.
+        #[arg(long)]
+        reset: bool,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// List the local users.
+    Ls {
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Remove a local user. For a user of the provider, end all sessions.
+    Rm {
+        /// Name of the user.
+        name: String,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+/// Manage the tokens with which scripts sign in.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum TokenCommand {
+    /// Create a token and print it once. It acts as `service:NAME`.
+    Create {
+        /// Name of the token.
+        name: String,
+        /// How long the token is valid, at most `366d`.
+        #[arg(long, default_value = "90d", value_name = "TIME")]
+        expires: Span,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// List the tokens, without their secrets.
+    Ls {
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Revoke a token at once.
+    Revoke {
+        /// Name of the token.
+        name: String,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+}
+
+/// Starts a request to the sign-in process: through the dashboard, or with the user's certificate.
+fn request(wiring: &Wiring, method: Method, path: &str) -> anyhow::Result<RequestBuilder> {
+    if let Some(login) = Login::active() {
+        return Ok(login.request(method, path));
+    }
+    let sign_in = &wiring.config.sign_in;
+    anyhow::ensure!(
+        sign_in.is_on(),
+        "sign-in is off: set sign_in.enabled and start `picket sign-in` (docs/sign-in.md)"
+    );
+    let tls = TlsIdentity::read(wiring.pki_dir(), &current_user())?.client_config()?;
+    let request = SignInClient::new(&sign_in.address, tls)?.request(method, path);
+    Ok(request.header("x-picket", "1"))
+}
+
+async fn remove(wiring: &Wiring, path: &str, name: &str, json: bool) -> anyhow::Result<()> {
+    send(request(wiring, Method::DELETE, path)?.query(&[("name", name)])).await?;
+    if json {
+        return print_json(&json!({ "removed": name }));
+    }
+    println!("{name} is signed out and removed; `picket role ls` shows any roles that remain");
+    Ok(())
+}
+
+/// Runs `picket user`.
+///
+/// # Errors
+/// Returns an error if the sign-in process does not answer or refuses.
+pub async fn run_user(wiring: &Wiring, command: &UserCommand) -> anyhow::Result<()> {
+    manage_users(wiring, command).await.context("sign-in")
+}
+
+async fn manage_users(wiring: &Wiring, command: &UserCommand) -> anyhow::Result<()> {
+    match command {
+        UserCommand::Add {
+            name,
+            group,
+            reset,
+            json,
+        } => {
+            let new = NewUser {
+                name: name.clone(),
+                groups: group.clone(),
+                reset: *reset,
+            };
+            let request = request(wiring, Method::POST, api::USERS)?.json(&new);
+            let Secret { secret, expires_at } = read_json::<Secret>(request).await?;
+            if *json {
+                let report = json!({ "name": name, "link": secret, "expires_at": expires_at });
+                return print_json(&report);
+            }
+            let until = expires_at.to_rfc3339();
+            eprintln!("Send this link to {name}. It works once, until {until}.");
+            println!("{secret}");
+        }
+        UserCommand::Ls { json } => {
+            let users: Vec<User> = read_json(request(wiring, Method::GET, api::USERS)?).await?;
+            if *json {
+                return print_json(&users);
+            }
+            let row = |user: User| {
+                let password = if user.has_password { "set" } else { "not set" };
+                let groups = user.groups.join(",");
+                [user.name, groups, password.to_owned(), user.created_by]
+            };
+            let rows: Vec<_> = users.into_iter().map(row).collect();
+            let header = ["USER", "GROUPS", "PASSWORD", "CREATED BY"];
+            table::print(header, &rows, "no local users");
+        }
+        UserCommand::Rm { name, json } => remove(wiring, api::USERS, name, *json).await?,
+    }
+    Ok(())
+}
+
+/// Runs `picket token`.
+///
+/// # Errors
+/// Returns an error if the sign-in process does not answer or refuses.
+pub async fn run_token(wiring: &Wiring, command: &TokenCommand) -> anyhow::Result<()> {
+    manage_tokens(wiring, command).await.context("sign-in")
+}
+
+async fn manage_tokens(wiring: &Wiring, command: &TokenCommand) -> anyhow::Result<()> {
+    match command {
+        TokenCommand::Create {
+            name,
+            expires,
+            json,
+        } => {
+            let new = NewServiceToken {
+                name: name.clone(),
+                lifetime_ms: expires.ms(),
+            };
+            let request = request(wiring, Method::POST, api::TOKENS)?.json(&new);
+            let Secret { secret, expires_at } = read_json::<Secret>(request).await?;
+            if *json {
+                let report = json!({ "name": name, "token": secret, "expires_at": expires_at });
+                return print_json(&report);
+            }
+            eprintln!(
+                "The token is shown only now, and expires at {}. It has the roles of \
+                 service:{name}.",
+                expires_at.to_rfc3339()
+            );
+            println!("{secret}");
+        }
+        TokenCommand::Ls { json } => {
+            let request = request(wiring, Method::GET, api::TOKENS)?;
+            let tokens: Vec<ServiceToken> = read_json(request).await?;
+            if *json {
+                return print_json(&tokens);
+            }
+            let row = |one: ServiceToken| [one.name, one.expires_at.to_rfc3339(), one.created_by];
+            let rows: Vec<_> = tokens.into_iter().map(row).collect();
+            let header = ["TOKEN", "EXPIRES", "CREATED BY"];
+            table::print(header, &rows, "no service tokens");
+        }
+        TokenCommand::Revoke { name, json } => remove(wiring, api::TOKENS, name, *json).await?,
+    }
+    Ok(())
+}
