@@ -1,12 +1,14 @@
 //! The replicated state.
 
 use crate::clock::ReplicatedClock;
+use crate::data::access::AccessRecords;
 use crate::data::change_log::ChangeLog;
 use crate::data::cluster::ClusterRecord;
 use crate::data::denials::Denials;
 use crate::data::leases::LeaseTable;
 use crate::data::members::MembershipHistory;
 use crate::data::phases::AgentPhases;
+use crate::data::policy::PolicyRecord;
 use crate::data::restore::PendingRestore;
 use crate::dedupe::ReplyCache;
 use crate::entry::Entry;
@@ -51,6 +53,8 @@ pub struct State {
     /// Violations that other components reported. `violations` includes them.
     pub(crate) reported: BTreeMap<Invariant, u64>,
     pub(crate) policy_version: u64,
+    #[serde(default, skip_serializing_if = "PolicyRecord::is_empty")]
+    pub(crate) policy_record: PolicyRecord,
     /// The newest backup covers the ledger up to this revision.
     pub(crate) backup_revision: u64,
     /// Set from a restore until an operator resumes. It blocks all actions.
@@ -67,6 +71,8 @@ pub struct State {
     /// The manifests that operators have registered.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) registered: BTreeMap<AgentKind, AgentManifest>,
+    #[serde(default, skip_serializing_if = "AccessRecords::is_empty")]
+    pub(crate) access: AccessRecords,
     /// Entries that the current command changed. Empty between commands.
     #[serde(skip)]
     pub(crate) changed: Vec<EntryId>,
@@ -98,6 +104,7 @@ impl State {
             violations: level::initial_violation_counters(),
             reported: level::initial_violation_counters(),
             policy_version: 0,
+            policy_record: PolicyRecord::default(),
             backup_revision: 0,
             restore: None,
             members: MembershipHistory::default(),
@@ -105,6 +112,7 @@ impl State {
             dedupe: ReplyCache::default(),
             denials: Denials::default(),
             registered: BTreeMap::new(),
+            access: AccessRecords::default(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
             local: fault_hooks::NodeLocalData::default(),

@@ -2,12 +2,14 @@
 
 use crate::bounds;
 use crate::level::RuleLevel;
+use picket_core::access::{AccessChange, check_name};
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, PODS_MAX, ServiceFacts};
 use picket_core::ids::{ClusterName, RequestId, ServiceId};
 use picket_core::limits::{LimitRule, Message, Violation, Wording};
 use picket_core::membership::MemberChange;
 use picket_core::outcome::{Receipt, Report};
+use picket_core::policy::POLICY_BYTES_MAX;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::restore::JournaledAct;
 use serde::Serialize;
@@ -19,7 +21,6 @@ const RECEIPT_BYTES_MAX: usize = 256 * 1024;
 const SERVICES_MAX: usize = 10_000;
 /// Maximum number of names (dependants, namespaces) in one set of cluster facts, over all services.
 const NAMES_IN_CLUSTER_FACTS_MAX: usize = 200_000;
-const POLICY_BYTES_MAX: usize = 64 * 1024;
 const ANSWERS_TO_FORGET_MAX: usize = 1024;
 
 fn malformed_request(why: Message) -> Violation {
@@ -93,7 +94,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             }
             check_id("the episode", &adjudication.episode)
         }
-        Command::SetPolicy { policy } if size_of_json(policy) > POLICY_BYTES_MAX => {
+        Command::SetPolicy { policy } if policy.size_bytes() > POLICY_BYTES_MAX => {
             Err(malformed_request(Wording::Current.policy_too_long()))
         }
         Command::ForgetAnswers { requests } if requests.len() > ANSWERS_TO_FORGET_MAX => {
@@ -128,7 +129,35 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             }
             Ok(())
         }
+        Command::ChangeAccess { change } => check_access_change(change),
         _ => Ok(()),
+    }
+}
+
+fn check_access_change(change: &AccessChange) -> Result<(), Violation> {
+    match change {
+        AccessChange::GrantRole { binding } | AccessChange::RevokeRole { binding } => {
+            check_length("the binding", &binding.to_string(), TEXT_BYTES_MAX)?;
+            let clusters = binding.scope.clusters.iter().map(ClusterName::as_str);
+            let mut names = clusters.chain(binding.scope.namespaces.iter().map(String::as_str));
+            // A pattern would match nothing, and nobody would be told why.
+            match names.find(|name| check_name(name).is_err() || name.contains(['*', '/'])) {
+                Some(name) => Err(malformed_request(Wording::Current.invalid_scope_name(name))),
+                None => Ok(()),
+            }
+        }
+        AccessChange::GrantFirstAdmin { name } => {
+            check_name(name).map_err(|why| malformed_request(why.into()))
+        }
+        AccessChange::ConfirmRequest { request, .. } | AccessChange::RejectRequest { request } => {
+            check_id("the request", request)
+        }
+        AccessChange::GrantAssist { cluster, why, .. } => {
+            check_id("the cluster", cluster.as_str())?;
+            check_length("the reason", why, TEXT_BYTES_MAX)
+        }
+        AccessChange::RevokeAssist { cluster, .. } => check_id("the cluster", cluster.as_str()),
+        AccessChange::SetSecondAdmin { .. } => Ok(()),
     }
 }
 
