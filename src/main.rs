@@ -3,7 +3,8 @@
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
     act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease, member,
-    model, openapi, phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
+    model, openapi, phase, pki, policy, reference, replay, role, savings, shadow, support_bundle,
+    top,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
@@ -107,6 +108,9 @@ enum Command {
     /// Show and change the autonomy phase that limits what each agent may do.
     #[command(subcommand)]
     Phase(phase::PhaseCommand),
+    /// Show and change the roles of users, and answer requests for a second admin.
+    #[command(subcommand)]
+    Role(role::RoleCommand),
     /// List, acquire and release leases on namespaces and clusters.
     #[command(subcommand)]
     Lease(lease::LeaseCommand),
@@ -196,6 +200,7 @@ impl Command {
             | Self::Savings { .. }
             | Self::SupportBundle(_)
             | Self::Phase(_)
+            | Self::Role(_)
             | Self::Lease(_)
             | Self::Openapi { .. }
             | Self::Model(_)
@@ -277,6 +282,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Savings { json } => savings::run(&wiring()?, json).await?,
         Command::SupportBundle(options) => support_bundle::run(&wiring()?, &options).await?,
         Command::Phase(command) => phase::run(&wiring()?, &command).await?,
+        Command::Role(command) => role::run(&wiring()?, &command).await?,
         Command::Lease(command) => lease::run(&wiring()?, &command).await?,
         Command::Openapi { .. } => openapi::run()?,
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,

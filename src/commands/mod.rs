@@ -22,6 +22,7 @@ pub mod policy;
 mod policy_file;
 pub mod reference;
 pub mod replay;
+pub mod role;
 mod rules;
 pub mod savings;
 pub mod shadow;
@@ -68,6 +69,10 @@ pub(crate) async fn submit_with_client(
 ) -> anyhow::Result<Answer> {
     match client.submit(new_request_id(), command).await? {
         Answer::Refused { violations } => Err(refusal_error(&violations)),
+        Answer::AwaitingSecondAdmin { request } => Err(anyhow::anyhow!(
+            "nothing has changed yet: a second admin must confirm {request} in the dashboard, or \
+             with `picket role confirm {request}`"
+        )),
         answer => Ok(answer),
     }
 }

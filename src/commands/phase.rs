@@ -1,12 +1,13 @@
-//! `picket phase show | promote | demote | restart`.
+//! `picket phase show | promote | demote | restart | grant | revoke`.
 
 use super::table;
 use crate::wiring::Wiring;
+use picket_coordinator_client::CoordinatorClient;
+use picket_core::access::AccessChange;
 use picket_core::coordination::Command;
 use picket_core::ids::AgentKind;
 use picket_core::phase::Phase;
-use picket_core::policy::Policy;
-use picket_core::ports::Coordinator as _;
+use picket_core::ports::{Coordinator as _, PortError};
 
 /// Show and change the autonomy phases of agents.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -45,6 +46,31 @@ pub enum PhaseCommand {
         /// Reason for the audit log.
         #[arg(long)]
         why: String,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Grant Assist in one cluster without a track record. A person then approves every action.
+    Grant {
+        /// Name of the cluster.
+        cluster: String,
+        /// Grant it only to this agent. By default, all agents get it.
+        #[arg(long)]
+        agent: Option<AgentKind>,
+        /// Reason for the audit log.
+        #[arg(long)]
+        why: String,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Take back a grant of Assist.
+    Revoke {
+        /// Name of the cluster.
+        cluster: String,
+        /// Take it only from this agent. By default, all agents lose it.
+        #[arg(long)]
+        agent: Option<AgentKind>,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -119,11 +145,57 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                     due.incident, due.incident
                 );
             }
-            let policy = coordinator.policy().await?;
-            status.phases.iter().for_each(|(agent, view)| {
-                warn_if_policy_limits_autonomy(&policy, *agent, view.state.phase)
-            });
-            Ok(())
+            let mut phases = Vec::new();
+            for (agent, view) in &status.phases {
+                phases.push((*agent, view.state.phase));
+                for (cluster, grant) in &view.state.assist_in {
+                    let why = super::role::on_one_line(&grant.why);
+                    println!(
+                        "{agent} has Assist in {cluster}, granted by {}: {why}",
+                        grant.by
+                    );
+                    phases.push((*agent, Phase::Assist));
+                }
+            }
+            warn_about_caps(&coordinator, phases).await
+        }
+        PhaseCommand::Grant {
+            cluster,
+            agent,
+            why,
+            json,
+        } => {
+            let grant = AccessChange::GrantAssist {
+                cluster: cluster.as_str().into(),
+                agent: *agent,
+                stop_epoch,
+                why: why.clone(),
+            };
+            let message =
+                format!("Assist is granted in {cluster}: actions there now ask for approval");
+            submit_and_print(wiring, grant.into(), message, *json).await?;
+            if *json {
+                return Ok(());
+            }
+            let all = status.phases.keys().copied();
+            let granted = all.filter(|one| agent.is_none_or(|agent| agent == *one));
+            warn_about_caps(
+                &coordinator,
+                granted.map(|one| (one, Phase::Assist)).collect(),
+            )
+            .await
+        }
+        PhaseCommand::Revoke {
+            cluster,
+            agent,
+            json,
+        } => {
+            let revoke = AccessChange::RevokeAssist {
+                cluster: cluster.as_str().into(),
+                agent: *agent,
+            };
+            let message = format!("the grant of Assist in {cluster} is taken back");
+            submit_and_print(wiring, revoke.into(), message, *json).await
         }
         PhaseCommand::Promote { agent, json } => {
             let phase = match status.phases.get(agent).map(|v| v.state.phase) {
@@ -138,7 +210,7 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
             };
             submit_and_print(wiring, command, format!("{agent} is in {phase}"), *json).await?;
             if !json {
-                warn_if_policy_limits_autonomy(&coordinator.policy().await?, *agent, phase);
+                warn_about_caps(&coordinator, vec![(*agent, phase)]).await?;
             }
             Ok(())
         }
@@ -169,14 +241,25 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
     }
 }
 
-/// Prints a note if the policy limits the agent to a lower autonomy phase than `phase`.
-fn warn_if_policy_limits_autonomy(policy: &Policy, agent: AgentKind, phase: Phase) {
-    let highest = policy.highest_phase(agent);
-    if highest < phase {
+/// Prints a note for each agent that the policy limits to a lower phase than the given one.
+async fn warn_about_caps(
+    coordinator: &CoordinatorClient,
+    mut phases: Vec<(AgentKind, Phase)>,
+) -> anyhow::Result<()> {
+    let policy = match coordinator.policy().await {
+        // A role for some clusters or namespaces does not show the policy.
+        Err(PortError::Refused { .. }) => return Ok(()),
+        policy => policy?,
+    };
+    phases.retain(|(agent, phase)| policy.highest_phase(*agent) < *phase);
+    phases.dedup_by_key(|(agent, _)| *agent);
+    for (agent, _) in phases {
+        let highest = policy.highest_phase(agent);
         println!(
             "{agent} is limited to {highest} by a cap in the policy: see `picket policy show`"
         );
     }
+    Ok(())
 }
 
 async fn submit_and_print(

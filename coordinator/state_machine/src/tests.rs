@@ -2,10 +2,12 @@
 //! [`crate::check`].
 
 mod approvals;
+mod assist;
 mod bounds;
 mod capacity;
 mod claims;
 mod denials;
+mod elections;
 mod fencing;
 mod fleets;
 mod foreign;
@@ -22,6 +24,7 @@ mod policies;
 mod protocol;
 mod registry;
 mod restoring;
+mod roles;
 mod shares;
 mod stopping;
 mod undoing;

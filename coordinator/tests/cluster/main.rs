@@ -12,6 +12,7 @@ mod openapi;
 mod proxy;
 mod restart;
 mod restore;
+mod roles;
 mod rules;
 mod settings;
 mod watch;

@@ -122,6 +122,36 @@ pub enum Move {
         waive: bool,
     },
     RestoreAfterLostClaims,
+    Role(RoleMove),
+}
+
+/// A step that concerns roles.
+#[derive(Copy, Clone, Debug)]
+pub enum RoleMove {
+    Grant {
+        user: u8,
+        role: u8,
+        limited: bool,
+    },
+    Revoke {
+        which: u8,
+    },
+    /// Two users approve a new action. Each comes with a token, a confirmation, chat or a service.
+    ApproveTwice {
+        in_shop: bool,
+        approvers: [(u8, u8); 2],
+    },
+    SecondAdmin {
+        grant_role: bool,
+    },
+    Confirm {
+        by_sender: bool,
+    },
+    GrantAssist {
+        late: bool,
+    },
+    RevokeAssist,
+    Elect,
 }
 
 /// Generates whether the operator acts on a dashboard page that predates the newest STOP.
@@ -184,11 +214,34 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
     prop_oneof![40 => ledger, 8 => people, 9 => leases, 16 => world, 2 => disaster]
 }
 
+/// Like [`arbitrary_move`], but one step in five concerns roles. The rarest faults are found
+/// without these steps, which would only dilute their runs.
+pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
+    let approver = || (0u8..3, 0u8..5);
+    let roles = prop_oneof![
+        2 => (0u8..3, 0u8..4, any::<bool>()).prop_map(|(user, role, limited)| RoleMove::Grant { user, role, limited }),
+        2 => (0u8..4).prop_map(|which| RoleMove::Revoke { which }),
+        6 => (prop::bool::weighted(0.7), approver(), approver())
+            .prop_map(|(in_shop, first, second)| RoleMove::ApproveTwice { in_shop, approvers: [first, second] }),
+        1 => any::<bool>().prop_map(|grant_role| RoleMove::SecondAdmin { grant_role }),
+        2 => any::<bool>().prop_map(|by_sender| RoleMove::Confirm { by_sender }),
+        3 => arbitrary_dashboard_is_stale().prop_map(|late| RoleMove::GrantAssist { late }),
+        1 => Just(RoleMove::RevokeAssist),
+        1 => Just(RoleMove::Elect),
+    ];
+    prop_oneof![4 => arbitrary_move(), 1 => roles.prop_map(Move::Role)]
+}
+
 /// Inserts a 100 ms pause before each step that posts cluster facts. Otherwise the checks would
 /// compare actions permitted at the same instant with facts that they did not use.
 pub fn insert_pauses_before_posting_facts(acts: Vec<Move>) -> Vec<Move> {
     let steps = acts.into_iter().flat_map(|act| {
-        if matches!(act, Move::Read { .. } | Move::ProposeOverBudget { .. }) {
+        if matches!(
+            act,
+            Move::Read { .. }
+                | Move::ProposeOverBudget { .. }
+                | Move::Role(RoleMove::ApproveTwice { .. })
+        ) {
             vec![Move::AdvanceTime { ms: 100 }, act]
         } else {
             vec![act]

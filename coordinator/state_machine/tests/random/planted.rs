@@ -2,9 +2,12 @@
 //! test for exactly that fault.
 
 mod each_fault;
+mod role_faults;
 
 use crate::acts::CheckedWorld;
-use crate::moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
+use crate::moves::{
+    Move, arbitrary_move, arbitrary_move_with_roles, insert_pauses_before_posting_facts,
+};
 use crate::world::*;
 use picket_core::action::Digest;
 use picket_core::coordination::{AttributedRequest, Command, Proposer, Request, Resolution};
@@ -35,6 +38,15 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
     Fault::CooldownFromClaim,
 ];
 
+/// Faults that only the steps for roles find.
+const FAULTS_OF_ROLES: [Fault; 5] = [
+    Fault::RoleScopeIgnored,
+    Fault::SecondPersonUnconfirmed,
+    Fault::BothApproversInChat,
+    Fault::SecondAdminSkipped,
+    Fault::AssistSurvivesStop,
+];
+
 /// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.
 const BREAKER_FAILURE_THRESHOLD: u32 = 100;
 
@@ -56,7 +68,7 @@ impl Drop for PlantedFaultGuard {
 
 /// Runs one random sequence of commands, and returns the message of the first failed check.
 /// `breaker_failures` is the number of failed actions that opens the circuit breaker.
-fn play_random_run(seed: u8, breaker_failures: u32) -> Result<(), String> {
+fn play_random_run(seed: u8, breaker_failures: u32, with_roles: bool) -> Result<(), String> {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
     let mut runner = TestRunner::new_with_rng(
         Config {
@@ -65,7 +77,12 @@ fn play_random_run(seed: u8, breaker_failures: u32) -> Result<(), String> {
         },
         rng,
     );
-    let acts = prop::collection::vec(arbitrary_move(), 120)
+    let moves = if with_roles {
+        arbitrary_move_with_roles().boxed()
+    } else {
+        arbitrary_move().boxed()
+    };
+    let acts = prop::collection::vec(moves, 120)
         .new_tree(&mut runner)
         .unwrap()
         .current();
@@ -105,7 +122,11 @@ fn first_seed_that_finds(fault: Fault) -> Option<(u8, String)> {
     } else {
         BREAKER_FAILURE_THRESHOLD
     };
-    (0..SEEDS_MAX).find_map(|seed| play_random_run(seed, failures).err().map(|why| (seed, why)))
+    let with_roles = FAULTS_OF_ROLES.contains(&fault);
+    (0..SEEDS_MAX).find_map(|seed| {
+        let found = play_random_run(seed, failures, with_roles).err();
+        found.map(|why| (seed, why))
+    })
 }
 
 #[test]
@@ -133,17 +154,14 @@ fn random_runs_find_every_planted_fault() {
 #[test]
 fn random_runs_pass_without_planted_faults() {
     for seed in 0..SEEDS_MAX {
-        assert_eq!(
-            play_random_run(
-                seed,
-                if seed % 2 == 0 {
-                    1
-                } else {
-                    BREAKER_FAILURE_THRESHOLD
-                }
-            ),
-            Ok(()),
-            "seed {seed}"
-        );
+        let failures = if seed % 2 == 0 {
+            1
+        } else {
+            BREAKER_FAILURE_THRESHOLD
+        };
+        for with_roles in [false, true] {
+            let result = play_random_run(seed, failures, with_roles);
+            assert_eq!(result, Ok(()), "seed {seed}, with roles: {with_roles}");
+        }
     }
 }

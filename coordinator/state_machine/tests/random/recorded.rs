@@ -6,7 +6,7 @@
 //! create it with `cargo test --test random -- --ignored`.
 
 use crate::acts::CheckedWorld;
-use crate::moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
+use crate::moves::{Move, arbitrary_move_with_roles, insert_pauses_before_posting_facts};
 use crate::world::*;
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -201,7 +201,7 @@ fn play_random_run(seed: u8) -> World {
         },
         rng,
     );
-    let acts = prop::collection::vec(arbitrary_move(), MOVES_PER_RUN)
+    let acts = prop::collection::vec(arbitrary_move_with_roles(), MOVES_PER_RUN)
         .new_tree(&mut runner)
         .unwrap()
         .current();
@@ -306,6 +306,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::FIFTH, 35),
         (RuleLevel::SIXTH, 35),
         (RuleLevel::SEVENTH, 36),
+        (RuleLevel::EIGHTH, 37),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

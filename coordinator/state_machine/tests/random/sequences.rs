@@ -3,7 +3,9 @@
 //! state.
 
 use super::acts::CheckedWorld;
-use super::moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
+use super::moves::{
+    Move, arbitrary_move, arbitrary_move_with_roles, insert_pauses_before_posting_facts,
+};
 use super::world::*;
 use crate::{Reply, State, apply};
 use picket_core::coordination::{AttributedRequest, Command, LeasePriority, Request};
@@ -17,7 +19,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: std::env::var("PROPTEST_CASES").map_or(192, |n| n.parse().unwrap()), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn random_commands_preserve_invariants(acts in prop::collection::vec(arbitrary_move(), 1..120), held in any::<bool>()) {
+    fn random_commands_preserve_invariants(acts in prop::collection::vec(arbitrary_move_with_roles(), 1..150), held in any::<bool>()) {
         let mut watched = CheckedWorld::new(World::with_settings_and_phase(crate::Settings { lease_through_observing: held, ..demo_settings() }, Phase::Autonomous));
         for act in &insert_pauses_before_posting_facts(acts) {
             watched.step(act);

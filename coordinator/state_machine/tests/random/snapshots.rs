@@ -1,7 +1,7 @@
 //! A snapshot is complete: no answer depends on data that is kept elsewhere.
 
 use super::acts::CheckedWorld;
-use super::moves::{Move, arbitrary_move, insert_pauses_before_posting_facts};
+use super::moves::{Move, arbitrary_move_with_roles, insert_pauses_before_posting_facts};
 use super::world::*;
 use crate::State;
 use picket_core::phase::Phase;
@@ -15,8 +15,8 @@ proptest! {
     /// running. `CheckedWorld` sends every command to both.
     #[test]
     fn replica_from_snapshot_gives_same_answers(
-        before in prop::collection::vec(arbitrary_move(), 1..60),
-        after in prop::collection::vec(arbitrary_move(), 1..60),
+        before in prop::collection::vec(arbitrary_move_with_roles(), 1..60),
+        after in prop::collection::vec(arbitrary_move_with_roles(), 1..60),
     ) {
         let mut watched = CheckedWorld::new(World::with_settings_and_phase(demo_settings(), Phase::Autonomous));
         for act in &insert_pauses_before_posting_facts(before) {

@@ -174,6 +174,12 @@ pub fn sample_requests() -> Vec<SampleRequest> {
             &human,
             json!({"command": "waive_journal", "cluster": "east", "why": "lost"}),
         ),
+        (
+            &human,
+            json!({"command": "change_access", "change": {"change": "grant_role", "binding": {
+                "subject": "group:shop", "role": "approver", "scope": {"clusters": ["east"], "namespaces": ["shop"], "agents": ["sre"]},
+            }}}),
+        ),
         (&human, json!({"command": "backup_taken", "revision": 3})),
         (
             &human,

@@ -171,7 +171,7 @@ impl CheckedWorld {
     }
 
     /// I7, I12: an action can still start only if its agent's manifest lists it, and the agent is
-    /// not in Observe.
+    /// not in Observe, or has a grant of Assist.
     pub(super) fn check_manifests_cover_unclaimed_actions(&self) {
         use EntryState::{Approved, AwaitingApproval, Permitted, Queued};
         let mut entries = self.w.state.entries(0);
@@ -186,8 +186,11 @@ impl CheckedWorld {
                 manifest.allows(proposal.cause, proposal.action.kind()),
                 "{id} (I12)"
             );
-            let phase = self.w.state.status().phases[&proposal.agent].state.phase;
-            assert!(phase > Phase::Observe, "{id} (I7)");
+            let known = &self.w.state.status().phases[&proposal.agent].state;
+            let is_granted = known
+                .assist_in
+                .contains_key(&proposal.action.service.cluster);
+            assert!(known.phase > Phase::Observe || is_granted, "{id} (I7)");
         }
     }
 

@@ -5,8 +5,9 @@ mod checks;
 mod leases;
 mod operator;
 mod restore;
+mod roles;
 
-use super::moves::Move;
+use super::moves::{Move, RoleMove};
 use super::world::*;
 use crate::{Reply, RestoreParams, State};
 use picket_core::action::RemediationKind;
@@ -232,6 +233,7 @@ impl CheckedWorld {
             | Move::RestoreAfterLostClaims => {
                 self.run_backup_or_restore_step(act);
             }
+            Move::Role(act) => self.run_role_step(act),
             _ => self.run_operator_step(act),
         }
     }

@@ -1,6 +1,7 @@
 //! One scenario for each planted fault, which shows its wrong behaviour.
 
 use super::*;
+use picket_core::access::UserKind;
 
 fn test_scope() -> Scope {
     Scope::External("git".into(), "repo".into())
@@ -475,6 +476,11 @@ fn fault_occurs(fault: Fault) -> bool {
                 UnsignedDecision::Permitted
             )
         }
+        Fault::RoleScopeIgnored => role_faults::user_of_other_namespace_approves(),
+        Fault::SecondPersonUnconfirmed => role_faults::two_users_approve(UserKind::Person),
+        Fault::BothApproversInChat => role_faults::two_users_approve(UserKind::Chat),
+        Fault::SecondAdminSkipped => role_faults::one_admin_grants_a_role(),
+        Fault::AssistSurvivesStop => role_faults::assist_outlasts_stop(),
         Fault::GuardOnlyAtProposal => {
             let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             w.facts.services.get_mut(&service("shop", 1)).unwrap().guard = Guard::ClusterDns;

@@ -7,9 +7,11 @@ pub mod fleet;
 pub mod leaseholder;
 mod observer;
 pub mod operator;
+mod users;
 
 use crate::client::Client;
 use crate::world::World;
+use picket_core::access::{User, UserKind};
 use picket_core::ids::{AgentKind, Principal};
 use std::sync::Arc;
 
@@ -49,4 +51,13 @@ pub fn start(world: &Arc<World>, seed: u64) {
         Principal::Human("other".into()),
         "other",
     )));
+    // Some faults of Raft show in only a few seeds, which more callers would change.
+    if seed.is_multiple_of(10) {
+        world.spawn_caller(users::run_admin(client(
+            Principal::Human("ada".into()),
+            "ada",
+        )));
+        let user = User::new(UserKind::Person, users::USER_NAME);
+        world.spawn_caller(users::run_approver(client(user.into(), users::USER_NAME)));
+    }
 }

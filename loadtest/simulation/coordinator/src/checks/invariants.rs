@@ -5,10 +5,11 @@ mod claims;
 mod leases;
 
 use crate::finding::{Finding, FindingKind};
+use picket_core::access::{AccessChange, Binding, Subject};
 use picket_core::action::{Digest, RemediationKind};
 use picket_core::coordination::{AttributedRequest, Command, LedgerEntry, Resolution};
 use picket_core::facts::ClusterFacts;
-use picket_core::ids::{ClusterName, EntryId, ServiceId};
+use picket_core::ids::{ClusterName, EntryId, Principal, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
@@ -45,6 +46,8 @@ pub struct InvariantChecker<'a> {
     facts: BTreeMap<ClusterName, ClusterFacts>,
     evidence: BTreeMap<EntryId, Timestamp>,
     approved: BTreeMap<EntryId, (Digest, u64)>,
+    /// The bindings in force. All are for approvers in some namespaces.
+    bindings: BTreeSet<Binding>,
     /// Stop epoch and time of each entry's newest permit.
     permitted: BTreeMap<EntryId, (u64, Timestamp)>,
     claims: BTreeMap<EntryId, u64>,
@@ -114,6 +117,10 @@ fn authorizing_stop_epoch(state: &State, command: &Command) -> Option<u64> {
                 .map_or(Phase::Observe, |p| p.state.phase);
             (*phase > current).then_some(*stop_epoch)
         }
+        Command::ChangeAccess { change } => match **change {
+            AccessChange::GrantAssist { stop_epoch, .. } => Some(stop_epoch),
+            _ => None,
+        },
         _ => None,
     }
 }
@@ -128,6 +135,7 @@ impl<'a> InvariantChecker<'a> {
             facts: BTreeMap::new(),
             evidence: BTreeMap::new(),
             approved: BTreeMap::new(),
+            bindings: BTreeSet::new(),
             permitted: BTreeMap::new(),
             claims: BTreeMap::new(),
             acts: BTreeMap::new(),
@@ -224,7 +232,26 @@ impl<'a> InvariantChecker<'a> {
             ) => {
                 self.approved
                     .insert(entry.clone(), (digest.clone(), *stop_epoch));
+                let who = &attributed.principal;
+                if !state
+                    .entry(entry)
+                    .is_some_and(|known| self.may_approve(who, known))
+                {
+                    broken.push((
+                        Invariant::I7,
+                        format!("{who} approved {entry} without the role"),
+                    ));
+                }
             }
+            (Command::ChangeAccess { change }, Reply::Done) => match &**change {
+                AccessChange::GrantRole { binding } => {
+                    self.bindings.insert(binding.clone());
+                }
+                AccessChange::RevokeRole { binding } => {
+                    self.bindings.remove(binding);
+                }
+                _ => {}
+            },
             (Command::Claim { claim }, Reply::Claimed { .. }) => {
                 *self.claims.entry(claim.entry.clone()).or_default() += 1;
                 match before.claimed {
@@ -283,6 +310,16 @@ impl<'a> InvariantChecker<'a> {
                 format!("entry {index}: {why}"),
             ));
         }
+    }
+
+    fn may_approve(&self, who: &Principal, entry: &LedgerEntry) -> bool {
+        let Principal::User(user) = who else {
+            return matches!(who, Principal::Human(_));
+        };
+        let subject = Subject::User(user.name.clone());
+        let namespace = &entry.work.action().service.namespace;
+        let mut bindings = self.bindings.iter();
+        bindings.any(|one| one.subject == subject && one.scope.namespaces.contains(namespace))
     }
 
     /// Checks tokens, permits and resolutions of the changed entries.

@@ -105,7 +105,9 @@ impl InvariantChecker<'_> {
             .status()
             .phases
             .get(&entry.proposal.agent)
-            .map_or(Phase::Observe, |p| p.state.phase);
+            .map_or(Phase::Observe, |p| {
+                p.state.phase_in(&entry.work.action().service.cluster)
+            });
         let severity = state
             .entry(&entry.id)
             .map_or(entry.severity, |e| e.severity)

@@ -1,0 +1,398 @@
+//! Bindings, second approvers, second admins, and the record of what users did. The table of
+//! commands and roles is in the coordinator's own tests.
+
+use super::workload_kinds::world_at_rule_level;
+use super::world::*;
+use crate::{Reply, RestoreParams, RuleLevel, Settings};
+use picket_core::access::{
+    AccessChange, AdminRequest, Binding, Confirmed, Role, SecondAdmin, User, UserKind,
+};
+use picket_core::action::Digest;
+use picket_core::coordination::Command;
+use picket_core::ids::{AgentKind, EntryId, Principal};
+use picket_core::ledger::EntryState;
+use picket_core::limits::LimitRule as L;
+use picket_core::phase::Phase;
+use picket_core::scope::Scope;
+
+fn user(name: &str) -> Principal {
+    User::new(UserKind::Person, name).into()
+}
+
+fn chat(name: &str) -> Principal {
+    User::new(UserKind::Chat, name).into()
+}
+
+fn confirming(name: &str, id: &str, digest: &Digest) -> Principal {
+    let confirmed = Confirmed {
+        id: id.to_owned(),
+        digest: digest.clone(),
+    };
+    let user = User {
+        confirmed: Some(confirmed),
+        ..User::new(UserKind::Person, name)
+    };
+    user.into()
+}
+
+fn binding(subject: &str, role: Role) -> Binding {
+    Binding::everywhere(subject.parse().unwrap(), role)
+}
+
+fn grant(subject: &str, role: Role) -> Command {
+    let binding = binding(subject, role);
+    AccessChange::GrantRole { binding }.into()
+}
+
+fn revoke(subject: &str, role: Role) -> Command {
+    let binding = binding(subject, role);
+    AccessChange::RevokeRole { binding }.into()
+}
+
+fn world_with_admins(settings: Settings) -> World {
+    let mut w = World::with_settings_and_phase(settings, Phase::Assist);
+    for subject in ["user:kim", "user:ada", "user:lee"] {
+        assert_eq!(w.send(&human(), grant(subject, Role::Admin)), Reply::Done);
+    }
+    w
+}
+
+fn approve(w: &mut World, who: &Principal, id: &EntryId) -> Reply {
+    let command = Command::Approve {
+        entry: id.clone(),
+        digest: w.entry(id).digest,
+        stop_epoch: w.stop_epoch(),
+    };
+    w.send(who, command)
+}
+
+#[test]
+fn second_approval_needs_another_person_and_another_process() {
+    let waiting = || {
+        let mut w = world_with_admins(Settings {
+            two_person_severities: vec![3],
+            ..demo_settings()
+        });
+        let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
+        (w, id)
+    };
+    let (w, id) = waiting();
+    let (digest, another) = (w.entry(&id).digest, Digest::of(b"another"));
+    for (first, second, refusal) in [
+        (user("ada"), confirming("lee", id.as_str(), &digest), None),
+        (chat("ada"), confirming("lee", id.as_str(), &digest), None),
+        (user("ada"), chat("lee"), None),
+        (user("ada"), human(), None),
+        (user("ada"), user("lee"), Some(L::Unconfirmed)),
+        (human(), user("lee"), Some(L::Unconfirmed)),
+        (
+            user("ada"),
+            confirming("lee", id.as_str(), &another),
+            Some(L::Unconfirmed),
+        ),
+        (
+            user("ada"),
+            confirming("lee", "act-0-00000009", &digest),
+            Some(L::Unconfirmed),
+        ),
+        (chat("ada"), chat("lee"), Some(L::NotAllowed)),
+        (
+            chat("ada"),
+            confirming("ada", id.as_str(), &digest),
+            Some(L::NotAllowed),
+        ),
+        (user("kim"), human(), Some(L::NotAllowed)),
+    ] {
+        let (mut w, id) = waiting();
+        approve(&mut w, &first, &id);
+        let reply = approve(&mut w, &second, &id);
+        let is_approved = w.entry_state(&id) == EntryState::Approved;
+        assert_eq!(is_approved, refusal.is_none(), "{first}, then {second}");
+        if let Some(rule) = refusal {
+            assert_eq!(refusal_rules(reply), [rule], "{first}, then {second}");
+        }
+    }
+}
+
+#[test]
+fn unconfirmed_pair_does_not_count_as_two_after_the_rule_was_off() {
+    let mut w = world_with_admins(Settings {
+        two_person_severities: vec![3],
+        ..demo_settings()
+    });
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
+    approve(&mut w, &user("ada"), &id);
+    let mut policy = Box::new(w.state.policy());
+    policy.version += 1;
+    policy.two_person_severities.clear();
+    assert_eq!(w.send(&human(), Command::SetPolicy { policy }), Reply::Done);
+    assert_eq!(approve(&mut w, &user("lee"), &id), Reply::Done);
+    assert_eq!(w.entry(&id).first_approved_by, None);
+}
+
+#[test]
+fn admin_cannot_give_up_the_own_role() {
+    let mut w = World::new();
+    for own in [
+        grant("human:kim", Role::Viewer),
+        revoke("human:kim", Role::Admin),
+    ] {
+        assert_eq!(refusal_rules(w.send(&human(), own)), [L::NotAllowed]);
+    }
+    assert_eq!(
+        w.send(&human(), grant("user:ada", Role::Admin)),
+        Reply::Done
+    );
+    assert_eq!(
+        w.send(&user("ada"), revoke("human:kim", Role::Admin)),
+        Reply::Done
+    );
+    let stop = Command::Stop { keep_undos: false };
+    assert_eq!(refusal_rules(w.send(&human(), stop)), [L::Role]);
+    let own = revoke("user:ada", Role::Admin);
+    assert_eq!(refusal_rules(w.send(&user("ada"), own)), [L::NotAllowed]);
+}
+
+#[test]
+fn pattern_in_a_scope_is_refused() {
+    let mut binding = binding("user:ada", Role::Viewer);
+    binding.scope.namespaces.insert("shop-*".to_owned());
+    let reply = World::new().send(&human(), AccessChange::GrantRole { binding }.into());
+    assert_eq!(refusal_rules(reply), [L::Malformed]);
+}
+
+#[test]
+fn sign_in_process_names_only_the_first_admin() {
+    let first = |name: &str| Command::from(AccessChange::GrantFirstAdmin { name: name.into() });
+    let mut w = World::new();
+    for other in [Principal::Dashboard, Principal::Notifier, user("ada")] {
+        assert_eq!(refusal_rules(w.send(&other, first("ada"))), [L::NotAllowed]);
+    }
+    assert!(w.state.roles().needs_first_admin);
+    for _ in 0..2 {
+        assert_eq!(w.send(&Principal::SignIn, first("ada")), Reply::Done);
+    }
+    assert_eq!(w.state.access_of(&user("ada")).role(), Some(Role::Admin));
+    assert_eq!(
+        w.send(&human(), revoke("user:ada", Role::Admin)),
+        Reply::Done
+    );
+    for name in ["ada", "lee"] {
+        let reply = w.send(&Principal::SignIn, first(name));
+        assert_eq!(refusal_rules(reply), [L::NotAllowed]);
+    }
+}
+
+fn world_with_second_admin() -> World {
+    let mut w = world_with_admins(demo_settings());
+    let required = SecondAdmin {
+        loosen_policy: true,
+        grant_role: true,
+        raise_phase: true,
+    };
+    let command = AccessChange::SetSecondAdmin { required }.into();
+    assert_eq!(w.send(&human(), command), Reply::Done);
+    w
+}
+
+fn request(w: &mut World, command: Command) -> AdminRequest {
+    let reply = w.send(&user("ada"), command);
+    let waiting = w.state.roles().requests.pop().expect("a request waits");
+    let request = waiting.id.clone();
+    assert_eq!(reply, Reply::AwaitingSecondAdmin { request });
+    waiting
+}
+
+fn confirm(request: &AdminRequest) -> Command {
+    let (digest, request) = (request.digest.clone(), request.id.clone());
+    AccessChange::ConfirmRequest { request, digest }.into()
+}
+
+fn set_actions_per_hour(w: &World, count: u32) -> Command {
+    let mut policy = Box::new(w.state.policy());
+    policy.version += 1;
+    policy.limits.max_actions_per_hour = count;
+    Command::SetPolicy { policy }
+}
+
+fn set_phase(phase: Phase) -> Command {
+    Command::SetPhase {
+        agent: AgentKind::Sre,
+        phase,
+        stop_epoch: 0,
+        why: "test".into(),
+    }
+}
+
+#[test]
+fn change_takes_effect_only_when_a_second_admin_confirms_it() {
+    let effects = |w: &World| {
+        let roles = w.state.roles();
+        let phase = w.state.status().phases[&AgentKind::Sre].state.clone();
+        (roles.bindings, roles.second_admin, phase, w.state.policy())
+    };
+    let assist = AccessChange::GrantAssist {
+        cluster: CLUSTER.into(),
+        agent: None,
+        stop_epoch: 0,
+        why: "test".into(),
+    };
+    let required = SecondAdmin::default();
+    for command in [
+        grant("group:ops", Role::Viewer),
+        set_actions_per_hour(&World::new(), 100),
+        set_phase(Phase::Autonomous),
+        assist.into(),
+        AccessChange::SetSecondAdmin { required }.into(),
+    ] {
+        let mut w = world_with_second_admin();
+        let before = effects(&w);
+        let asked = request(&mut w, command.clone());
+        assert_eq!(request(&mut w, command), asked, "it should wait only once");
+        for (who, rule) in [
+            (confirming("ada", &asked.id, &asked.digest), L::NotAllowed),
+            (user("lee"), L::Unconfirmed),
+            (chat("lee"), L::Role),
+        ] {
+            assert_eq!(
+                refusal_rules(w.send(&who, confirm(&asked))),
+                [rule],
+                "{who}"
+            );
+        }
+        assert_eq!(effects(&w), before, "{}", asked.summary());
+        w.reload_second_replica_from_snapshot();
+        let lee = confirming("lee", &asked.id, &asked.digest);
+        assert_eq!(w.send(&lee, confirm(&asked)), Reply::Done);
+        assert_ne!(effects(&w), before, "{}", asked.summary());
+        assert_eq!(
+            refusal_rules(w.send(&lee, confirm(&asked))),
+            [L::NotAllowed]
+        );
+    }
+}
+
+#[test]
+fn caution_needs_no_second_admin_and_a_hopeless_change_does_not_wait() {
+    let mut w = world_with_second_admin();
+    let tighter = set_actions_per_hour(&w, 10);
+    for command in [
+        tighter,
+        set_phase(Phase::Observe),
+        revoke("user:lee", Role::Admin),
+    ] {
+        assert_eq!(w.send(&user("ada"), command), Reply::Done);
+    }
+    w.stop(false);
+    let reply = w.send(&user("ada"), set_phase(Phase::Assist));
+    assert_eq!(refusal_rules(reply), [L::Stopped]);
+}
+
+#[test]
+fn request_is_void_once_what_it_rested_on_has_changed() {
+    let changes: [fn(&mut World, &AdminRequest); 5] = [
+        |w, _| w.advance_ms(24 * 3_600_000),
+        |w, _| w.stop(false),
+        |w, _| {
+            assert_eq!(
+                w.send(&human(), revoke("user:ada", Role::Admin)),
+                Reply::Done
+            )
+        },
+        |w, asked| {
+            let request = asked.id.clone();
+            let reject = AccessChange::RejectRequest { request };
+            assert_eq!(w.send(&human(), reject.into()), Reply::Done);
+        },
+        |w, _| {
+            let params = RestoreParams {
+                by: human(),
+                restore_epoch: 1,
+                at: w.now,
+            };
+            let restored = w.state.clone().restore(&params).unwrap();
+            w.replace_state(restored);
+        },
+    ];
+    for change in changes {
+        let mut w = world_with_second_admin();
+        let asked = request(&mut w, set_phase(Phase::Autonomous));
+        change(&mut w, &asked);
+        let reply = w.send(&human(), confirm(&asked));
+        assert!(matches!(reply, Reply::Refused { .. }), "{reply:?}");
+        assert_eq!(w.state.roles().requests, []);
+    }
+}
+
+#[test]
+fn commands_are_recorded_under_the_name_of_their_user() {
+    let mut w = world_with_admins(demo_settings());
+    let everything = w.state.access_of(&Principal::Recorder);
+    let after = w.state.activity(0, &everything).last().unwrap().number;
+    let commands = w.state.roles().certificates["kim"].commands;
+    let (id, _) = w.propose(memory_limit_proposal(service("shop", 1)));
+    approve(&mut w, &user("stranger"), &id);
+    approve(&mut w, &user("ada"), &id);
+    approve(&mut w, &chat("lee"), &id);
+    w.advance_ms(1_000);
+    w.stop(false);
+    let activity = w.state.activity(after, &everything);
+    let lines = activity.iter();
+    let lines: Vec<_> = lines
+        .map(|one| format!("{} {} {} {}", one.by, one.kind, one.subject, one.result))
+        .collect();
+    assert_eq!(
+        lines,
+        [
+            format!("user:ada approve {id} done"),
+            format!("chat:lee approve {id} refused"),
+            "human:kim stop  done".to_owned(),
+        ]
+    );
+    let used = w.state.roles().certificates["kim"];
+    assert_eq!((used.commands, used.last_at), (commands + 1, w.now));
+}
+
+#[test]
+fn reader_of_one_namespace_does_not_learn_who_depends_on_it() {
+    let mut w = World::new();
+    let mut viewer = binding("user:ada", Role::Viewer);
+    viewer.scope.namespaces.insert("shop".to_owned());
+    w.send(&human(), AccessChange::GrantRole { binding: viewer }.into());
+    let known = w.facts.services.get_mut(&service("shop", 1)).unwrap();
+    known.namespaces_touched.push("payroll".to_owned());
+    known.kept_ready = Some(1);
+    w.advance_and_post_facts();
+    let rules = w.expect_denied(quarantine_proposal(service("shop", 1)));
+    assert!(rules.contains(&L::BlastRadius), "{rules:?}");
+    let text = |who: &Principal| {
+        let entries = w.state.entries_for(9, &w.state.access_of(who));
+        assert_eq!(entries.len(), 1);
+        serde_json::to_string(&entries).unwrap()
+    };
+    assert!(text(&human()).contains("payroll"));
+    assert!(!text(&user("ada")).contains("payroll"));
+}
+
+#[test]
+fn seventh_level_knows_no_roles() {
+    let mut w = world_at_rule_level(RuleLevel::SEVENTH);
+    let before = w.state.access.clone();
+    let agent = Principal::Agent(AgentKind::Sre);
+    let election = Command::AcquireLease {
+        scopes: vec![Scope::election(&agent)],
+        ttl_ms: 60_000,
+    };
+    let forget = Command::ForgetAnswers { requests: vec![] };
+    for (who, command) in [
+        (human(), grant("user:ada", Role::Admin)),
+        (user("ada"), Command::Stop { keep_undos: false }),
+        (Principal::Notifier, forget),
+        (agent, election),
+    ] {
+        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel::EIGHTH);
+        assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
+    }
+    w.stop(false);
+    assert_eq!(w.state.access, before);
+}
