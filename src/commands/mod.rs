@@ -24,6 +24,7 @@ pub mod policy;
 mod policy_file;
 pub mod reference;
 pub mod replay;
+pub mod role;
 mod rules;
 pub mod savings;
 pub mod shadow;
@@ -75,14 +76,21 @@ pub(crate) async fn submit_with_client(
     command: Command,
 ) -> anyhow::Result<Answer> {
     let link = confirmation_link(&command);
-    let answer = client.submit(new_request_id(), command).await?;
-    let Answer::Refused { violations } = &answer else {
-        return Ok(answer);
-    };
-    let needs_confirmation = violations.iter().any(|v| v.rule == LimitRule::Unconfirmed);
-    match link.filter(|_| needs_confirmation) {
-        Some(link) => anyhow::bail!("a second approval counts only once you confirm it at {link}"),
-        None => Err(refusal_error(violations)),
+    match client.submit(new_request_id(), command).await? {
+        Answer::Refused { violations } => {
+            let is_unconfirmed = violations.iter().any(|v| v.rule == LimitRule::Unconfirmed);
+            Err(match link.filter(|_| is_unconfirmed) {
+                Some(link) => {
+                    anyhow::anyhow!("a second approval counts once you confirm it at {link}")
+                }
+                None => refusal_error(&violations),
+            })
+        }
+        Answer::AwaitingSecondAdmin { request } => Err(anyhow::anyhow!(
+            "nothing has changed yet: a second admin must confirm {request} in the dashboard, or \
+             with `picket role confirm {request}`"
+        )),
+        answer => Ok(answer),
     }
 }
 

@@ -3,10 +3,12 @@
 
 mod agent_limits;
 mod approvals;
+mod assist;
 mod bounds;
 mod capacity;
 mod claims;
 mod denials;
+mod elections;
 mod fencing;
 mod fleets;
 mod foreign;
@@ -24,6 +26,7 @@ mod preview;
 mod protocol;
 mod registry;
 mod restoring;
+mod roles;
 mod shares;
 mod stopping;
 mod undoing;
