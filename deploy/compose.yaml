@@ -2,6 +2,7 @@
 #   picket pki init deploy/pki --clusters main --hosts coordinator-1,coordinator-2,coordinator-3
 #   put the cluster's tokens into deploy/secrets/ and its API's address into deploy/picket.yaml
 #   move deploy/pki/ca.key away, and let the image's user read the rest: chown -R 10001 deploy/pki deploy/secrets
+# If deploy/pki lacks the certificates of the notifier and the recorder: picket pki issue deploy/pki notifier recorder
 # For evaluation only: every role can read both directories. In production, mount only each role's own certificate and token.
 name: picket
 
@@ -27,7 +28,10 @@ services:
   agent-sre: { <<: *role, command: ["agent", "--kind", "sre"] }
   agent-finops: { <<: *role, command: ["agent", "--kind", "finops"] }
   agent-secops: { <<: *role, command: ["agent", "--kind", "secops"] }
-  # The dashboard has no authentication, so it is published only on the host's loopback address.
+  recorder: { <<: *role, command: ["recorder"] }
+  # Sends nothing until picket.yaml names a channel (docs/chatops.md).
+  notifier: { <<: *role, command: ["notifier"] }
+  # Sign-in is off, so the dashboard is published only on the host's loopback address. To turn it on, see docs/operations.md.
   dashboard: { <<: *role, command: ["dashboard"], ports: ["127.0.0.1:8080:8080"] }
 
 volumes:

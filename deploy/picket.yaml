@@ -8,6 +8,7 @@ mesh:
   otlp_http_listen: 0.0.0.0:4318
   dashboard_listen: 0.0.0.0:8080
   dashboard_hosts: ["localhost:8080", "127.0.0.1:8080"]
+  separate_roles: [notifier, recorder]
   clusters:
     - name: main
       api_url: https://kubernetes.example:6443

@@ -46,7 +46,7 @@ impl StoreRunbookLibrary {
         match serde_json::from_slice(&answer) {
             Ok(StoreResponse::Passages { passages }) => Ok(passages),
             Ok(StoreResponse::Failed { why }) => Err(why),
-            _ => Err("the dashboard runs a different release".to_owned()),
+            _ => Err("the store runs a different release".to_owned()),
         }
     }
 }

@@ -24,14 +24,14 @@ pub enum DbCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Migrate the schema of the configured database. The dashboard does this automatically at
+    /// Migrate the schema of the configured database. The recorder does this automatically at
     /// startup.
     Migrate {
         /// Target schema version. Defaults to the newest. A downgrade deletes data that the older
         /// schema cannot hold.
         #[arg(long, value_name = "VERSION")]
         to: Option<i64>,
-        /// Let this PostgreSQL role read and write records, as the dashboard does.
+        /// Let this PostgreSQL role read and write records, as the recorder does.
         #[arg(long, value_name = "ROLE")]
         writer: Vec<String>,
         /// Let this PostgreSQL role read records.
@@ -50,7 +50,7 @@ pub enum DbCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Delete records that are past their retention. The dashboard does this every hour.
+    /// Delete records that are past their retention. The recorder does this every hour.
     Prune {
         /// Print JSON.
         #[arg(long)]
@@ -62,7 +62,7 @@ pub enum DbCommand {
     Audit(history::AuditArgs),
 }
 
-/// Sends a query to the dashboard process, which runs the store, and returns the response.
+/// Sends a query to the recorder, which runs the store, and returns the response.
 pub async fn connect_and_query_store(
     wiring: &Wiring,
     question: &StoreRequest,
@@ -72,7 +72,7 @@ pub async fn connect_and_query_store(
 
 /// Returns the error for a store response of the wrong type.
 pub fn unexpected_response_error<T>() -> anyhow::Result<T> {
-    bail!("unexpected response from the dashboard")
+    bail!("unexpected response from the store")
 }
 
 /// Runs the command.
@@ -152,19 +152,19 @@ async fn migrate_schema(
         && !path.exists()
     {
         bail!(
-            "{}: there is no store yet; the dashboard creates it",
+            "{}: there is no store yet; the dashboard or the recorder creates it",
             path.display()
         );
     }
-    // A running dashboard would migrate the schema to its own version again.
+    // A running recorder would migrate the schema to its own version again.
     if to < NEWEST_SCHEMA_VERSION
         && connect_and_query_store(wiring, &StoreRequest::Status)
             .await
             .is_ok()
     {
         bail!(
-            "the dashboard is using the store: stop the dashboard, run this command again, then \
-             start the older release"
+            "the store is in use: stop the dashboard, or the recorder if it runs apart, run this \
+             command again, then start the older release"
         );
     }
     let store = AnyStore::from_location(place, wiring.clock_fn());

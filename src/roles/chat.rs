@@ -4,13 +4,16 @@ use crate::wiring::Wiring;
 use crate::{pages, parts};
 use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::answerer::NotifierIntervals;
+use picket_chatops::answers::silence::{PermissionCheck, SilencePermission};
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::service::{AlertReplyContext, ChatOps, ServiceClocks};
 use picket_chatops::settings::ChatOpsSettings;
 use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::ids::Principal;
+use picket_core::access::{Bindings, Permission, Target, User, UserKind};
+use picket_core::ids::{Principal, ServiceId};
 use picket_core::parts::{ComponentHealthProvider, Part};
+use picket_core::ports::{PortError, PortResult};
 use picket_nats::JetStreamBus;
 use picket_otlp::service_of_alert;
 use std::sync::Arc;
@@ -73,6 +76,67 @@ pub fn connect_to_bus(
     let chat = chat
         .with_component_health(parts, FAILURE_GRACE_PERIOD)
         .with_workload_problems(pages::watch_pages(bus))
+        .with_silence_permission(silence_permission(wiring.coordinator_client(process)?))
         .with_reporter(Arc::new(reporter));
     Ok(chat.with_alert_replies(answering))
+}
+
+/// A silence does not pass through the coordinator, so this process checks the role.
+fn silence_permission(reader: CoordinatorClient) -> SilencePermission {
+    Box::new(move |by: &str, service: &ServiceId| -> PermissionCheck {
+        let (reader, by, service) = (reader.clone(), by.to_owned(), service.clone());
+        Box::pin(async move {
+            let bindings = match reader.roles().await {
+                // A coordinator of an earlier release has no bindings.
+                Err(PortError::NotFound { .. }) => Bindings::default(),
+                roles => roles?.bindings,
+            };
+            check_may_silence(&bindings, &by, &service)
+        })
+    })
+}
+
+fn check_may_silence(bindings: &Bindings, by: &str, service: &ServiceId) -> PortResult<()> {
+    let refused = |why: String| PortError::refused("the silence", why);
+    let (who, permission): (Principal, _) = match by.strip_prefix("chat:") {
+        // No role gives a chat user more than an approver has.
+        Some(name) => (User::new(UserKind::Chat, name).into(), Permission::Approve),
+        None => (
+            by.parse::<Principal>().map_err(refused)?,
+            Permission::Acknowledge,
+        ),
+    };
+    let target = Target::service(service);
+    if bindings.access_of(&who).may(permission, &target) {
+        return Ok(());
+    }
+    let role = permission.role();
+    Err(refused(format!("{by} needs the role {role} for {target}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::access::{Binding, Role};
+
+    #[test]
+    fn silence_needs_a_role_for_the_workload() {
+        let mut bindings = Bindings::default();
+        let mut approver = Binding::everywhere("user:kim".parse().unwrap(), Role::Approver);
+        approver.scope.namespaces.insert("shop".to_owned());
+        bindings.grant(&approver);
+        let viewer = Binding::everywhere("human:lee".parse().unwrap(), Role::Viewer);
+        bindings.grant(&viewer);
+        for (by, namespace, may) in [
+            ("chat:kim", "shop", true),
+            ("chat:kim", "pay", false),
+            ("chat:max", "shop", false),
+            ("human:max", "shop", true),
+            ("human:lee", "shop", false),
+        ] {
+            let service = ServiceId::new("east", namespace, "cart");
+            let checked = check_may_silence(&bindings, by, &service);
+            assert_eq!(checked.is_ok(), may, "{by} in {namespace}");
+        }
+    }
 }

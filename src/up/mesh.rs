@@ -132,6 +132,14 @@ fn ensure_credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
     Ok(ingest)
 }
 
+/// Issues the certificate of an optional role when it first runs.
+fn ensure_certificate(pki_dir: &Path, role: &Principal) -> anyhow::Result<()> {
+    if !pki_dir.join(format!("{}.pem", role.file_stem())).exists() {
+        pki::issue_certificates(pki_dir, std::slice::from_ref(role), &[])?;
+    }
+    Ok(())
+}
+
 /// Returns a configuration file for an OpenTelemetry Collector on this machine. It adds its own
 /// pipelines, so that the existing ones stay unchanged. Its own `batch` processor keeps errors away
 /// from the receivers. Otherwise they would refuse telemetry that the existing pipelines have
@@ -270,6 +278,12 @@ impl LocalMesh {
             .await?;
         wait_for_bus(&wiring).await?;
         supervisor.start("observer", &["observer", "--cluster", &name])?;
+        // The user may have edited the configuration.
+        for role in wiring.config.roles_beside_dashboard() {
+            ensure_certificate(wiring.pki_dir(), &role)?;
+            let command = role.to_string();
+            supervisor.start(&command, &[command.as_str()])?;
+        }
         supervisor.start("dashboard", &["dashboard", "--person", DASHBOARD_USER])?;
         supervisor.start("gateway", &["gateway"])?;
         supervisor.start("agents", &["agent"])?;

@@ -6,7 +6,9 @@ use crate::answers::answer_log::AlertReplyLog;
 use crate::answers::answerer::{DiagnosisNotifier, NotifierIntervals};
 use crate::answers::grafana::GrafanaAnnotations;
 use crate::answers::settings::AnswerSettings;
-use crate::answers::silence::{AlertServiceLookup, AlertSilencer, SilenceProposer};
+use crate::answers::silence::{
+    AlertServiceLookup, AlertSilencer, SilencePermission, SilenceProposer,
+};
 use crate::answers::silence_requests::{SignatureVerifier, SilenceRequestListener};
 use crate::answers::thread::SlackThreadReplier;
 use crate::approver::Approver;
@@ -324,6 +326,13 @@ impl<A: Approver> ChatOps<A> {
             self.workers
                 .spawn(DiagnosisNotifier::new(bus, proposals, answer_log.clone(), pace).run());
         }
+        self
+    }
+
+    /// Lets only those users silence alerts whom `permission` accepts.
+    #[must_use]
+    pub fn with_silence_permission(self, permission: SilencePermission) -> Self {
+        self.answers.silences.require(permission);
         self
     }
 

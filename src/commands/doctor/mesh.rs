@@ -38,6 +38,7 @@ pub fn check_certificates(wiring: &Wiring) -> Vec<CheckResult> {
         .flat_map(|c| [Principal::Observer(c.clone()), Principal::Actuator(c)]);
     let all: Vec<Principal> = [current_user(), Principal::Dashboard]
         .into_iter()
+        .chain(wiring.config.roles_beside_dashboard())
         .chain(agents)
         .chain(clusters)
         .collect();
@@ -168,7 +169,7 @@ pub async fn check_store(wiring: &Wiring) -> CheckResult {
         },
         Ok(_) => CheckResult::warning(
             "store",
-            "the dashboard runs a different release",
+            "the store runs a different release",
             "start the same release everywhere",
         ),
         Err(why) => CheckResult::warning("store", why, advice),

@@ -3,6 +3,7 @@
 
 mod clusters;
 mod mesh;
+mod people;
 mod report;
 mod roles;
 
@@ -54,6 +55,7 @@ async fn check_all(wiring: &Wiring) -> Vec<CheckResult> {
     let bus = with_timeout(wiring.connect_bus()).await;
     checks.push(mesh::check_bus(wiring, &bus));
     checks.extend(roles::check_roles(wiring, bus.as_ref().ok()).await);
+    checks.extend(people::check_people(wiring).await);
     if let Ok(bus) = &bus {
         checks.extend(mesh::check_telemetry(bus).await);
         checks.push(mesh::check_store(wiring).await);

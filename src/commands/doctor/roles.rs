@@ -5,6 +5,7 @@ use super::with_timeout;
 use crate::parts;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
+use picket_core::config::{Config, SeparableRole};
 use picket_core::parts::{
     HealthTracker, Part, PartHealth, PartReport, PartState, format_duration_ms,
 };
@@ -29,10 +30,12 @@ pub async fn check_roles(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Che
         .states(now)
         .into_iter()
         .filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
-    roles.map(|state| check_role(&state, now)).collect()
+    roles
+        .map(|state| check_role(&wiring.config, &state, now))
+        .collect()
 }
 
-fn check_role(state: &PartState, now: Timestamp) -> CheckResult {
+fn check_role(config: &Config, state: &PartState, now: Timestamp) -> CheckResult {
     let name = state.part.title();
     let error = |prefix: &str| {
         let of = |failure: &picket_core::parts::FailureStreak| {
@@ -44,7 +47,7 @@ fn check_role(state: &PartState, now: Timestamp) -> CheckResult {
         };
         state.failure.as_ref().map(of).unwrap_or_default()
     };
-    let start = start_command(&state.part);
+    let start = start_command(config, &state.part);
     match state.standing {
         PartHealth::Working => {
             let worked = state.succeeded_at.map_or_else(
@@ -72,12 +75,15 @@ fn check_role(state: &PartState, now: Timestamp) -> CheckResult {
                 advice,
             )
         }
-        // The mesh works without the dashboard, which also runs chat.
-        PartHealth::Unheard if matches!(state.part, Part::Dashboard | Part::Chat) => {
+        // Agents find and repair faults without these.
+        PartHealth::Unheard
+            if matches!(state.part, Part::Dashboard | Part::Chat | Part::Recorder) =>
+        {
+            let effect = state.part.describe_outage_effect();
             CheckResult::warning(
                 name,
                 "has never reported",
-                format!("start it to use the dashboard and chat: {start}"),
+                format!("{effect} until you start it: {start}"),
             )
         }
         PartHealth::Unheard => CheckResult::failed(
@@ -93,13 +99,17 @@ fn check_role(state: &PartState, now: Timestamp) -> CheckResult {
     }
 }
 
-fn start_command(part: &Part) -> String {
+fn start_command(config: &Config, part: &Part) -> String {
     match part {
         Part::Observer { cluster } => format!("picket observer --cluster {cluster}"),
         Part::Actuator { cluster } => format!("picket actuator --cluster {cluster}"),
         Part::Agent { kind } if !kind.is_built_in() => format!("the {kind} agent's own program"),
         Part::Agent { kind } => format!("picket agent --kind {kind}"),
         Part::Gateway => "picket gateway".to_owned(),
+        Part::Recorder => "picket recorder".to_owned(),
+        Part::Chat if config.runs_separately(SeparableRole::Notifier) => {
+            "picket notifier".to_owned()
+        }
         _ => "picket dashboard".to_owned(),
     }
 }
@@ -121,6 +131,14 @@ mod tests {
     use picket_core::parts::FailureStreak;
 
     #[test]
+    fn advises_the_notifier_for_chat_once_users_sign_in() {
+        let mut config = Config::default();
+        assert_eq!(start_command(&config, &Part::Chat), "picket dashboard");
+        config.sign_in.enabled = true;
+        assert_eq!(start_command(&config, &Part::Chat), "picket notifier");
+    }
+
+    #[test]
     fn checks_role_by_its_health_report() {
         let now = Timestamp(1_767_600_000_000);
         let ago = |s: i64| now.plus_ms(-s * 1000);
@@ -138,7 +156,8 @@ mod tests {
             instance: "host:7".into(),
         };
         let check_json = |standing| {
-            report::checks_to_json(&[check_role(&state(standing), now)])["checks"][0].clone()
+            let check = check_role(&Config::default(), &state(standing), now);
+            report::checks_to_json(&[check])["checks"][0].clone()
         };
         let failing = check_json(PartHealth::Failing);
         assert_eq!(

@@ -16,7 +16,8 @@ use picket_core::time::Clock;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// Maximum number of stored proposals. The oldest are removed first.
 const SILENCE_PROPOSALS_MAX: usize = 500;
@@ -27,6 +28,11 @@ const PROPOSAL_TTL_MS: i64 = 12 * 3_600_000;
 
 /// A function that maps an alert's labels and cluster to the affected service.
 pub type AlertServiceLookup = Arc<dyn Fn(&AlertLabels, &ClusterName) -> ServiceId + Send + Sync>;
+
+/// A function that checks whether a user (`human:kim`, `chat:kim`) may silence a service's alerts.
+pub type SilencePermission = Box<dyn Fn(&str, &ServiceId) -> PermissionCheck + Send + Sync>;
+/// Gives an error if the user lacks the role, or if the roles cannot be read.
+pub type PermissionCheck = Pin<Box<dyn Future<Output = PortResult<()>> + Send>>;
 
 /// A proposed or confirmed silence. Its JSON is published for the command line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +90,7 @@ pub struct AlertSilencer {
     proposals: Mutex<Vec<SilenceProposal>>,
     /// Serialises confirmations, so that two users cannot silence the same alerts twice.
     confirming: tokio::sync::Mutex<()>,
+    permission: OnceLock<SilencePermission>,
 }
 
 impl AlertSilencer {
@@ -103,7 +110,13 @@ impl AlertSilencer {
             wall,
             proposals,
             confirming: tokio::sync::Mutex::new(()),
+            permission: OnceLock::new(),
         })
+    }
+
+    /// Makes every confirmation depend on the user's role. Only the first call counts.
+    pub fn require(&self, permission: SilencePermission) {
+        _ = self.permission.set(permission);
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<SilenceProposal>> {
@@ -133,9 +146,9 @@ impl AlertSilencer {
     /// Silences the alerts of a proposal on behalf of the user `by`.
     ///
     /// # Errors
-    /// `NotFound` if there is no proposal for the incident. `Refused` if the proposal was already
-    /// confirmed, is too old, has changed since it was shown or is no longer needed. Otherwise the
-    /// error of the Alertmanager.
+    /// `NotFound` if there is no proposal for the incident. `Refused` if the user lacks the role,
+    /// or if the proposal was already confirmed, is too old, has changed since it was shown or is
+    /// no longer needed. Otherwise the error of the coordinator or the Alertmanager.
     pub async fn confirm(
         &self,
         incident: &IncidentId,
@@ -149,6 +162,9 @@ impl AlertSilencer {
             .ok_or_else(|| PortError::NotFound {
                 what: format!("a silence for {incident}"),
             })?;
+        if let Some(permission) = self.permission.get() {
+            permission(by, &proposal.service).await?;
+        }
         let now = (self.wall)();
         if let Some(by) = &proposal.silenced_by {
             return Err(refused(format!("{by} has already confirmed this silence")));

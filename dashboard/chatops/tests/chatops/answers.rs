@@ -10,7 +10,9 @@ use picket_chatops::answers::answerer::{DiagnosisNotifier, DiagnosisSender, Noti
 use picket_chatops::answers::finding::AlertDiagnosis;
 use picket_chatops::answers::grafana::GrafanaAnnotations;
 use picket_chatops::answers::settings::{GrafanaSettings, SilenceSettings};
-use picket_chatops::answers::silence::{AlertSilencer, SilenceProposal, SilenceProposer};
+use picket_chatops::answers::silence::{
+    AlertSilencer, PermissionCheck, SilenceProposal, SilenceProposer,
+};
 use picket_chatops::answers::silence_requests::{SilenceRequest, SilenceRequestListener};
 use picket_chatops::answers::thread::SlackThreadReplier;
 use picket_chatops::dashboard_link::DashboardLinks;
@@ -380,6 +382,12 @@ async fn silences_only_confirmed_alerts() {
         )
         .unwrap(),
     );
+    silences.require(Box::new(|by: &str, _: &ServiceId| -> PermissionCheck {
+        Box::pin(std::future::ready(match by {
+            "human:lee" => Err(PortError::refused("the silence", "lee has no role")),
+            _ => Ok(()),
+        }))
+    }));
     let proposals = SilenceProposer {
         bus: bus.clone(),
         silences: silences.clone(),
@@ -454,6 +462,11 @@ async fn silences_only_confirmed_alerts() {
             proposal.digest.clone(),
             Some("agent:sre"),
             "agent:sre is not a person",
+        ),
+        (
+            proposal.digest.clone(),
+            Some("human:lee"),
+            "lee has no role",
         ),
         (
             Digest::of(b"others"),

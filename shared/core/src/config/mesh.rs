@@ -1,7 +1,7 @@
 //! Addresses and credentials of Picket's components.
 
 use super::{Config, Span};
-use crate::ids::AgentKind;
+use crate::ids::{AgentKind, Principal};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -82,6 +82,25 @@ impl Config {
         // Whoever runs chat can approve actions, which the dashboard must not once users sign in.
         self.mesh.separate_roles.contains(&role)
             || (role == SeparableRole::Notifier && self.sign_in.is_on())
+    }
+
+    /// Returns the optional roles that need a process of their own. The name of each principal is
+    /// also the command that runs it.
+    #[must_use]
+    pub fn roles_beside_dashboard(&self) -> Vec<Principal> {
+        let chat = &self.orchestration.chatops;
+        let has_chat = !chat.channels_file.is_empty() || !chat.slack_webhook.is_empty();
+        let mut roles = Vec::new();
+        if self.runs_separately(SeparableRole::Recorder) {
+            roles.push(Principal::Recorder);
+        }
+        if has_chat && self.runs_separately(SeparableRole::Notifier) {
+            roles.push(Principal::Notifier);
+        }
+        if self.sign_in.is_on() {
+            roles.push(Principal::SignIn);
+        }
+        roles
     }
 }
 

@@ -1,0 +1,102 @@
+//! Checks how people reach the mesh: sign-in and chat.
+
+use super::report::CheckResult;
+use super::with_timeout;
+use crate::commands::current_user;
+use crate::roles::site_phase;
+use crate::side_files;
+use crate::wiring::Wiring;
+use picket_chatops::settings::ChatOpsSettings;
+use picket_core::access::{Bindings, Permission, User, UserKind};
+use picket_core::config::SeparableRole;
+use picket_core::ids::Principal;
+
+/// Returns no checks for a mesh without sign-in and chat.
+pub async fn check_people(wiring: &Wiring) -> Vec<CheckResult> {
+    let mut checks = Vec::new();
+    if wiring.config.sign_in.is_on() {
+        checks.push(check_sign_in(&wiring.config.sign_in.address).await);
+        checks.extend(check_configured_phase(wiring).await);
+    }
+    checks.extend(check_chat(wiring).await);
+    checks
+}
+
+async fn check_sign_in(address: &str) -> CheckResult {
+    match with_timeout(async { Ok(tokio::net::TcpStream::connect(address).await?) }).await {
+        Ok(_) => CheckResult::ok("sign-in", format!("listens at {address}")),
+        Err(why) => CheckResult::failed(
+            "sign-in",
+            why,
+            format!("is `picket sign-in` running, and {address} reachable from here?"),
+        ),
+    }
+}
+
+/// Other checks report a coordinator that does not answer.
+async fn check_configured_phase(wiring: &Wiring) -> Option<CheckResult> {
+    let client = wiring.coordinator_client(&current_user()).ok()?;
+    let policy = with_timeout(async { Ok(client.policy().await?) }).await;
+    let advice = site_phase::describe_missing_limit(&wiring.config, &policy.ok()?)?;
+    Some(CheckResult::failed("current_phase", "not in force", advice))
+}
+
+/// Needs the channels file, and an admin's certificate to check roles.
+async fn check_chat(wiring: &Wiring) -> Option<CheckResult> {
+    let settings = side_files::read_chat_settings(&wiring.config).ok()?;
+    if settings.is_off() {
+        return None;
+    }
+    if !wiring.config.runs_separately(SeparableRole::Notifier) {
+        return Some(CheckResult::warning(
+            "notifier",
+            "chat runs inside the dashboard, which is deprecated",
+            "add `notifier` to mesh.separate_roles and run `picket notifier` (docs/chatops.md)",
+        ));
+    }
+    let client = wiring.coordinator_client(&current_user()).ok()?;
+    let roles = with_timeout(async { Ok(client.roles().await?) }).await;
+    let missing = approvers_without_role(&settings, &roles.ok()?.bindings);
+    (!missing.is_empty()).then(|| {
+        CheckResult::warning(
+            "chat approvers",
+            format!("no role lets {} approve", missing.join(", ")),
+            "give the role approver to each `user:NAME`, or to `chat` for all of them, with \
+             `picket role grant`",
+        )
+    })
+}
+
+fn approvers_without_role(settings: &ChatOpsSettings, bindings: &Bindings) -> Vec<String> {
+    let may_approve = |name: &str| {
+        let user = Principal::from(User::new(UserKind::Chat, name));
+        bindings.access_of(&user).may_somewhere(Permission::Approve)
+    };
+    let people = settings.slack.people_directory().approvers();
+    let names = people.iter().map(ToString::to_string);
+    names.filter(|name| !may_approve(name.as_str())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::access::{Binding, Role};
+
+    #[test]
+    fn names_chat_approvers_whom_the_coordinator_would_refuse() {
+        let settings: ChatOpsSettings = serde_saphyr::from_str(
+            "slack: { people: [{ slack: U1A, person: kim, role: approver }, { slack: U2A, person: \
+             lee, role: approver }, { slack: U3A, person: max, role: viewer }] }",
+        )
+        .unwrap();
+        let mut bindings = Bindings::default();
+        for (subject, role, missing) in [
+            ("user:lee", Role::Viewer, vec!["kim", "lee"]),
+            ("user:kim", Role::Approver, vec!["lee"]),
+            ("chat", Role::Approver, vec![]),
+        ] {
+            bindings.grant(&Binding::everywhere(subject.parse().unwrap(), role));
+            assert_eq!(approvers_without_role(&settings, &bindings), missing);
+        }
+    }
+}
