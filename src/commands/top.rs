@@ -87,8 +87,16 @@ fn print_status(overview: &MeshOverview) {
         println!("STOP was set by {}", status.stop.by);
     }
     let phases = status.phases.iter().map(|(agent, view)| {
-        let phase = view.state.phase.min(overview.policy.highest_phase(*agent));
-        format!("{agent} in {phase}")
+        let highest = overview.policy.highest_phase(*agent);
+        let phase = view.state.phase.min(highest);
+        let mut text = format!("{agent} in {phase}");
+        for cluster in view.state.assist_in.keys() {
+            let there = view.state.phase_in(cluster).min(highest);
+            if there > phase {
+                text += &format!(" ({there} in {cluster})");
+            }
+        }
+        text
     });
     println!("agents: {}", Vec::from_iter(phases).join(", "));
     for (cluster, age_ms) in &status.facts_age_ms {

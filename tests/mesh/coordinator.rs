@@ -1,5 +1,7 @@
 //! Tests the coordinator's commands with real nodes and a real CA.
 
+mod roles;
+
 use crate::run::{free_port, picket};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -131,7 +131,7 @@ fn unconfirmed_pair_does_not_count_as_two_after_the_rule_was_off() {
 }
 
 #[test]
-fn admin_cannot_give_up_the_own_role() {
+fn admin_cannot_give_up_their_own_role() {
     let mut w = World::new();
     for own in [
         grant("human:kim", Role::Viewer),
@@ -361,7 +361,6 @@ fn reader_of_one_namespace_does_not_learn_who_depends_on_it() {
     w.send(&human(), AccessChange::GrantRole { binding: viewer }.into());
     let known = w.facts.services.get_mut(&service("shop", 1)).unwrap();
     known.namespaces_touched.push("payroll".to_owned());
-    known.kept_ready = Some(1);
     w.advance_and_post_facts();
     let rules = w.expect_denied(quarantine_proposal(service("shop", 1)));
     assert!(rules.contains(&L::BlastRadius), "{rules:?}");
