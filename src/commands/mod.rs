@@ -20,6 +20,7 @@ pub mod phase;
 pub mod pki;
 pub mod policy;
 mod policy_file;
+mod policy_history;
 pub mod reference;
 pub mod replay;
 mod rules;

@@ -3,17 +3,20 @@
 
 use super::agent::check_registered;
 use super::policy_file::read;
-use super::rules;
+use super::{policy_history, rules};
 use crate::wiring::Wiring;
 use anyhow::Context as _;
+use picket_adapters::clock::wall_clock;
+use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::RemediationKind;
 use picket_core::config::Span;
 use picket_core::coordination::Command;
 use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::ids::AgentKind;
-use picket_core::policy::Policy;
+use picket_core::manifest::AgentManifest;
+use picket_core::policy::{Policy, PolicyProblem};
 use picket_core::ports::Coordinator as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Manage safety limits, approval requirements, limits on agents' autonomy, change freezes and
 /// rules.
@@ -38,10 +41,62 @@ pub enum PolicyCommand {
     ///
     /// The policy applies immediately, including to actions that are permitted but not yet started.
     /// Start from the output of `picket policy show` and keep its `version`: the command fails if
-    /// the policy has changed since then.
+    /// the policy has changed since then. The dashboard then shows the policy as read-only.
     Set {
         /// Policy file in YAML or JSON.
         file: PathBuf,
+        /// Why the policy changes. `picket policy history` shows it.
+        #[arg(long, value_name = "TEXT")]
+        comment: Option<String>,
+        /// Let users change the policy in the dashboard.
+        #[arg(long)]
+        editable: bool,
+        /// Print the resulting policy as JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Show how a policy file differs from the policy in force, and which past decisions it would
+    /// have changed.
+    Preview {
+        /// Policy file in YAML or JSON.
+        file: PathBuf,
+        /// How far to look back; at most `90d`.
+        #[arg(long, default_value = "14d", value_name = "TIME")]
+        since: Span,
+        /// Use the decisions that the coordinator still holds, and not those in the store.
+        #[arg(long)]
+        from_ledger: bool,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// List the versions of the policy, with who saved each and why.
+    History {
+        /// Print JSON, with each policy.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Compare two versions of the policy.
+    Diff {
+        /// The earlier version, as `picket policy history` lists it.
+        from: u64,
+        /// The later version. If omitted, the one in force.
+        to: Option<u64>,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Put an earlier version in force again, as a new version.
+    Restore {
+        /// The version, as `picket policy history` lists it.
+        #[arg(value_name = "VERSION")]
+        earlier: u64,
+        /// Restore only this agent's limits, settings, caps, freezes and rules.
+        #[arg(long)]
+        agent: Option<AgentKind>,
+        /// Why the policy changes. `picket policy history` shows it.
+        #[arg(long, value_name = "TEXT")]
+        comment: Option<String>,
         /// Print the resulting policy as JSON.
         #[arg(long)]
         json: bool,
@@ -52,6 +107,9 @@ pub enum PolicyCommand {
         /// Duration of the freeze, such as `90m`, `4h` or `2d`.
         #[arg(long = "for", value_name = "TIME")]
         lasts: Span,
+        /// Freeze only this agent.
+        #[arg(long)]
+        agent: Option<AgentKind>,
         /// Freeze only this cluster.
         #[arg(long)]
         cluster: Option<String>,
@@ -146,6 +204,9 @@ pub async fn run(
         PolicyCommand::Explain { rules, .. } | PolicyCommand::Replay { rules, .. } => {
             rules.iter().map(|(agent, _)| *agent).collect()
         }
+        PolicyCommand::Freeze { agent, .. } | PolicyCommand::Restore { agent, .. } => {
+            Vec::from_iter(*agent)
+        }
         _ => Vec::new(),
     };
     check_registered(coordinator, named).await?;
@@ -168,7 +229,19 @@ pub async fn run(
             Ok(())
         }
         PolicyCommand::Show { .. } => {
-            super::print_json(&super::user_client(&wiring()?)?.policy().await?)
+            let policy = coordinator()?.policy().await?;
+            let next_year = wall_clock().plus_ms(365 * 86_400_000);
+            for freeze in &policy.freezes {
+                if let Some(end) = freeze.when.exact_until().filter(|end| *end < next_year) {
+                    eprintln!(
+                        "note: from {} on, the freeze `{}` covers the hours of both summer and \
+                         winter; `picket policy set` computes it again",
+                        end.to_rfc3339(),
+                        freeze.why
+                    );
+                }
+            }
+            super::print_json(&policy)
         }
         PolicyCommand::Check { file, json } if rules::is_rules_file(file) => {
             rules::check_rules_file(file, *json)
@@ -203,7 +276,8 @@ pub async fn run(
                 *agent,
                 file.as_deref(),
             )?;
-            let version = submit_policy(&wiring, policy, *json).await?;
+            let comment = format!("changed the rules of {agent}");
+            let version = submit_policy(&wiring, policy, &comment, *json).await?;
             if !json {
                 println!(
                     "policy version {version} is in force; permits that {agent} received under \
@@ -246,6 +320,19 @@ pub async fn run(
         PolicyCommand::Check { file, json } => {
             let policy = read(file)?;
             check_registered(coordinator, policy.agents().collect()).await?;
+            let problems = if policy.agents.keys().all(AgentKind::is_built_in) {
+                // A built-in agent can be registered with more remedies than it ships with.
+                let manifests = AgentKind::ALL
+                    .into_iter()
+                    .filter_map(AgentManifest::built_in);
+                let mut found =
+                    policy.manifest_problems(&Policy::default(), &Vec::from_iter(manifests));
+                found.retain(|problem| !problem.key.ends_with(".remedies"));
+                found
+            } else {
+                policy.manifest_problems(&Policy::default(), &coordinator()?.agents().await?)
+            };
+            refuse_problems(&problems).with_context(|| file.display().to_string())?;
             if *json {
                 return super::print_json(&policy);
             }
@@ -257,17 +344,83 @@ pub async fn run(
             );
             Ok(())
         }
-        PolicyCommand::Set { file, json } => {
-            let policy = read(file)?;
-            check_registered(coordinator, policy.agents().collect()).await?;
-            let version = submit_policy(&wiring()?, policy, *json).await?;
+        PolicyCommand::Set {
+            file,
+            comment,
+            editable,
+            json,
+        } => {
+            let mut policy = read_for_coordinator(coordinator, file).await?;
+            let name = file
+                .file_name()
+                .unwrap_or(file.as_os_str())
+                .to_string_lossy();
+            policy.file = (!editable).then(|| name.into_owned());
+            let comment = comment.as_deref().unwrap_or_default();
+            let version = submit_policy(&wiring()?, policy, comment, *json).await?;
             if !json {
                 println!("policy version {version} is in force");
             }
             Ok(())
         }
+        PolicyCommand::Preview {
+            file,
+            since,
+            from_ledger,
+            json,
+        } => {
+            let draft = read_for_coordinator(coordinator, file).await?;
+            policy_history::preview(&wiring()?, draft, *since, *from_ledger, *json).await
+        }
+        PolicyCommand::History { json } => {
+            policy_history::print_history(&coordinator()?.policy_versions().await?, *json)
+        }
+        PolicyCommand::Diff { from, to, json } => {
+            let versions = coordinator()?.policy_versions().await?;
+            let before = policy_history::find(&versions, Some(*from))?;
+            let differences = policy_history::find(&versions, *to)?.differences_from(before);
+            if *json {
+                return super::print_json(&differences);
+            }
+            policy_history::print_differences(&differences);
+            Ok(())
+        }
+        PolicyCommand::Restore {
+            earlier,
+            agent,
+            comment,
+            json,
+        } => {
+            let client = coordinator()?;
+            let (versions, now) = (client.policy_versions().await?, client.status().await?.now);
+            let in_force = policy_history::find(&versions, None)?;
+            let old = policy_history::find(&versions, Some(*earlier))?;
+            let mut policy = policy_history::restored(in_force, old, *agent);
+            let manifests = client.agents().await?;
+            refuse_problems(&picket_rules::check_draft(
+                in_force,
+                &mut policy,
+                &manifests,
+                now,
+            ))
+            .with_context(|| format!("version {earlier} cannot be restored"))?;
+            let differences = policy.differences_from(in_force);
+            let comment = comment
+                .clone()
+                .unwrap_or_else(|| format!("restored version {earlier}"));
+            let version = submit_policy(&wiring()?, policy, &comment, *json).await?;
+            if !json {
+                policy_history::print_differences(&differences);
+                println!("policy version {version} is in force");
+            }
+            if let Some(file) = &in_force.file {
+                eprintln!("note: the policy comes from {file}; change that file too");
+            }
+            Ok(())
+        }
         PolicyCommand::Freeze {
             lasts,
+            agent,
             cluster,
             namespace,
             except,
@@ -283,17 +436,17 @@ pub async fn run(
                 until: now.plus_ms(lasts.ms()),
             };
             let (cluster, namespace) = (cluster.as_deref().map(Into::into), namespace.clone());
-            policy.freezes.retain(
-                |freeze| !matches!(freeze.when, FreezeTime::Between { until, .. } if until <= now),
-            );
+            policy.freezes.retain(|freeze| !freeze.has_ended(now));
             policy.freezes.push(Freeze {
+                agent: *agent,
                 cluster,
                 namespace,
                 when,
                 except: except.clone(),
                 why: why.clone(),
             });
-            submit_policy(&wiring, policy, *json).await?;
+            let comment = format!("froze changes for {lasts}");
+            submit_policy(&wiring, policy, &comment, *json).await?;
             if !json {
                 println!(
                     "changes are frozen for {lasts}; `picket policy thaw` ends the freeze early"
@@ -309,7 +462,7 @@ pub async fn run(
                 .freezes
                 .retain(|freeze| !matches!(freeze.when, FreezeTime::Between { .. }));
             let ended = before - policy.freezes.len();
-            submit_policy(&wiring, policy, *json).await?;
+            submit_policy(&wiring, policy, "ended the one-time freezes", *json).await?;
             if !json {
                 println!("freezes ended: {ended}");
             }
@@ -318,11 +471,39 @@ pub async fn run(
     }
 }
 
+/// Reads a policy file, and checks it against the manifests that the coordinator has.
+async fn read_for_coordinator(
+    coordinator: impl Fn() -> anyhow::Result<CoordinatorClient>,
+    file: &Path,
+) -> anyhow::Result<Policy> {
+    let policy = read(file)?;
+    check_registered(&coordinator, policy.agents().collect()).await?;
+    if !policy.agents.is_empty() {
+        let client = coordinator()?;
+        let (in_force, manifests) = (client.policy().await?, client.agents().await?);
+        refuse_problems(&policy.manifest_problems(&in_force, &manifests))
+            .with_context(|| file.display().to_string())?;
+    }
+    Ok(policy)
+}
+
+fn refuse_problems(problems: &[PolicyProblem]) -> anyhow::Result<()> {
+    let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
+    anyhow::ensure!(lines.is_empty(), "{}", lines.join("\n"));
+    Ok(())
+}
+
 /// Submits a policy as the next version. The coordinator refuses it if the policy has changed since
 /// `seen` was read. Prints the new policy if `json` is set.
-async fn submit_policy(wiring: &Wiring, seen: Policy, json: bool) -> anyhow::Result<u64> {
+async fn submit_policy(
+    wiring: &Wiring,
+    seen: Policy,
+    comment: &str,
+    json: bool,
+) -> anyhow::Result<u64> {
     let policy = Policy {
         version: seen.version + 1,
+        comment: comment.to_owned(),
         ..seen
     };
     let version = policy.version;

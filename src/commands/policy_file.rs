@@ -1,24 +1,21 @@
 //! Reads a policy file and reports entries that would have no effect.
 //!
-//! The file takes durations and dates. They become numbers here, because the policy is replicated
-//! state whose JSON must not change.
+//! The file takes durations, dates and time zones. They become numbers here, because the policy is
+//! replicated state whose JSON must not change.
 
+mod limits;
 mod schedule;
 
-use crate::yaml_file::{self, Mistake, Parsed};
+use crate::yaml_file::{self, Mistake, NamedSections, Parsed};
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_core::action::RemediationKind;
-use picket_core::config::Config;
 use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::ids::{AgentKind, ClusterName};
-use picket_core::limits::LimitRules;
-use picket_core::policy::{PhaseCap, Policy};
+use picket_core::policy::{AgentSection, PhaseCap, Policy};
 use picket_core::time::Timestamp;
-use picket_rules::RuleSet;
 use picket_state_machine::Settings;
 use serde::Deserialize;
-use serde_json::Value;
 use serde_saphyr::Spanned;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,7 +24,7 @@ use std::path::Path;
 #[derive(Deserialize)]
 struct WrittenPolicy {
     version: u64,
-    limits: LimitRules,
+    limits: limits::WrittenLimits,
     approval_severities: Vec<u8>,
     #[serde(default)]
     two_person_severities: Vec<u8>,
@@ -36,16 +33,42 @@ struct WrittenPolicy {
     freezes: Vec<WrittenFreeze>,
     #[serde(default)]
     rules: BTreeMap<AgentKind, String>,
+    #[serde(default)]
+    agents: NamedSections<limits::WrittenAgent>,
+    /// `picket policy show` prints it, and `picket policy set` replaces it.
+    file: Option<String>,
 }
 
 #[derive(Deserialize)]
 struct WrittenFreeze {
+    agent: Option<AgentKind>,
     cluster: Option<ClusterName>,
     namespace: Option<String>,
     when: Spanned<schedule::WrittenSchedule>,
     #[serde(default)]
     except: Vec<RemediationKind>,
     why: String,
+}
+
+/// What there is to say about a file.
+struct Remarks {
+    /// The line of each key, by path.
+    lines: BTreeMap<String, usize>,
+    mistakes: Vec<Mistake>,
+    /// What the user may not have meant.
+    notes: Vec<String>,
+}
+
+impl Remarks {
+    /// Adds a mistake at the line of a key, or of the nearest section that the file has.
+    fn mistake(&mut self, path: &str, why: String) {
+        let sections = std::iter::successors(Some(path), |&inner| Some(inner.rsplit_once('.')?.0));
+        let line = sections
+            .flat_map(|path| [path, path.trim_end_matches("_ms")])
+            .find_map(|path| self.lines.get(path).copied());
+        let key = String::new();
+        self.mistakes.push(Mistake { line, key, why });
+    }
 }
 
 /// Reads a policy, and prints notes on what the user may not have meant. Rejects unknown keys,
@@ -64,36 +87,21 @@ pub fn read(path: &Path) -> anyhow::Result<Policy> {
 }
 
 fn parse(text: &str, now: Timestamp) -> anyhow::Result<(Policy, Vec<String>)> {
-    let Parsed {
+    let parsed = yaml_file::parse::<WrittenPolicy>(text, |_| None);
+    let mut remarks = Remarks {
+        lines: parsed.lines,
+        mistakes: parsed.mistakes,
+        notes: Vec::new(),
+    };
+    let value = parsed
+        .value
+        .map(|written| to_policy(written, now, &mut remarks));
+    let policy = Parsed {
         value,
-        mut mistakes,
-        lines,
-    } = yaml_file::parse::<WrittenPolicy>(text, |_| None);
-    let value = value.map(|written| to_policy(written, &lines, &mut mistakes));
-    let given = lines.clone();
-    let mut policy = Parsed {
-        value,
-        mistakes,
-        lines,
+        mistakes: remarks.mistakes,
+        lines: remarks.lines,
     }
     .into_value()?;
-    let mut notes = complete_limits(&mut policy.limits, &given)?;
-    notes.extend(
-        policy
-            .freezes
-            .iter()
-            .filter_map(|freeze| match freeze.when {
-                FreezeTime::Between { until, .. } if until <= now => Some(format!(
-                    "the freeze `{}` ended at {} and has no effect",
-                    freeze.why,
-                    until.to_rfc3339()
-                )),
-                _ => None,
-            }),
-    );
-    for (agent, text) in &policy.rules {
-        RuleSet::parse(text, policy.version).with_context(|| format!("the rules of {agent}"))?;
-    }
     let Policy {
         limits,
         approval_severities,
@@ -113,105 +121,65 @@ fn parse(text: &str, now: Timestamp) -> anyhow::Result<(Policy, Vec<String>)> {
         ..Settings::default()
     }
     .validate()?;
-    Ok((policy, notes))
+    Ok((policy, remarks.notes))
 }
 
-/// Converts the schedules, and adds the mistakes that the types of the policy allow.
-fn to_policy(
-    written: WrittenPolicy,
-    lines: &BTreeMap<String, usize>,
-    mistakes: &mut Vec<Mistake>,
-) -> Policy {
-    let mut report = |path: String, why: String| {
-        let (line, key) = (lines.get(&path).copied(), String::new());
-        mistakes.push(Mistake { line, key, why });
-    };
-    let caps = written
-        .caps
-        .iter()
-        .map(|cap| (&cap.cluster, &cap.namespace));
-    let freezes = written
-        .freezes
-        .iter()
-        .map(|freeze| (&freeze.cluster, &freeze.namespace));
-    let selectors = (caps.enumerate().map(|cap| ("caps", cap)))
-        .chain(freezes.enumerate().map(|freeze| ("freezes", freeze)));
-    for (list, (index, (cluster, namespace))) in selectors {
-        let cluster = cluster.as_ref().map(ClusterName::as_str);
-        for (key, name) in [("cluster", cluster), ("namespace", namespace.as_deref())] {
-            if name.is_some_and(|name| name.trim().is_empty()) {
-                let why = format!(
-                    "`{key}` in `{list}` is empty, which matches no {key}: name one, or leave the \
-                     key out to mean all"
-                );
-                report(format!("{list}.{index}.{key}"), why);
-            }
-        }
-    }
-    for (key, share) in [
-        ("min_confidence", written.limits.min_confidence),
-        (
-            "min_confidence_irreversible",
-            written.limits.min_confidence_irreversible,
-        ),
-    ] {
-        if !(0.0..=1.0).contains(&share) {
-            report(
-                format!("limits.{key}"),
-                format!("`{key}` must be between 0 and 1: 85 % is 0.85"),
-            );
-        }
-    }
-    let freezes = written.freezes.into_iter().filter_map(|freeze| {
-        let when = schedule::parse(&freeze.when).map_err(|found| mistakes.extend(found));
-        Some(Freeze {
-            cluster: freeze.cluster,
-            namespace: freeze.namespace,
-            when: when.ok()?,
-            except: freeze.except,
-            why: freeze.why,
-        })
-    });
-    Policy {
+/// Converts the schedules and durations, and adds the mistakes that the types of the policy allow.
+fn to_policy(written: WrittenPolicy, now: Timestamp, remarks: &mut Remarks) -> Policy {
+    let mut policy = Policy {
         version: written.version,
-        limits: written.limits,
+        limits: written.limits.into_limits(remarks),
         approval_severities: written.approval_severities,
         two_person_severities: written.two_person_severities,
         caps: written.caps,
-        freezes: freezes.collect(),
         rules: written.rules,
-    }
-}
-
-/// Gives each omitted limit the value of a new installation, and returns notes on the limits. The
-/// defaults of [`LimitRules`] are for old logs, in which a missing limit was not enforced.
-fn complete_limits(
-    limits: &mut LimitRules,
-    given: &BTreeMap<String, usize>,
-) -> anyhow::Result<Vec<String>> {
-    let mut complete = serde_json::to_value(&*limits)?;
-    let defaults: BTreeMap<String, Value> =
-        serde_json::from_value(serde_json::to_value(Config::default().limit_rules())?)?;
-    let mut notes = Vec::new();
-    for (key, default) in defaults {
-        if !given.contains_key(&format!("limits.{key}")) {
-            notes.push(format!("limits.{key} is missing, so it is {default}"));
-            complete[&key] = default;
-        } else if key.ends_with("_ms")
-            && let Some(ms @ 1..1000) = complete[&key].as_i64()
+        file: written.file,
+        ..Policy::default()
+    };
+    for freeze in written.freezes {
+        let when = schedule::parse(&freeze.when).unwrap_or_else(|found| {
+            remarks.mistakes.extend(found);
+            // A stand-in keeps the positions of the later freezes.
+            FreezeTime::Between {
+                from: now,
+                until: now.plus_ms(1),
+            }
+        });
+        if let FreezeTime::Between { until, .. } = when
+            && until <= now
         {
-            notes.push(format!(
-                "limits.{key} is less than a second; for seconds, write `{ms}s`"
+            let (why, until) = (&freeze.why, until.to_rfc3339());
+            remarks.notes.push(format!(
+                "the freeze `{why}` ended at {until} and has no effect"
             ));
         }
+        policy.freezes.push(Freeze {
+            agent: freeze.agent,
+            cluster: freeze.cluster,
+            namespace: freeze.namespace,
+            when,
+            except: freeze.except,
+            why: freeze.why,
+        });
     }
-    *limits = serde_json::from_value(complete)?;
-    Ok(notes)
+    for (name, own) in written.agents.0 {
+        let section = own.into_section(&name, remarks);
+        match name.parse::<AgentKind>() {
+            Ok(_) if section == AgentSection::default() => {}
+            Ok(agent) => drop(policy.agents.insert(agent, section)),
+            Err(error) => remarks.mistake(&format!("agents.{name}"), error.to_string()),
+        }
+    }
+    for problem in picket_rules::check_draft(&Policy::default(), &mut policy, &[], now) {
+        remarks.mistake(&problem.key, problem.to_string());
+    }
+    policy
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::Value;
 
     /// 2026-11-27, 22:00 UTC.
     const NOW: Timestamp = Timestamp(1_795_816_800_000);
@@ -223,12 +191,7 @@ mod tests {
     fn sample_policy() -> Value {
         let policy = Policy {
             version: 3,
-            limits: LimitRules::default(),
-            approval_severities: vec![1, 2],
-            two_person_severities: vec![],
-            caps: vec![],
-            freezes: vec![],
-            rules: std::collections::BTreeMap::new(),
+            ..Policy::default()
         };
         serde_json::to_value(policy).unwrap()
     }
@@ -301,19 +264,6 @@ caps: []
         ] {
             let message = freeze(namespace, when).unwrap_err().to_string();
             assert!(message.contains(named), "{message}");
-        }
-        let local = freeze(
-            "shop",
-            "kind: weekly, days: [monday], timezone: Europe/Berlin, from: '22:00', minutes: 240",
-        )
-        .unwrap_err()
-        .to_string();
-        for named in [
-            "line 8: `timezone`",
-            "line 8: `from`",
-            "from midnight in UTC",
-        ] {
-            assert!(local.contains(named), "{local}");
         }
         let capped = read_from_text(
             &POLICY_YAML_PREFIX.replace("caps: []", "caps: [{ namespace: '', at_most: observe }]"),
@@ -389,6 +339,14 @@ caps: []
                 "`days` must be",
             ),
             ("daily", "`kind` must be"),
+            (
+                "weekly, days: [friday], from: '22:00', until: '6:00', timezone: Berlin",
+                "`timezone` must be the name of a time zone",
+            ),
+            (
+                "weekly, days: [friday], from: '22:00', from_minute: 0, minutes: 1",
+                "`from` does not belong here",
+            ),
         ] {
             let message = read_schedule(&format!("kind: {when}"))
                 .unwrap_err()
@@ -421,6 +379,81 @@ caps: []
             let message = read_from_text(&with(wrong)).unwrap_err().to_string();
             assert!(
                 message.starts_with("line 2: limits.cooldown_ms: ") && message.lines().count() == 1,
+                "{message}"
+            );
+        }
+    }
+
+    #[test]
+    fn freeze_in_a_time_zone_gets_intervals_that_set_accepts_again() {
+        let text = format!(
+            "{POLICY_YAML_PREFIX}freezes:\n  - why: nights\n    agent: finops\n    when: {{ days: [Friday], from: 22:30, until: '06:00', timezone: Europe/Berlin }}\n"
+        );
+        let policy = read_from_text(&text).unwrap();
+        let is_active = |minutes: i64| {
+            policy.freezes[0]
+                .when
+                .is_active(NOW.plus_ms(minutes * 60_000))
+        };
+        assert_eq!(
+            [-31, -30, 419, 420].map(is_active),
+            [false, true, true, false]
+        );
+        let shown = serde_json::to_string(&policy).unwrap();
+        assert_eq!(read_from_text(&shown).unwrap(), policy);
+    }
+
+    #[test]
+    fn durations_have_keys_without_a_unit() {
+        let plain = POLICY_YAML_PREFIX
+            .replace("cooldown_ms: 300000", "cooldown: 5m")
+            .replace("evidence_ttl_ms: 120000", "evidence_ttl: 2m")
+            .replace("facts_ttl_ms: 10000", "facts_ttl: 10s, warmup: 5m");
+        assert_eq!(
+            read_from_text(&plain).unwrap(),
+            read_from_text(POLICY_YAML_PREFIX).unwrap()
+        );
+        for (wrong, named) in [
+            ("cooldown: 300,", "line 2: limits.cooldown: "),
+            ("cooldown: 5m, cooldown_ms: 1m,", "remove one"),
+            ("", "add the key `cooldown`"),
+        ] {
+            let message = read_from_text(&plain.replace("cooldown: 5m,", wrong))
+                .unwrap_err()
+                .to_string();
+            assert!(
+                message.contains(named) && message.lines().count() == 1,
+                "{message}"
+            );
+        }
+    }
+
+    #[test]
+    fn section_of_an_agent_is_checked_line_by_line() {
+        let with = |limit: &str| {
+            read_from_text(&format!(
+                "{POLICY_YAML_PREFIX}agents:\n  finops:\n    limits:\n      {limit}\n    settings:\n      - {{ name: headroom_factor, namespace: pay, value: 4 }}\n"
+            ))
+        };
+        let policy = with("cooldown: 1d").unwrap();
+        assert_eq!(
+            policy.limits_of(AgentKind::FinOps).cooldown_ms,
+            Some(86_400_000)
+        );
+        assert_eq!(with("cooldown_ms: 24h").unwrap(), policy);
+        let shown = serde_json::to_string(&policy).unwrap();
+        assert_eq!(read_from_text(&shown).unwrap(), policy);
+        for (limit, named) in [
+            ("cooldown: 1m", "looser than the mesh's 5m"),
+            ("min_confidence: 95", "must be between 0 and 1"),
+            (
+                "min_confidense: 0.95",
+                "the nearest known key is `min_confidence`",
+            ),
+        ] {
+            let message = with(limit).unwrap_err().to_string();
+            assert!(
+                message.starts_with("line 8: ") && message.contains(named),
                 "{message}"
             );
         }

@@ -16,7 +16,6 @@ use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::parts::Part;
-use picket_core::phase::Phase;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, DiagnosticEngine, PortError};
 use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
@@ -156,14 +155,8 @@ async fn refresh_rules(
                 known = coordinator.policy().await.ok().or(known);
             }
             if let Some(policy) = &known {
-                early.update(
-                    kind,
-                    policy,
-                    status
-                        .phases
-                        .get(&kind)
-                        .map_or(Phase::Observe, |phase| phase.state.phase),
-                );
+                let phase = status.phases.get(&kind).map(|view| view.state.clone());
+                early.update(kind, policy, phase.unwrap_or_default());
             }
         }
         tokio::time::sleep(RULES_REFRESH_INTERVAL).await;

@@ -6,7 +6,8 @@
 mod tracking;
 
 use picket_core::config::Span;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::{DeserializeOwned, IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::{Error, Options};
 use std::collections::BTreeMap;
@@ -38,6 +39,32 @@ impl fmt::Display for Mistake {
             write!(f, "{}: ", self.key)?;
         }
         f.write_str(&self.why)
+    }
+}
+
+/// Sections whose names the user chooses. The rules of this module apply inside them, which they do
+/// not inside a map.
+#[derive(Default)]
+pub struct NamedSections<T>(pub Vec<(String, T)>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for NamedSections<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_struct("NamedSections", &[], Self(Vec::new()))
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for NamedSections<T> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a section")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(section) = map.next_entry()? {
+            self.0.push(section);
+        }
+        Ok(self)
     }
 }
 

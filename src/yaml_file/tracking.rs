@@ -221,6 +221,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Section<'_, V> {
 
 struct Keys<'a, A> {
     map: Tracked<'a, A>,
+    /// Empty for [`super::NamedSections`], which take any key.
     known: &'static [&'static str],
     /// Path of the key whose value comes next.
     current: String,
@@ -242,7 +243,7 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Keys<'_, A> {
             let line = key.referenced.line() as usize;
             self.current = join(path, &key.value);
             progress.lines.insert(self.current.clone(), line);
-            if !self.known.contains(&key.value.as_str()) {
+            if !self.known.is_empty() && !self.known.contains(&key.value.as_str()) {
                 progress.report_unknown_key(&self.current, &key.value, line, self.known);
             } else if !progress.skipped.contains(&self.current) {
                 return seed.deserialize(key.value.into_deserializer()).map(Some);

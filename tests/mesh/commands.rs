@@ -368,25 +368,19 @@ fn run_on_test_case(args: &[&str], case: &str) -> Output {
 
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-fn rejects_invalid_freeze_with_line() {
-    for (case, named) in [
-        (
-            "08-freeze-for-an-empty-namespace/policy.yaml",
-            &["line 7: `namespace`"][..],
-        ),
-        (
-            "09-freeze-in-local-time/policy.yaml",
-            &["line 7: `timezone`", "line 7: `from`", "in UTC"],
-        ),
-    ] {
-        let out = run_on_test_case(&["policy", "check"], case);
-        assert_eq!(out.status.code(), Some(1));
-        assert!(
-            named.iter().all(|named| stderr_text(&out).contains(named)),
-            "{case}: {}",
-            stderr_text(&out)
-        );
-    }
+fn checks_freezes_as_people_write_them() {
+    let out = run_on_test_case(
+        &["policy", "check"],
+        "08-freeze-for-an-empty-namespace/policy.yaml",
+    );
+    assert_eq!(out.status.code(), Some(1));
+    assert!(
+        stderr_text(&out).contains("line 7: `namespace`"),
+        "{}",
+        stderr_text(&out)
+    );
+    let out = run_on_test_case(&["policy", "check"], "09-freeze-in-local-time/policy.yaml");
+    assert!(out.status.success(), "{}", stderr_text(&out));
 }
 
 #[test]

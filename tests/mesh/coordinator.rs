@@ -507,3 +507,58 @@ fn registers_an_agent_and_refuses_misspelt_ones() {
     assert!(error.contains("unknown cause `stael`"), "{error}");
     assert!(error.contains("suspicious_workload, stale"), "{error}");
 }
+
+#[test]
+fn previews_lists_compares_and_restores_policies() {
+    let mut nodes = NodeProcesses::new();
+    let config = nodes.write_config(&[1]);
+    nodes.start(&config, 1, &[]);
+    let mut policy: Value = eventually("the policy is shown", || {
+        serde_json::from_slice(&run_command(&config, &["policy", "show"]).stdout).ok()
+    });
+    let path = nodes.path("policy.json");
+    let mut write = |setting: &str| {
+        policy["agents"] = serde_json::json!({ "finops": {
+            "limits": { "cooldown": "1d" },
+            "settings": [{ "name": setting, "value": 4 }],
+        } });
+        std::fs::write(&path, policy.to_string()).unwrap();
+    };
+    let file = path.to_str().unwrap();
+    write("headroom");
+    for command in ["check", "set"] {
+        assert!(error_of(&config, &["policy", command, file]).contains("headroom_factor"));
+    }
+    write("headroom_factor");
+    let found = json_output_of(
+        &config,
+        &["policy", "preview", file, "--from-ledger", "--json"],
+    );
+    assert_eq!(
+        found["preview"]["not_replayed"][0],
+        "agents.finops.settings.headroom_factor"
+    );
+    eventually("the group accepts the limits of an agent", || {
+        let out = run_command(&config, &["policy", "set", file, "--comment", "slower"]);
+        out.status.success().then_some(())
+    });
+    assert_eq!(
+        json_output_of(&config, &["policy", "show"])["file"],
+        "policy.json"
+    );
+    let diff = stdout_of(&config, &["policy", "diff", "0"]);
+    assert!(
+        diff.contains("agents.finops.limits.cooldown_ms\n  + 1d"),
+        "{diff}"
+    );
+
+    let restored = json_output_of(&config, &["policy", "restore", "0", "--json"]);
+    assert_eq!(
+        (restored["version"].as_u64(), restored.get("agents")),
+        (Some(2), None)
+    );
+    let history = json_output_of(&config, &["policy", "history", "--json"]);
+    assert_eq!(history[0]["policy"]["comment"], "restored version 0");
+    assert_eq!(history[1]["policy"]["comment"], "slower");
+    assert!(error_of(&config, &["policy", "restore", "7"]).contains("no version 7"));
+}

@@ -11,6 +11,7 @@ pub mod guard;
 mod identity;
 mod membership;
 mod once;
+mod policy;
 mod route;
 mod watch;
 

@@ -23,7 +23,7 @@ pub fn check_draft(
         if !in_force.freezes.contains(freeze)
             && let Err(why) = compute_intervals(&mut freeze.when, now)
         {
-            found.push(PolicyProblem::new(
+            found.push(PolicyProblem::about(
                 format!("freezes.{index}.when.timezone"),
                 why,
             ));

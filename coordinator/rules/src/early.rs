@@ -5,8 +5,8 @@ use crate::RuleSet;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::AgentKind;
 use picket_core::limits::{RolloutCost, Violation, cost_pods};
-use picket_core::phase::Phase;
-use picket_core::policy::Policy;
+use picket_core::phase::{Phase, PhaseState};
+use picket_core::policy::{PhaseCap, Policy};
 use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::rules::RuleQuestion;
@@ -17,7 +17,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 #[derive(Default)]
 struct CachedRules {
     version: Option<u64>,
-    phase: Phase,
+    phase: PhaseState,
+    caps: Vec<PhaseCap>,
     rules: Option<Arc<RuleSet>>,
 }
 
@@ -41,7 +42,7 @@ impl<P> AgentSideRuleCheck<P> {
 
     /// Stores the agent's Cedar rules from the current policy, and its autonomy phase. If the rules
     /// cannot be parsed, only the coordinator checks them.
-    pub fn update(&self, agent: AgentKind, policy: &Policy, phase: Phase) {
+    pub fn update(&self, agent: AgentKind, policy: &Policy, phase: PhaseState) {
         let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
         if cached.version != Some(policy.version) {
             cached.rules = policy
@@ -49,6 +50,7 @@ impl<P> AgentSideRuleCheck<P> {
                 .get(&agent)
                 .and_then(|text| RuleSet::parse(text, policy.version).ok())
                 .map(Arc::new);
+            cached.caps.clone_from(&policy.caps);
         }
         (cached.version, cached.phase) = (Some(policy.version), phase);
     }
@@ -59,7 +61,12 @@ impl<P: SafetyPolicyEngine> SafetyPolicyEngine for AgentSideRuleCheck<P> {
         let broken = self.limits.check(proposal, facts, now);
         let (rules, phase) = {
             let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-            (cached.rules.clone(), cached.phase)
+            let own = cached.phase.phase_in(&proposal.action.service.cluster);
+            let caps = cached.caps.iter();
+            let phase = caps
+                .filter(|cap| cap.covers(proposal.agent, &proposal.action))
+                .fold(own, |phase, cap| Phase::min(phase, cap.at_most));
+            (cached.rules.clone(), phase)
         };
         let Some(rules) = rules.filter(|_| broken.is_empty()) else {
             return broken;

@@ -35,7 +35,7 @@ impl WrittenFreezeTime {
             FreezeTime::Between { from, until } => {
                 let text = |at: Timestamp| {
                     jiff::Timestamp::from_millisecond(at.0)
-                        .map_or_else(|_| at.to_rfc3339(), |exact| exact.to_string())
+                        .map_or_else(|_| at.0.to_string(), |exact| exact.to_string())
                 };
                 return Self {
                     from: text(*from),
@@ -77,11 +77,11 @@ impl WrittenFreezeTime {
     /// Returns the first problem, whose key is `from`, `until` or `timezone`.
     pub fn read(&self) -> Result<FreezeTime, PolicyProblem> {
         let (from, until, name) = (self.from.trim(), self.until.trim(), self.timezone.trim());
-        let zone = find_zone(name).map_err(|why| PolicyProblem::new("timezone", why))?;
+        let zone = find_zone(name).map_err(|why| PolicyProblem::about("timezone", why))?;
         if self.days.is_empty() {
             let why = "must be a date such as 2030-12-20, or a time such as \"2030-12-20 17:00\"";
             let start =
-                time_in(&zone, from, false).ok_or_else(|| PolicyProblem::new("from", why))?;
+                time_in(&zone, from, false).ok_or_else(|| PolicyProblem::about("from", why))?;
             let after = || {
                 until
                     .parse::<Span>()
@@ -93,20 +93,22 @@ impl WrittenFreezeTime {
                     from: start,
                     until: end,
                 }),
-                Some(_) => Err(PolicyProblem::new(
+                Some(_) => Err(PolicyProblem::about(
                     "until",
                     "must be after `from`, or the freeze would never apply",
                 )),
-                None => Err(PolicyProblem::new("until", why)),
+                None => Err(PolicyProblem::about("until", why)),
             };
         }
         let from_minute = minute_of_day(from)
             .filter(|minute| i64::from(*minute) < DAY_MINUTES)
-            .ok_or_else(|| PolicyProblem::new("from", "must be a time of day such as \"22:00\""))?;
+            .ok_or_else(|| {
+                PolicyProblem::about("from", "must be a time of day such as \"22:00\"")
+            })?;
         let minutes = self.minutes_until(from_minute, until).ok_or_else(|| {
             let why = "must be a time of day such as \"06:00\", a duration such as `8h`, or, if the \
                        freeze starts on one day, a day and a time such as \"monday 06:00\"";
-            PolicyProblem::new("until", why)
+            PolicyProblem::about("until", why)
         })?;
         let days = self.days.clone();
         Ok(match name {
@@ -164,6 +166,10 @@ fn find_zone(name: &str) -> Result<TimeZone, String> {
 
 /// A date without a time means the whole day, so a freeze includes its last day.
 fn time_in(zone: &TimeZone, text: &str, is_end: bool) -> Option<Timestamp> {
+    // Milliseconds since 1970. A start of 0 means "from now on"; a year is too small a number.
+    if let Ok(ms) = text.parse::<i64>() {
+        return (ms >= 100_000_000_000 || (ms == 0 && !is_end)).then_some(Timestamp(ms));
+    }
     let pieces = Pieces::parse(text).ok()?;
     if pieces.offset().is_some() {
         return Timestamp::parse(text);

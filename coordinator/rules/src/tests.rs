@@ -3,9 +3,10 @@ use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::cause::Cause;
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{AgentKind, ServiceId};
+use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::phase::Phase;
-use picket_core::policy::Policy;
+use picket_core::phase::{Phase, PhaseState};
+use picket_core::policy::{PastDecision, PhaseCap, Policy, TextPosition, Verdict};
 use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::rules::{RULES_BYTES_MAX, RuleQuestion};
@@ -260,19 +261,8 @@ fn default_rules_forbid_expected_actions() {
     );
 }
 
-struct NoLimits;
-
-impl SafetyPolicyEngine for NoLimits {
-    fn check(&self, _: &Proposal, _: &ClusterFacts, _: Timestamp) -> Vec<Violation> {
-        Vec::new()
-    }
-}
-
-#[test]
-fn agent_side_check_uses_current_rules() {
-    let early = AgentSideRuleCheck::new(NoLimits);
-    let service = ServiceId::new("east", "shop", "cart");
-    let proposal = Proposal {
+fn restart_proposal(service: &ServiceId) -> Proposal {
+    Proposal {
         id: "p".into(),
         agent: AgentKind::Sre,
         incident: "i".into(),
@@ -289,7 +279,22 @@ fn agent_side_check_uses_current_rules() {
         replay: false,
         monthly_saving_usd: None,
         sentence: String::new(),
-    };
+    }
+}
+
+struct NoLimits;
+
+impl SafetyPolicyEngine for NoLimits {
+    fn check(&self, _: &Proposal, _: &ClusterFacts, _: Timestamp) -> Vec<Violation> {
+        Vec::new()
+    }
+}
+
+#[test]
+fn agent_side_check_uses_current_rules() {
+    let early = AgentSideRuleCheck::new(NoLimits);
+    let service = ServiceId::new("east", "shop", "cart");
+    let proposal = restart_proposal(&service);
     let facts = |foreign_rollout| ClusterFacts {
         services: [(
             service.clone(),
@@ -321,14 +326,40 @@ fn agent_side_check_uses_current_rules() {
     early.update(
         AgentKind::Sre,
         &policy(1, default_rules(AgentKind::Sre)),
-        Phase::Assist,
+        PhaseState::default(),
     );
     assert_eq!(
         (violations(true), violations(false)),
         (vec![LimitRule::UserPolicy], vec![])
     );
-    early.update(AgentKind::Sre, &policy(2, PERMIT_ALL_RULE), Phase::Assist);
+    early.update(
+        AgentKind::Sre,
+        &policy(2, PERMIT_ALL_RULE),
+        PhaseState::default(),
+    );
     assert_eq!(violations(true), []);
+
+    let mut capped = policy(
+        3,
+        r#"permit (principal, action, resource) when { context.phase == "assist" };"#,
+    );
+    capped.caps.push(PhaseCap {
+        agent: None,
+        kind: None,
+        cluster: None,
+        namespace: Some("shop".into()),
+        at_most: Phase::Assist,
+    });
+    let autonomous = PhaseState {
+        phase: Phase::Autonomous,
+        ..PhaseState::default()
+    };
+    early.update(AgentKind::Sre, &capped, autonomous);
+    assert_eq!(
+        violations(true),
+        [],
+        "the rules see the phase that the cap leaves"
+    );
 }
 
 fn nested(before: &str, inner: &str, after: &str, times: usize) -> String {
@@ -377,4 +408,60 @@ fn evaluates_rules_at_the_limits() {
     ] {
         assert!(forbidden_when(&condition, &sample_rule_input()));
     }
+}
+
+fn policy_with_rules(rules: &str) -> Policy {
+    Policy {
+        rules: [(AgentKind::Sre, rules.to_owned())].into(),
+        ..Policy::default()
+    }
+}
+
+#[test]
+fn draft_reports_where_its_rules_are_wrong() {
+    let positions = |rules: &str| {
+        let mut draft = policy_with_rules(rules);
+        let in_force = draft.clone();
+        assert!(check_draft(&in_force, &mut draft, &[], Timestamp(0)).is_empty());
+        let found = check_draft(&Policy::default(), &mut draft, &[], Timestamp(0));
+        assert!(found.iter().all(|problem| problem.key == "rules.sre"));
+        Vec::from_iter(found.into_iter().map(|problem| problem.position))
+    };
+    let at = |line, column, length| {
+        Some(TextPosition {
+            line,
+            column,
+            length,
+        })
+    };
+    assert!(positions(PERMIT_ALL_RULE).is_empty());
+    assert_eq!(
+        positions("// größer\npermit (principal, action, resource)\nwhen { resource.teir == 1 };"),
+        [at(3, 8, 13)]
+    );
+    let unfinished = positions("permit (principal, action, resource);\nforbid (principal, ");
+    assert_eq!(unfinished[0].map(|at| at.line), Some(2));
+    assert_eq!(positions(&" ".repeat(RULES_BYTES_MAX + 1)), [None]);
+}
+
+#[test]
+fn preview_evaluates_the_rules_of_a_draft() {
+    let asked = sample_rule_input();
+    let past = PastDecision {
+        id: "act-0-1".into(),
+        proposal: restart_proposal(&asked.service),
+        violations: Vec::new(),
+        history: vec![(asked.at, EntryState::Shadowed)],
+        asked: Some(asked),
+    };
+    let draft = policy_with_rules(&format!(
+        "{PERMIT_ALL_RULE}\n@id(\"tier-1\") forbid (principal, action, resource) when {{ resource.tier == 1 }};"
+    ));
+    let found = preview_draft(&Policy::default(), &draft, &[past], |_| true);
+    let change = &found.changes[0];
+    assert_eq!(
+        (change.before, change.after),
+        (Verdict::Allowed, Verdict::Refused)
+    );
+    assert_eq!(change.why, ["the user's rules forbid it (tier-1)"]);
 }

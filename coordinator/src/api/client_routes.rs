@@ -16,7 +16,7 @@ use picket_core::coordination::{Answer, CoordinatorStatus, LedgerEntry, Request,
 use picket_core::ids::{EntryId, Principal};
 use picket_core::manifest::AgentManifest;
 use picket_core::permit::Permit;
-use picket_core::policy::Policy;
+use picket_core::policy::{Policy, PolicyVersion};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::sync::Arc;
@@ -58,6 +58,15 @@ fn documented_routes() -> Vec<DocumentedRoute> {
             OperationDoc::get::<Policy>(
                 "Returns the current policy: action limits, approval requirements and limits on \
                  autonomy phases. The read is linearizable.",
+            )
+            .with_error_statuses(&[401, 403, 429, 503]),
+        ),
+        route(
+            "/v1/policy/versions",
+            get(list_policy_versions),
+            OperationDoc::get::<Vec<PolicyVersion>>(
+                "Returns the last versions of the policy, oldest first, each with its author and \
+                 comment. The read is linearizable.",
             )
             .with_error_statuses(&[401, 403, 429, 503]),
         ),
@@ -179,11 +188,26 @@ async fn get_policy(
     State(node): State<Arc<Node>>,
     Caller(principal): Caller,
 ) -> Result<Json<Policy>, Problem> {
+    read_policy(&node, &principal, |state| state.policy()).await
+}
+
+async fn list_policy_versions(
+    State(node): State<Arc<Node>>,
+    Caller(principal): Caller,
+) -> Result<Json<Vec<PolicyVersion>>, Problem> {
+    read_policy(&node, &principal, |state| state.policy_versions()).await
+}
+
+async fn read_policy<T>(
+    node: &Arc<Node>,
+    principal: &Principal,
+    read: fn(&picket_state_machine::State) -> T,
+) -> Result<Json<T>, Problem> {
     let _slot = node
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("policy"))?;
-    let access = reads::begin_read(&node, &principal, "policy").await?;
+    let access = reads::begin_read(node, principal, "policy").await?;
     if !access.sees_policy() {
         let why = format!(
             "{principal} needs a role for all clusters and namespaces, because the policy can name \
@@ -191,7 +215,7 @@ async fn get_policy(
         );
         return Err(Problem::forbidden("policy", why));
     }
-    Ok(Json(node.machine.read(|state| state.policy())))
+    Ok(Json(node.machine.read(read)))
 }
 
 async fn list_agents(

@@ -34,8 +34,8 @@ impl RuleCache {
     /// command unchanged.
     ///
     /// # Errors
-    /// Returns an error if the rules of a policy or manifest cannot be parsed, or if a client sends
-    /// `ProposeRuled`, which only the leader may write.
+    /// Returns an error if the rules of a policy or manifest cannot be parsed, if a policy does not
+    /// fit the manifests, or if a client sends `ProposeRuled`, which only the leader may write.
     pub(super) fn prepare_command<C: NodeEnvironment>(
         &self,
         machine: &ReplicatedStateMachine<C>,
@@ -50,7 +50,9 @@ impl RuleCache {
                 CALL_NAME,
                 "only the leader may record the result of the rules; send `propose` instead",
             )),
-            Command::SetPolicy { policy } => check_rules_parse(machine, policy).map(|()| encoded),
+            Command::SetPolicy { policy } => check_rules_parse(machine, policy)
+                .and_then(|()| check_manifests(machine, policy))
+                .map(|()| encoded),
             Command::RegisterAgent { manifest } => RuleSet::parse(&manifest.rules, 0)
                 .map(|_| encoded.clone())
                 .map_err(|e| Problem::bad_request("manifest", format!("`rules`: {e}"))),
@@ -136,4 +138,17 @@ fn check_rules_parse<C: NodeEnvironment>(
             .map_err(|e| Problem::bad_request("policy", format!("the rules of {agent}: {e}")))?;
     }
     Ok(())
+}
+
+/// Rejects settings and remedies that the agents do not have. The state machine cannot, because the
+/// settings of the built-in agents depend on the release.
+fn check_manifests<C: NodeEnvironment>(
+    machine: &ReplicatedStateMachine<C>,
+    policy: &Policy,
+) -> Result<(), Problem> {
+    let (in_force, manifests) = machine.read(|state| (state.policy(), state.manifests()));
+    match policy.manifest_problems(&in_force, &manifests).first() {
+        Some(problem) => Err(Problem::bad_request("policy", problem.to_string())),
+        None => Ok(()),
+    }
 }

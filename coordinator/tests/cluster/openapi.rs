@@ -117,6 +117,8 @@ async fn responses_match_their_schemas() {
             .is_empty()
     );
     get("/v1/permits/{entry}", "", 200).await;
+    let versions = get("/v1/policy/versions", "", 200).await;
+    assert_eq!(versions[0]["policy"]["version"], 0);
     assert_eq!(get("/v1/agents", "", 200).await[0]["name"], "sre");
     let submit = async |body: Value, status: u16| {
         let answer = http

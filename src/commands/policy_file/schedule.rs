@@ -4,6 +4,7 @@ use crate::yaml_file::Mistake;
 use picket_core::config::Span;
 use picket_core::freeze::{FreezeTime, Weekday};
 use picket_core::time::Timestamp;
+use picket_rules::WrittenFreezeTime;
 use serde::Deserialize as _;
 use serde_json::Value;
 use serde_saphyr::Spanned;
@@ -19,36 +20,66 @@ const MILLISECONDS_MIN: i64 = 100_000_000_000;
 const START_MS_MAX: i64 = 1000 * MILLISECONDS_MIN;
 
 pub(super) fn parse(when: &Spanned<WrittenSchedule>) -> Result<FreezeTime, Vec<Mistake>> {
-    let kind = field(when, "kind", |kind| {
-        (["between", "weekly"]
-            .into_iter()
-            .find(|known| kind == known))
-        .ok_or_else(|| "must be `between` or `weekly`".into())
-    })?;
-    if kind == "weekly" {
+    let has = |key: &str| when.value.contains_key(key);
+    let is_weekly = if has("kind") {
+        field(when, "kind", |kind| match kind.as_str() {
+            Some("between") => Ok(false),
+            // `picket policy show` prints the second name.
+            Some("weekly" | "weekly_in_zone") => Ok(true),
+            _ => Err("must be `between` or `weekly`".into()),
+        })?
+    } else {
+        has("days")
+    };
+    let mut written = WrittenFreezeTime::default();
+    if is_weekly {
+        let from = if has("from_minute") {
+            "from_minute"
+        } else {
+            "from"
+        };
+        let until = if has("minutes") { "minutes" } else { "until" };
+        // The intervals in the output of `picket policy show` are computed again.
         refuse_other_keys(
             when,
-            &["days", "from_minute", "minutes"],
-            "a weekly freeze takes `days`, `from_minute` and `minutes`, and counts `from_minute` \
-             from midnight in UTC: convert hours of another time zone",
+            &["days", from, until, "intervals"],
+            "a weekly freeze takes `days`, `from` or `from_minute`, `until` or `minutes`, and \
+             `timezone`",
         )?;
-        return Ok(FreezeTime::Weekly {
-            days: field(when, "days", weekdays)?,
-            from_minute: field(when, "from_minute", minute_of_day)?,
-            minutes: field(when, "minutes", minutes)?,
-        });
+        written.days = field(when, "days", weekdays)?;
+        written.from = field(
+            when,
+            from,
+            if has("from_minute") {
+                minute_of_day
+            } else {
+                text
+            },
+        )?;
+        written.until = field(when, until, if has("minutes") { minutes } else { text })?;
+    } else {
+        refuse_other_keys(
+            when,
+            &["from", "until"],
+            "a freeze between two times takes `from`, `until` and `timezone`",
+        )?;
+        written.from = field(when, "from", |from| time(from, false))?;
+        written.until = field(when, "until", |until| time(until, true))?;
     }
-    refuse_other_keys(
-        when,
-        &["from", "until"],
-        "a freeze between two times takes `from` and `until`",
-    )?;
-    let from = field(when, "from", |from| time(from, false))?;
-    let until = field(when, "until", |until| match time(until, true)? {
-        until if until > from => Ok(until),
-        _ => Err("must be after `from`, or the freeze would never apply".into()),
-    })?;
-    Ok(FreezeTime::Between { from, until })
+    if has("timezone") {
+        written.timezone = field(when, "timezone", |name| match text(name)? {
+            name if name.trim().is_empty() => {
+                Err("is empty: name one, or leave it out for UTC".into())
+            }
+            name => Ok(name),
+        })?;
+    }
+    written
+        .read()
+        .map_err(|problem| match when.value.get(&problem.key) {
+            Some(value) => vec![mistake(value, problem.why)],
+            None => vec![mistake(when, problem.why)],
+        })
 }
 
 fn mistake<T>(at: &Spanned<T>, why: String) -> Mistake {
@@ -75,9 +106,10 @@ fn refuse_other_keys(
     known: &[&str],
     advice: &str,
 ) -> Result<(), Vec<Mistake>> {
+    let is_known = |key: &str| matches!(key, "kind" | "timezone") || known.contains(&key);
     let unknown: Vec<_> = (when.value.iter())
-        .filter(|(key, _)| *key != "kind" && !known.contains(&key.as_str()))
-        .map(|(key, value)| mistake(value, format!("`{key}` is an unknown key; {advice}")))
+        .filter(|(key, _)| !is_known(key))
+        .map(|(key, value)| mistake(value, format!("`{key}` does not belong here; {advice}")))
         .collect();
     if unknown.is_empty() {
         Ok(())
@@ -86,47 +118,44 @@ fn refuse_other_keys(
     }
 }
 
-/// A date without a time means the whole day in UTC, so a freeze includes its last day.
-fn time(written: &Value, is_end: bool) -> Result<Timestamp, String> {
-    let time = match (written.as_str(), written.as_i64()) {
-        (Some(text), _) => Timestamp::parse(text).or_else(|| {
-            let midnight = Timestamp::parse(&format!("{text}T00:00:00Z"))?;
-            Some(midnight.plus_ms(i64::from(is_end) * i64::from(DAY_MINUTES) * MINUTE_MS))
-        }),
-        (_, Some(seconds @ 1_000_000_000..MILLISECONDS_MIN)) => {
-            return Err(format!(
-                "is in {:.4}, because a number counts milliseconds; write \"{}\" if you mean seconds",
-                Timestamp(seconds).to_rfc3339(),
-                Timestamp(seconds * 1000).to_rfc3339()
-            ));
-        }
-        // A start of 0 means "from now on".
-        (_, ms) => ms
-            .filter(|ms| {
-                if is_end {
-                    *ms >= MILLISECONDS_MIN
-                } else {
-                    *ms == 0 || (MILLISECONDS_MIN..START_MS_MAX).contains(ms)
-                }
-            })
-            .map(Timestamp),
-    };
-    time.ok_or_else(|| {
-        "must be a date such as 2030-12-20, a time such as \"2030-12-20T17:00:00+01:00\", or \
-         milliseconds since 1970"
-            .into()
-    })
-}
-
-fn weekdays(written: &Value) -> Result<Vec<Weekday>, String> {
-    match Vec::deserialize(written) {
-        Ok(days) if days.is_empty() => Err("names no day, so the freeze would never apply".into()),
-        Ok(days) => Ok(days),
-        Err(_) => Err("must be a list such as `[friday, saturday]`".into()),
+fn text(written: &Value) -> Result<String, String> {
+    match written {
+        Value::String(text) => Ok(text.clone()),
+        Value::Number(number) => Ok(number.to_string()),
+        Value::Null => Ok(String::new()),
+        _ => Err("must be a single value".into()),
     }
 }
 
-fn minute_of_day(written: &Value) -> Result<u16, String> {
+fn time(written: &Value, is_end: bool) -> Result<String, String> {
+    match written.as_i64() {
+        Some(seconds @ 1_000_000_000..MILLISECONDS_MIN) => Err(format!(
+            "is in {:.4}, because a number counts milliseconds; write \"{}\" if you mean seconds",
+            Timestamp(seconds).to_rfc3339(),
+            Timestamp(seconds * 1000).to_rfc3339()
+        )),
+        Some(START_MS_MAX..) if !is_end => {
+            Err("must be a date such as 2030-12-20, or milliseconds since 1970".into())
+        }
+        _ => text(written),
+    }
+}
+
+fn weekdays(written: &Value) -> Result<Vec<Weekday>, String> {
+    let day = |day: &Value| Weekday::named(day.as_str()?);
+    let days: Option<Vec<Weekday>> = written
+        .as_array()
+        .and_then(|all| all.iter().map(day).collect());
+    match days {
+        Some(days) if days.is_empty() => {
+            Err("names no day, so the freeze would never apply".into())
+        }
+        Some(days) => Ok(days),
+        None => Err("must be a list such as `[friday, saturday]`".into()),
+    }
+}
+
+fn minute_of_day(written: &Value) -> Result<String, String> {
     let from_clock = || {
         let (hour, minute) = written.as_str()?.split_once(':')?;
         let (hour, minute) = (hour.parse::<u8>().ok()?, minute.parse::<u16>().ok()?);
@@ -134,12 +163,11 @@ fn minute_of_day(written: &Value) -> Result<u16, String> {
     };
     (u16::deserialize(written).ok().or_else(from_clock))
         .filter(|minute| *minute < DAY_MINUTES)
-        .ok_or_else(|| {
-            "must be 0 to 1439, a minute of the day in UTC, or a time such as \"22:00\"".into()
-        })
+        .map(|minute| format!("{}:{}", minute / 60, minute % 60))
+        .ok_or_else(|| "must be 0 to 1439, a minute of the day, or a time such as \"22:00\"".into())
 }
 
-fn minutes(written: &Value) -> Result<u16, String> {
+fn minutes(written: &Value) -> Result<String, String> {
     let from_duration = || {
         let ms = written.as_str()?.parse::<Span>().ok()?.ms();
         u16::try_from(ms / MINUTE_MS)
@@ -148,5 +176,6 @@ fn minutes(written: &Value) -> Result<u16, String> {
     };
     (u16::deserialize(written).ok().or_else(from_duration))
         .filter(|minutes| *minutes > 0)
+        .map(|minutes| format!("{minutes}m"))
         .ok_or_else(|| "must be a number of minutes above 0, or a duration such as `8h`".into())
 }

@@ -6,8 +6,8 @@ use super::message::Argument;
 
 messages! {
     looser_than_mesh(value, bound) {
-        current: "{value} is looser than the mesh's {bound}, and an agent's limits can only be \
-            stricter: tighten it, or leave it out",
+        current: "is {value}, which is looser than the mesh's {bound}. An agent's limits can only \
+            be stricter: tighten it, or leave it out",
     }
     policy_value_not_within(min, max) { current: "must be between {min} and {max}" }
     policy_list_too_long(count, max) { current: "has {count} entries; the limit is {max}" }
@@ -15,7 +15,7 @@ messages! {
     freeze_lacks_intervals() {
         current: "needs its intervals in UTC, which `picket policy set` and the dashboard compute",
     }
-    at_policy_key(key, why) { current: "`{key}`: {why}" }
+    at_policy_key(key, why) { current: "`{key}` {why}" }
     invalid_setting_spec(number) {
         current: "setting number {number} needs a name of its own (up to 64 lower-case letters, \
             digits and `_`), a description of up to 512 bytes, and a default between `min` and `max`",

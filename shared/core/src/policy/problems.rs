@@ -23,6 +23,7 @@ pub struct PolicyProblem {
     /// The place in the text of Cedar rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<TextPosition>,
+    /// What is wrong and what to do. It can be shown without the key.
     pub why: String,
 }
 
@@ -43,15 +44,27 @@ impl PolicyProblem {
             why: why.into(),
         }
     }
+
+    /// Creates a problem whose sentence begins with the key, as in "`namespace` in `caps` is empty".
+    #[must_use]
+    pub fn about(key: impl Into<String>, predicate: impl Into<String>) -> Self {
+        let (key, predicate): (String, String) = (key.into(), predicate.into());
+        let mut names: Vec<&str> = key.split('.').collect();
+        names.retain(|name| name.parse::<usize>().is_err());
+        let why = match names.split_last() {
+            Some((name, section @ [_, ..])) => {
+                format!("`{name}` in `{}` {predicate}", section.join("."))
+            }
+            _ => format!("`{key}` {predicate}"),
+        };
+        Self::new(key, why)
+    }
 }
 
 impl fmt::Display for PolicyProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !self.key.is_empty() {
-            write!(f, "{}: ", self.key)?;
-        }
         if let Some(TextPosition { line, column, .. }) = self.position {
-            write!(f, "line {line}, column {column}: ")?;
+            write!(f, "{}, line {line}, column {column}: ", self.key)?;
         }
         f.write_str(&self.why)
     }
@@ -95,7 +108,7 @@ impl Policy {
     #[must_use]
     pub fn problems(&self) -> Vec<PolicyProblem> {
         let mut found = Vec::new();
-        let mut report = |key: String, why: &str| found.push(PolicyProblem::new(key, why));
+        let mut report = |key: String, why: &str| found.push(PolicyProblem::about(key, why));
         for (key, share) in [
             ("min_confidence", self.limits.min_confidence),
             (
@@ -145,12 +158,12 @@ impl Policy {
         }
         for (index, freeze) in self.freezes.iter().enumerate() {
             if let Some(why) = why_never_active(&freeze.when) {
-                found.push(PolicyProblem::new(format!("freezes.{index}.when"), why));
+                found.push(PolicyProblem::about(format!("freezes.{index}.when"), why));
             }
         }
         for (key, why) in self.refused_keys() {
             if found.iter().all(|problem| problem.key != key) {
-                found.push(PolicyProblem::new(key, why));
+                found.push(PolicyProblem::about(key, why));
             }
         }
         let bytes = self.size_bytes();
@@ -286,10 +299,8 @@ fn check_against_manifest(
     let mut found = Vec::new();
     for kind in section.limits.remedies.iter().flatten() {
         if !manifest.causes.values().any(|kinds| kinds.contains(kind)) {
-            let why = format!(
-                "the manifest of {agent} does not list {kind}, and the policy cannot add it"
-            );
-            found.push(PolicyProblem::new(
+            let why = format!("lists {kind}, which the manifest of {agent} does not allow");
+            found.push(PolicyProblem::about(
                 format!("agents.{agent}.limits.remedies"),
                 why,
             ));
@@ -304,13 +315,16 @@ fn check_against_manifest(
                 "value",
                 format!("must be between {} and {}", spec.min, spec.max),
             ),
-            None if names.is_empty() => ("name", format!("{agent} has no settings")),
+            None if names.is_empty() => ("name", format!("is unknown: {agent} has no settings")),
             None => (
                 "name",
-                format!("{agent} has no such setting, only {}", names.join(", ")),
+                format!(
+                    "is unknown: the settings of {agent} are {}",
+                    names.join(", ")
+                ),
             ),
         };
-        found.push(PolicyProblem::new(
+        found.push(PolicyProblem::about(
             format!("agents.{agent}.settings.{index}.{key}"),
             why,
         ));
