@@ -171,12 +171,25 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-coordinator-transport",
         ],
     ),
+    ("picket-dashboard-api", &[]),
     ("picket-dashboard-page", &[]),
     (
         "picket-dashboard-server",
         &[
             "picket-core",
+            "picket-dashboard-api",
             "picket-dashboard-page",
+            "picket-coordinator-client",
+            "picket-rules",
+            "picket-store",
+        ],
+    ),
+    (
+        "picket-sign-in",
+        &[
+            "picket-core",
+            "picket-files",
+            "picket-http",
             "picket-coordinator-client",
         ],
     ),

@@ -8,6 +8,7 @@ mod models;
 mod protected;
 mod reference;
 mod sandbox;
+mod sign_in;
 mod timing;
 mod validate;
 
@@ -15,11 +16,12 @@ pub use duration::Span;
 pub use locks::{
     DistributedLocks, EtcdClient, EtcdServers, LockProvider, RedisServer, ServerAccess,
 };
-pub use mesh::{Cluster, Mesh};
+pub use mesh::{Cluster, Mesh, SeparableRole};
 pub use models::{ModelPrice, ModelServer, Models, provider_of};
 pub use protected::Protected;
 pub use reference::render_reference_page;
 pub use sandbox::SANDBOX_PREFIX;
+pub use sign_in::{IdentityProvider, SignInSettings, is_private};
 pub use timing::Timing;
 pub use validate::ConfigProblem;
 
@@ -57,6 +59,9 @@ section! {
         timing: Timing = Timing::default(),
         /// Where decisions and incidents are kept, and for how long.
         store: StoreSettings = StoreSettings::default(),
+        /// How users sign in to the dashboard.
+        #[serde(skip_serializing_if = "SignInSettings::is_default")]
+        sign_in: SignInSettings = SignInSettings::default(),
         /// Addresses and credentials of Picket's components.
         mesh: Mesh = Mesh::default(),
     }
@@ -268,7 +273,7 @@ section! {
     PhasedRollout {
         /// Highest autonomy phase in which any agent may act: `observe`, `assist` or `autonomous`.
         /// It does not change the phase that an agent has earned. The dashboard applies a new value
-        /// when it starts.
+        /// when it starts, unless sign-in is on.
         #[serde(skip_serializing_if = "Option::is_none")]
         current_phase: Option<Phase> = None,
         /// Accuracy required for a promotion, 0..1.
@@ -281,7 +286,7 @@ section! {
 section! {
     /// Chat, paging and approvals.
     ChatOps {
-        /// File from which the dashboard reads the chat and paging channels, their users and the
+        /// File from which the notifier reads the chat and paging channels, their users and the
         /// locations of their secrets (docs/chatops.md); empty for none.
         channels_file: String = String::new(),
         /// Slack incoming webhook for messages without buttons; empty for none. `${NAME}` expands
@@ -295,7 +300,7 @@ section! {
 }
 
 section! {
-    /// Where decisions and incidents are kept, and for how long (docs/store.md). The dashboard uses
+    /// Where decisions and incidents are kept, and for how long (docs/store.md). The recorder uses
     /// these keys.
     StoreSettings {
         /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to the variable
