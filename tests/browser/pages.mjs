@@ -3,6 +3,7 @@
 // Opens every page of a running dashboard and changes nothing. Fails if the first load is too large, or if a page shows
 // an error, is wider than the screen, or has a serious or critical finding of axe-core.
 // PICKET_PICTURES: a folder for screenshots of every page at both widths and in both themes. Their names start with NAME.
+// PICKET_WORKLOADS: waits until the dashboard knows so many workloads and has an incident.
 // PICKET_COOKIE: the session's cookie as `name=value`, if sign-in is on.
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,6 +20,11 @@ const LOOKS = [[DESKTOP, "light"], [PHONE, "dark"], [DESKTOP, "dark"], [PHONE, "
 /** Returns the name and path of each page, with one example of each kind of detail page that has data. */
 async function addresses(page) {
   const get = (path) => page.evaluate(async (url) => (await fetch(url)).json(), path);
+  const workloads = Number(process.env.PICKET_WORKLOADS ?? 0);
+  await until(`${workloads} workloads and an incident`, async () => {
+    const known = (await get("/api/clusters")).reduce((sum, cluster) => sum + cluster.workloads, 0);
+    return workloads === 0 || (known >= workloads && (await get("/api/incidents")).items.length > 0);
+  });
   const lists = ["incidents", "approvals", "actions", "findings", "services", "agents", "clusters", "audit"];
   const pages = [["overview", "/"], ...lists.map((list) => [list, `/${list}`])];
   if ((await get("/api/me")).can.includes("access")) pages.push(["access", "/access"]);
@@ -51,6 +57,8 @@ async function show(page, path) {
 /** Returns what is wrong with the page in each look. */
 async function inspect(page, title) {
   const problems = (await page.locator("main [role=alert]").allTextContents()).map((text) => `${title} shows an error: ${text}`);
+  // The page has no image of its own.
+  if (await page.locator("img").count()) problems.push(`${title} takes a text for markup`);
   for (const [size, theme] of LOOKS) {
     const look = `${title}-${size.width}-${theme}`;
     await page.setViewportSize(size);

@@ -1,35 +1,47 @@
-//! Tests the dashboard in a real browser: an incident appears and is resolved, and the emergency
-//! stop takes effect.
+//! Tests the dashboard in a real browser, against a running mesh.
+//!
+//! Set `PICKET_PICTURES` to a folder to keep the screenshots.
 
+use crate::oidc::Provider;
 use crate::run::DemoRun;
+use crate::signed_in_run::{SignedInRun, signed_in_config};
+use picket_core::access::Role;
 use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
 use std::path::Path;
 use std::process::Command;
 
+fn script(name: &str) -> Command {
+    let mut node = Command::new("node");
+    node.arg(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/browser")
+            .join(name),
+    );
+    node
+}
+
+fn assert_passes(script: &mut Command, logs: impl FnOnce() -> String) {
+    let output = script.output().expect("node is installed");
+    assert!(
+        output.status.success(),
+        "{}\n{}\n{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+        logs()
+    );
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn shows_incident_and_applies_stop() {
     let run = DemoRun::start("one-oom", 31);
     let operator = run.operator_client().await;
-    // Set PICKET_PICTURES to a folder to keep the screenshots.
     let folder = tempfile::tempdir().unwrap();
     let out = std::env::var_os("PICKET_PICTURES")
         .map_or_else(|| folder.path().to_path_buf(), Into::into)
         .join("mesh.png");
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/browser/watch.mjs");
-    let watched = Command::new("node")
-        .arg(script)
-        .arg(format!("http://{}", run.dashboard))
-        .arg(&out)
-        .output()
-        .expect("node is installed");
-    assert!(
-        watched.status.success(),
-        "{}\n{}\n{}",
-        String::from_utf8_lossy(&watched.stdout),
-        String::from_utf8_lossy(&watched.stderr),
-        run.output_text()
-    );
+    let url = format!("http://{}", run.dashboard);
+    assert_passes(script("watch.mjs").arg(url).arg(&out), || run.output_text());
     assert!(
         out.metadata().is_ok_and(|m| m.len() > 10_000),
         "no picture at {}",
@@ -45,4 +57,34 @@ async fn shows_incident_and_applies_stop() {
         "{:?}",
         status.phases
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_signed_in_user_oversees_a_repair_under_their_own_name() {
+    let mut config = signed_in_config();
+    let provider = Provider::start(&config.sign_in.dashboard_url);
+    config.sign_in.provider = provider.settings();
+    let mut run = SignedInRun::start(config).await;
+    run.grant("group:oncall", Role::Operator).await;
+    run.start_oom_fault(120.0).await;
+    let entry = run.wait_for_approval_request().await.id.to_string();
+
+    let arguments = [run.url.as_str(), "kim", entry.as_str()];
+    assert_passes(script("journey.mjs").args(arguments), || run.output_text());
+    let activity = run.operator.activity(0).await.unwrap();
+    let steps: Vec<(&str, &str)> = activity
+        .iter()
+        .filter(|step| step.by == "user:kim@example.com")
+        .map(|step| (step.kind.as_str(), step.result.as_str()))
+        .collect();
+    let expected = ["approve", "undo", "adjudicate", "set_policy", "stop"];
+    assert_eq!(steps, expected.map(|kind| (kind, "done")), "{activity:#?}");
+
+    // Only an admin with a session sees every page.
+    let cookie = run.add_local_user("ada", Role::Admin).await;
+    let mut pages = script("pages.mjs");
+    pages
+        .args([run.url.as_str(), "mesh"])
+        .env("PICKET_COOKIE", cookie);
+    assert_passes(&mut pages, || run.output_text());
 }

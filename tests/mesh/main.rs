@@ -12,6 +12,8 @@ mod environment;
 mod kill_nine;
 mod mixed_versions;
 mod notifier;
+#[path = "../oidc/provider.rs"]
+mod oidc;
 mod own_agent;
 mod own_telemetry;
 #[path = "../postgres/server.rs"]

@@ -1,22 +1,77 @@
-//! Tests the page in a real browser: an incident appears and is resolved, and STOP takes effect.
-//! Needs node, npm and Chromium.
+//! Tests the page in a real browser. Needs node, npm and Chromium.
 //!
-//! Needs node, npm and Chromium.
+//! Set `PICKET_PICTURES` to a folder to keep the screenshots.
 
 mod fake;
+mod fleet;
 
-use fake::samples;
+use fake::{RunningDashboard, samples};
 use picket_core::ledger::EntryState;
 use picket_core::severity::Severity;
+use std::ffi::OsStr;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+/// Runs a script of `tests/browser` against the dashboard, and fails with its output.
+async fn run_script(
+    script: &str,
+    running: &RunningDashboard,
+    argument: &OsStr,
+    variable: (&str, &str),
+) {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/browser");
+    let output = tokio::process::Command::new("node")
+        .arg(scripts.join(script))
+        .arg(format!("http://{}/", running.address))
+        .arg(argument)
+        .env(variable.0, variable.1)
+        .stdin(Stdio::null())
+        .kill_on_drop(true)
+        .output();
+    let output = tokio::time::timeout(Duration::from_secs(900), output)
+        .await
+        .expect("the browser took longer than a quarter of an hour")
+        .expect("node must be installed");
+    println!("{}", String::from_utf8_lossy(&output.stdout));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_page_is_usable_without_data() {
+    let running = fake::start_dashboard().await;
+    run_script(
+        "pages.mjs",
+        &running,
+        OsStr::new("empty"),
+        ("PICKET_WORKLOADS", "0"),
+    )
+    .await;
+    running.shut_down().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_page_is_usable_with_a_large_fleet() {
+    let running = fake::start_dashboard().await;
+    fleet::publish(&running).await;
+    let workloads = fleet::WORKLOADS.to_string();
+    run_script(
+        "pages.mjs",
+        &running,
+        OsStr::new("fleet"),
+        ("PICKET_WORKLOADS", &workloads),
+    )
+    .await;
+    running.shut_down().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn page_shows_incident_lifecycle_and_sets_stop() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folder = tempfile::tempdir().unwrap();
-    // Set PICKET_PICTURES to a folder to keep the screenshots.
     let out = std::env::var_os("PICKET_PICTURES")
         .map_or_else(|| folder.path().to_path_buf(), Into::into)
         .join("dashboard.png");
@@ -27,8 +82,7 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
         let mut beat = tokio::time::interval(Duration::from_millis(300));
         let asked = samples::with_diagnosis(
             samples::undiagnosed_incident("inc-2", "payments"),
-            "payments loses pods to memory 40 s after each deploy window opens; I propose a \
-             higher limit; you are asked because severity is 2.",
+            "payments loses pods to memory 40 s after each deploy window opens.",
         );
         samples::publish_incident(&bus, &samples::incident_with_abstention("inc-1", "search"))
             .await;
@@ -60,7 +114,7 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
             let mut known = samples::with_diagnosis(
                 seen,
                 "cart lost three pods to memory in 40 s because its limit is too low for its \
-                 load; I propose to raise the limit to 768 MiB.",
+                 load.",
             );
             coordinator.put(samples::entry_for_incident(
                 &act,
@@ -88,26 +142,15 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
         }
     });
 
-    let watched = tokio::process::Command::new("node")
-        .arg(root.join("tests/browser/watch.mjs"))
-        .arg(format!("http://{}/", running.address))
-        .arg(&out)
-        .env("PICKET_WATCH_S", "60")
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output();
-    let watched = tokio::time::timeout(Duration::from_secs(240), watched)
-        .await
-        .expect("the browser took longer than four minutes")
-        .expect("node must be installed");
+    run_script(
+        "watch.mjs",
+        &running,
+        out.as_os_str(),
+        ("PICKET_WATCH_S", "60"),
+    )
+    .await;
     scene.abort();
-    let said = format!(
-        "{}{}",
-        String::from_utf8_lossy(&watched.stdout),
-        String::from_utf8_lossy(&watched.stderr)
-    );
-    assert!(watched.status.success(), "{said}");
-    assert!(out.exists(), "{said}");
+    assert!(out.exists());
     let stops = running
         .coordinator
         .commands()

@@ -146,10 +146,15 @@ fn surroundings(detail: &IncidentDetail) -> AnyView {
 /// Lists each fact once, strongest first.
 pub fn main_evidence(diagnosis: &Diagnosis) -> AnyView {
     let mut lines: Vec<String> = Vec::new();
+    // If nothing has any weight, all the facts are listed.
+    let is_weighed = diagnosis
+        .evidence
+        .iter()
+        .any(|e| e.weight.abs() >= WEIGHT_MIN);
     for evidence in diagnosis
         .evidence
         .iter()
-        .filter(|e| e.weight.abs() >= WEIGHT_MIN)
+        .filter(|e| !is_weighed || e.weight.abs() >= WEIGHT_MIN)
     {
         let prefix = if evidence.weight < 0.0 {
             "Against: "
