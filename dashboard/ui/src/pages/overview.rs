@@ -13,7 +13,7 @@ use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::{count, monthly};
 
 /// So many rows of a list fit on one screen. An approval takes the room of two.
-const ROWS_MAX: usize = 6;
+const ROWS_MAX: usize = 4;
 
 pub fn page() -> Vec<AnyView> {
     let url = || routes::OVERVIEW.path.to_owned();
