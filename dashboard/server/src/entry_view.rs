@@ -65,6 +65,8 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
             .map(|(at, state)| (at.0, words::entry_state_view(*state, entry.helped())))
             .collect(),
         deadline_ms: entry.deadline.map(|at| at.0),
+        diff: Vec::new(),
+        who_else: String::new(),
         saving_usd: entry.proposal.monthly_saving_usd,
         can: allowed_commands(entry, reversibility, undo),
     }
@@ -84,6 +86,7 @@ fn describe_outcome(entry: &LedgerEntry) -> String {
 fn allowed_commands(entry: &LedgerEntry, reversibility: Reversibility, undo: bool) -> Vec<String> {
     let commands: &[&str] = match entry.state {
         EntryState::AwaitingApproval => &["approve", "deny"],
+        EntryState::Indeterminate | EntryState::UndoFailed => &["resolve"],
         EntryState::Observing | EntryState::Inconclusive
             if reversibility != Reversibility::None && !undo =>
         {
@@ -103,7 +106,8 @@ fn allowed_commands(entry: &LedgerEntry, reversibility: Reversibility, undo: boo
     commands.iter().map(|act| (*act).to_owned()).collect()
 }
 
-/// Explains why the entry needs an approval. The reasons and their order are those in PROTOCOL.md.
+/// Explains why the entry needs an approval. The reasons and their order are those in
+/// docs/protocol.md.
 fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
     if entry.state != EntryState::AwaitingApproval {
         return String::new();

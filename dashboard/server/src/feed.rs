@@ -5,7 +5,6 @@ use crate::delta;
 use crate::wire::Snapshot;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::watch;
 
 /// Number of changes kept for clients that reconnect, such as a laptop that wakes from sleep. At
 /// two changes per second, they cover more than eight minutes.
@@ -29,14 +28,11 @@ struct FeedState {
 /// Stores snapshots and returns the changes between them.
 pub struct SnapshotFeed {
     inner: Mutex<FeedState>,
-    newest: watch::Sender<u64>,
     first: u64,
 }
 
 impl SnapshotFeed {
-    /// Creates a feed whose sequence numbers start after `first`. Pass the current time, so that
-    /// they exceed those of an earlier process and a client that resumes after a restart gets the
-    /// whole snapshot.
+    /// Creates a feed whose sequence numbers start after `first`.
     #[must_use]
     pub fn new(first: u64, snapshot: Snapshot) -> Self {
         Self {
@@ -44,7 +40,6 @@ impl SnapshotFeed {
                 snapshot: Arc::new(snapshot),
                 ring: VecDeque::new(),
             }),
-            newest: watch::Sender::new(first),
             first,
         }
     }
@@ -55,29 +50,23 @@ impl SnapshotFeed {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the newest snapshot.
-    #[must_use]
-    pub fn snapshot(&self) -> Arc<Snapshot> {
-        self.lock_state().snapshot.clone()
-    }
-
-    /// Stores a newer snapshot and assigns the next sequence number to the change.
-    pub fn publish(&self, snapshot: Snapshot) {
+    /// Stores a newer snapshot and assigns the next sequence number to the change. It is built under
+    /// the lock, so that an older one cannot overtake it.
+    pub fn publish_with(&self, build: impl FnOnce() -> Snapshot) {
         let mut inner = self.lock_state();
+        let snapshot = build();
         let Some(delta) = delta::diff_snapshots(&inner.snapshot, &snapshot) else {
             return;
         };
         let Ok(json) = serde_json::to_string(&delta) else {
             return;
         };
-        let number = *self.newest.borrow() + 1;
+        let number = inner.ring.back().map_or(self.first, |(number, _)| *number) + 1;
         inner.snapshot = Arc::new(snapshot);
         inner.ring.push_back((number, json.into()));
         while inner.ring.len() > STORED_CHANGES_MAX {
             inner.ring.pop_front();
         }
-        drop(inner);
-        self.newest.send_replace(number);
     }
 
     /// Returns the changes after sequence number `seen`, or the whole snapshot if they are no
@@ -98,12 +87,6 @@ impl SnapshotFeed {
             ),
             _ => FeedUpdate::Whole(newest, inner.snapshot.clone()),
         }
-    }
-
-    /// Returns a receiver for the sequence number of each new change.
-    #[must_use]
-    pub fn watch(&self) -> watch::Receiver<u64> {
-        self.newest.subscribe()
     }
 }
 
@@ -137,22 +120,21 @@ mod tests {
             FeedUpdate::Whole(1000, Arc::new(snapshot_at(0)))
         );
         for now in 1..=3 {
-            feed.publish(snapshot_at(now));
+            feed.publish_with(|| snapshot_at(now));
         }
-        feed.publish(snapshot_at(3));
+        feed.publish_with(|| snapshot_at(3));
         assert_eq!(
             change_numbers(feed.updates_since(Some(1000))),
             [1001, 1002, 1003]
         );
         assert_eq!(change_numbers(feed.updates_since(Some(1002))), [1003]);
         assert!(change_numbers(feed.updates_since(Some(1003))).is_empty());
-        assert_eq!(*feed.watch().borrow(), 1003);
     }
 
     #[test]
     fn unknown_event_id_gets_full_snapshot() {
         let feed = SnapshotFeed::new(1000, snapshot_at(0));
-        feed.publish(snapshot_at(1));
+        feed.publish_with(|| snapshot_at(1));
         for seen in [0, 998, 1002, u64::MAX - 1] {
             assert!(
                 matches!(feed.updates_since(Some(seen)), FeedUpdate::Whole(1001, _)),
@@ -165,7 +147,7 @@ mod tests {
     fn number_of_stored_changes_is_bounded() {
         let feed = SnapshotFeed::new(0, snapshot_at(0));
         for now in 1..=(STORED_CHANGES_MAX as i64 + 50) {
-            feed.publish(snapshot_at(now));
+            feed.publish_with(|| snapshot_at(now));
         }
         assert!(matches!(
             feed.updates_since(Some(10)),

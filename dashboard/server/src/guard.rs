@@ -1,14 +1,11 @@
-//! Checks who sends a request: only this machine, and only the page itself, may use the server.
-//!
-//! There is no sign-in yet, so the listener uses the loopback interface. Every request is also
-//! checked for two attacks that go through the user's browser: another site's page that posts to
-//! this server (cross-site request forgery), and another site's host name that resolves to this
-//! machine (DNS rebinding).
+//! Checks every request for two attacks that go through the user's browser: another site's page that
+//! posts to this server (cross-site request forgery), and another site's host name that resolves to
+//! this machine (DNS rebinding).
 
 use axum::extract::{Request, State};
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, HeaderName, HeaderValue, ORIGIN, REFERRER_POLICY,
-    X_CONTENT_TYPE_OPTIONS,
+    X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
@@ -55,7 +52,18 @@ pub async fn enforce_same_origin(
     next: Next,
 ) -> Response {
     let api = request.uri().path().starts_with("/api/");
-    let mut response = match reason_to_reject(&hosts, request.method(), request.headers()) {
+    // The sign-in process takes plain forms, which cannot carry a header. It checks their origin.
+    let is_sign_in = request
+        .uri()
+        .path()
+        .starts_with(picket_sign_in::api::PREFIX);
+    let method = if is_sign_in {
+        Method::GET
+    } else {
+        request.method().clone()
+    };
+    let rejection = reason_to_reject(&hosts, &method, request.headers());
+    let mut response = match rejection {
         Some((status, reason)) => {
             metrics::counter!("picket_dashboard_refused_requests_total", "status" => status.as_str().to_owned()).increment(1);
             (status, reason).into_response()
@@ -63,9 +71,16 @@ pub async fn enforce_same_origin(
         None => next.run(request).await,
     };
     let headers = response.headers_mut();
-    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(PAGE_CSP));
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    for (name, value) in [
+        (CONTENT_SECURITY_POLICY, PAGE_CSP),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (X_FRAME_OPTIONS, "DENY"),
+        (REFERRER_POLICY, "no-referrer"),
+    ] {
+        headers
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
+    }
     if api {
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     }
@@ -81,7 +96,8 @@ fn reason_to_reject(
     let Some(host) = text(&HOST).filter(|host| hosts.0.contains(*host)) else {
         return Some((
             StatusCode::MISDIRECTED_REQUEST,
-            "Unknown host name. Open the dashboard at its loopback address.\n",
+            "Unknown host name. Open the dashboard at its own address, or add this name to \
+             mesh.dashboard_hosts.\n",
         ));
     };
     if matches!(*method, Method::GET | Method::HEAD) {

@@ -1,11 +1,16 @@
 //! Converts an incident into the form that the page shows.
 
 use crate::wire::{Anomaly, Candidate, Diagnosis, Entry, Evidence, Incident, State, Tone};
-use crate::words;
+use crate::{measures, words};
+use picket_core::action::Remediation;
+use picket_core::anomaly::Symptom;
+use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::Verdict;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Outcome;
+use picket_core::quantity::format_millicores;
+use std::collections::BTreeSet;
 
 /// Maximum number of anomalies shown per incident; the page shows how many more there are.
 const ANOMALIES_SHOWN: usize = 12;
@@ -35,7 +40,7 @@ pub fn to_incident_view(
     };
     let needs_person_since = record
         .needs_person_since
-        .filter(|_| open && !entry.is_some_and(needs_operator));
+        .filter(|_| open && !entry.is_some_and(|entry| needs_operator(&entry.state)));
     Incident {
         id: incident.id.to_string(),
         agent: incident.agent.to_string(),
@@ -58,14 +63,48 @@ pub fn to_incident_view(
         anomalies_more: incident.anomalies.len().saturating_sub(ANOMALIES_SHOWN),
         decision: describe_decision(record, entry, outcome),
         entry: record.entry.as_ref().map(ToString::to_string),
-        diagnosis: record.diagnosis.as_ref().map(diagnosis_view),
+        diagnosis: record
+            .diagnosis
+            .as_ref()
+            .map(|found| diagnosis_view(found, &incident.anomalies)),
         needs_person_since_ms: needs_person_since.map(|at| at.0),
     }
 }
 
 /// Returns true if the ledger entry is unfinished and needs approval or investigation.
-fn needs_operator(entry: &Entry) -> bool {
-    matches!(entry.state.tone, Tone::Asks | Tone::Bad) && !entry.state.over
+pub const fn needs_operator(state: &State) -> bool {
+    matches!(state.tone, Tone::Asks | Tone::Bad) && !state.over
+}
+
+/// Returns the sentence, with figures, for a proposal to lower a request; `None` for all others.
+pub fn describe_waste(record: &IncidentRecord, entry: Option<&LedgerEntry>) -> Option<String> {
+    let (proposal, anomalies) = (&entry?.proposal, &record.incident.anomalies);
+    let Remediation::SetResources {
+        cpu_request_millicores,
+        ..
+    } = proposal.action.remediation
+    else {
+        return None;
+    };
+    let service = &proposal.action.service;
+    let waste = anomalies
+        .iter()
+        .find(|a| a.symptom == Symptom::OverRequested && a.service == *service)?;
+    // What follows the action in the agent's sentence are warnings for the approver.
+    let action = proposal.action.sentence();
+    let warnings = match proposal.sentence.split_once(&action)? {
+        (_, ".") => String::new(),
+        (_, rest) => format!(" Proposed fix: {action}{rest}"),
+    };
+    Some(format!(
+        "{} requests {} cores and uses {}. Lowering the request to {} would save about ${:.0} a \
+         month.{warnings}",
+        service.workload_name(),
+        measures::format_number(waste.expected),
+        measures::format_number(waste.value),
+        format_millicores(cpu_request_millicores),
+        proposal.monthly_saving_usd?
+    ))
 }
 
 fn incident_state(
@@ -86,7 +125,7 @@ fn incident_state(
         .is_some_and(|d| matches!(d.verdict, Verdict::Abstained { .. }));
     match entry {
         // An entry that waits for a person is shown even after the symptoms are gone.
-        Some(entry) if needs_operator(entry) => State {
+        Some(entry) if needs_operator(&entry.state) => State {
             over: false,
             ..entry.state.clone()
         },
@@ -168,12 +207,16 @@ fn anomaly_view(of: &picket_core::anomaly::Anomaly) -> Anomaly {
         series: of.series.clone(),
         value: finite_or_zero(of.value),
         expected: finite_or_zero(of.expected),
+        words: measures::describe_deviation(of, of.value, of.expected),
         score: finite_or_zero(of.score),
         onset_ms: of.onset.0,
     }
 }
 
-fn diagnosis_view(of: &picket_core::diagnosis::Diagnosis) -> Diagnosis {
+fn diagnosis_view(
+    of: &picket_core::diagnosis::Diagnosis,
+    anomalies: &[picket_core::anomaly::Anomaly],
+) -> Diagnosis {
     let (cause, service, action, abstained) = match &of.verdict {
         Verdict::Cause {
             cause,
@@ -198,13 +241,21 @@ fn diagnosis_view(of: &picket_core::diagnosis::Diagnosis) -> Diagnosis {
         .map(|e| Evidence {
             id: e.id.clone(),
             source: words::evidence_source_label(e.source),
-            text: e.text.clone(),
+            text: measures::reword_evidence(&e.text, anomalies),
             weight: finite_or_zero(e.weight),
             at_ms: e.at.0,
         })
         .collect();
     // Show the strongest evidence first, whether it is for or against.
     evidence.sort_by(|a, b| b.weight.abs().total_cmp(&a.weight.abs()));
+    let mut seen = BTreeSet::new();
+    evidence.retain(|one| seen.insert(one.text.clone()));
+    // Causes are weighed one by one, so their probabilities can add up to more than one.
+    let total: f64 = of
+        .ranking
+        .iter()
+        .map(|c| finite_or_zero(c.probability))
+        .sum();
     Diagnosis {
         at_ms: of.at.0,
         cause,
@@ -219,7 +270,7 @@ fn diagnosis_view(of: &picket_core::diagnosis::Diagnosis) -> Diagnosis {
             .map(|c| Candidate {
                 cause: words::cause_label(c.cause),
                 service: c.service.to_string(),
-                probability: finite_or_zero(c.probability),
+                probability: finite_or_zero(c.probability) / total.max(1.0),
             })
             .collect(),
         documents: of.documents.iter().map(ToString::to_string).collect(),

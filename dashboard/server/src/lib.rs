@@ -1,51 +1,74 @@
-//! The dashboard's server. It sends the page data from the coordinator and the bus, and passes
-//! commands from the page's buttons to the coordinator.
+//! The dashboard's server. It shows each caller what their roles allow from the coordinator, the bus
+//! and the store, and passes their commands to the coordinator.
 //!
-//! It has no write credentials and makes no decisions. [`project`] computes what the page shows;
-//! [`commands`] sends commands on behalf of a person.
+//! Architecture invariant: it stores nothing and makes no decisions. With sign-in, it can send a
+//! command only with the token of the user who asked for it.
 
 mod assets;
-pub mod commands;
-pub mod delta;
+mod caller;
+mod commands;
+mod compression;
+mod delta;
+mod diff;
 pub mod entry_view;
-pub mod feed;
-pub mod guard;
-pub mod incident_view;
-pub mod listen;
-pub mod outage;
-pub mod project;
+mod failure;
+mod feed;
+mod guard;
+mod incident_view;
+mod inventory;
+mod listen;
+mod measures;
+mod mesh;
+mod outage;
+mod pages;
+mod project;
 mod routes;
+mod streams;
+mod view;
+mod words;
 
-pub mod words;
-
+pub use mesh::{Call, Mesh};
 pub use picket_dashboard_api::wire;
 
-use feed::SnapshotFeed;
+use axum::Router;
 use guard::AllowedHosts;
-use listen::SnapshotPoller;
-use outage::LastResponse;
+use inventory::Inventory;
+use listen::Poller;
+use picket_core::ids::Principal;
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::phase::GateRule;
-use picket_core::ports::{Bus, Coordinator, HealthReporter};
+use picket_core::ports::HealthReporter;
 use picket_core::time::Clock;
+use picket_sign_in::client::SignIn;
 use project::{PolledState, ViewSettings};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use streams::{EVENT_STREAMS_MAX, Feeds};
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
+
+/// The large topics of the bus are read once in this many polls.
+const POLLS_PER_INVENTORY: u32 = 4;
+/// Number of exports, previews and verifications that run at the same time.
+const LONG_WORK_MAX: usize = 3;
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Configuration of the dashboard.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct DashboardConfig {
     /// The address to listen on; port 0 picks a free one. It must be a loopback
     /// address unless `hosts` is set.
     pub listen: SocketAddr,
-    /// Further `NAME:PORT` values that are accepted in the `Host` header, for example of a
+    /// Further values that are accepted in the `Host` header, for example the `NAME:PORT` of a
     /// published container port.
     pub hosts: Vec<String>,
-    /// The user on whose behalf the buttons send commands, as the page shows it (`human:kim`).
+    /// The sign-in process; `None` if everyone acts as `person`.
+    pub sign_in: Option<Arc<dyn SignIn>>,
+    /// The name in the certificate that sends commands without sign-in.
     pub person: String,
+    /// True if a proxy lets only authenticated users through.
+    pub proxy_authenticates: bool,
     /// The thresholds that an agent must meet to be promoted to the next autonomy phase.
     pub gate: GateRule,
     /// Pause between two polls of the coordinator and the bus, in real time.
@@ -65,7 +88,9 @@ impl Default for DashboardConfig {
         Self {
             listen: ([127, 0, 0, 1], 0).into(),
             hosts: Vec::new(),
-            person: "human:operator".to_owned(),
+            sign_in: None,
+            person: "operator".to_owned(),
+            proxy_authenticates: false,
             gate: GateRule::default(),
             poll_ms: 500,
             fresh_within_ms: 60_000,
@@ -75,13 +100,30 @@ impl Default for DashboardConfig {
     }
 }
 
+impl DashboardConfig {
+    /// Returns a warning if other machines may reach a dashboard without sign-in. A host name other
+    /// than loopback means that something forwards to it.
+    #[must_use]
+    pub fn exposure_warning(&self) -> Option<String> {
+        let is_local = |host: &String| picket_core::config::is_private(&format!("http://{host}"));
+        let is_exposed = !self.listen.ip().is_loopback() || !self.hosts.iter().all(is_local);
+        (is_exposed && self.sign_in.is_none() && !self.proxy_authenticates).then(|| {
+            format!(
+                "This dashboard has no sign-in: whoever reaches it acts as human:{}. Set \
+                 sign_in.enabled, or mesh.dashboard_proxy_authenticates if a proxy signs users in.",
+                self.person
+            )
+        })
+    }
+}
+
 /// An error that prevents the dashboard from starting or stops it.
 #[derive(Debug, thiserror::Error)]
 pub enum DashboardError {
-    /// The address can be reached from other machines, but the page has no sign-in.
+    /// The address can be reached from other machines, but under no name that is accepted.
     #[error(
         "the dashboard has no sign-in, and other machines could reach it on {0}: listen on \
-         127.0.0.1, or list the allowed host names"
+         127.0.0.1, turn sign-in on, or list the allowed host names"
     )]
     Exposed(SocketAddr),
     /// The server cannot bind the address.
@@ -99,6 +141,28 @@ pub enum DashboardError {
     Server(#[from] std::io::Error),
 }
 
+/// What the routes and the polling loops share.
+struct ServerState {
+    mesh: Arc<dyn Mesh>,
+    sign_in: Option<Arc<dyn SignIn>>,
+    /// The caller of every request without sign-in.
+    person: Principal,
+    warning: Option<String>,
+    settings: ViewSettings,
+    sandbox: bool,
+    clock: Clock,
+    polled: watch::Sender<Arc<PolledState>>,
+    inventory: watch::Sender<Arc<Inventory>>,
+    /// Notified after a command, to start a poll at once.
+    refresh: Notify,
+    refresh_inventory: Notify,
+    /// Set at shutdown. Open streams must end then, or the shutdown would wait for them forever.
+    closing: watch::Sender<bool>,
+    feeds: Feeds,
+    streams: Arc<Semaphore>,
+    long_work: Arc<Semaphore>,
+}
+
 /// A dashboard that has bound its address but does not serve requests yet.
 pub struct Dashboard {
     listener: TcpListener,
@@ -106,6 +170,7 @@ pub struct Dashboard {
     config: DashboardConfig,
     parts: ComponentHealthProvider,
     reporter: Arc<dyn HealthReporter>,
+    more_routes: Router,
 }
 
 impl Dashboard {
@@ -129,6 +194,7 @@ impl Dashboard {
             config,
             parts: Arc::new(Vec::new),
             reporter: Arc::new(()),
+            more_routes: Router::new(),
         })
     }
 
@@ -147,101 +213,81 @@ impl Dashboard {
         }
     }
 
+    /// Adds routes that check their callers themselves. Host and origin are checked for them.
+    #[must_use]
+    pub fn with_routes(self, more_routes: Router) -> Self {
+        Self {
+            more_routes,
+            ..self
+        }
+    }
+
     /// Returns the address of the page.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Serves requests until `shutdown`. `reader` reads from the coordinator with the dashboard's
-    /// own rights, `human` sends commands on behalf of the person, and `clock` is the mesh's clock,
-    /// which a demo may speed up.
+    /// Serves requests until `shutdown`. `clock` is the mesh's clock, which a demo may speed up.
     ///
     /// # Errors
     /// Returns an error if the server fails.
-    pub async fn run<C, H, B>(
+    pub async fn run(
         self,
-        reader: Arc<C>,
-        human: Arc<H>,
-        bus: Arc<B>,
+        mesh: Arc<dyn Mesh>,
         clock: Clock,
         shutdown: impl Future<Output = ()> + Send + 'static,
-    ) -> Result<(), DashboardError>
-    where
-        C: Coordinator + 'static,
-        H: Coordinator + 'static,
-        B: Bus + 'static,
-    {
-        let settings = ViewSettings {
-            gate: self.config.gate,
-            person: self.config.person,
-            fresh_within_ms: self.config.fresh_within_ms,
-        };
-        let now = clock();
-        let first = u64::try_from(now.0).unwrap_or(0);
-        let polled = PolledState {
-            coordinator: LastResponse::NEVER,
-            ..PolledState::default()
-        };
-        let feed = Arc::new(SnapshotFeed::new(
-            first,
-            project::build_snapshot(&polled, &settings, now),
-        ));
-        let refresh = Arc::new(Notify::new());
-        let hosts = AllowedHosts::new(self.address, &self.config.hosts);
-        let (close, closing) = watch::channel(false);
-        let buttons = commands::ButtonHandlers {
-            human,
-            feed: feed.clone(),
-            refresh: refresh.clone(),
-        };
-        let router = routes::router(buttons, hosts, closing, self.config.sandbox);
-        let old_after = Duration::from_millis(self.config.old_after_ms);
-        let (parts, reporter) = (self.parts, self.reporter);
-        let listener = SnapshotPoller {
-            coordinator: reader,
-            bus,
+    ) -> Result<(), DashboardError> {
+        let config = self.config;
+        let server = Arc::new(ServerState {
+            mesh,
+            warning: config.exposure_warning(),
+            sign_in: config.sign_in,
+            person: Principal::Human(config.person),
+            settings: ViewSettings {
+                gate: config.gate,
+                fresh_within_ms: config.fresh_within_ms,
+            },
+            sandbox: config.sandbox,
+            polled: watch::Sender::new(Arc::new(PolledState::before_first_answer())),
+            inventory: watch::Sender::new(Arc::default()),
+            refresh: Notify::new(),
+            refresh_inventory: Notify::new(),
+            closing: watch::Sender::new(false),
+            feeds: Feeds::new(u64::try_from(clock().0).unwrap_or(0)),
+            streams: Arc::new(Semaphore::new(EVENT_STREAMS_MAX)),
+            long_work: Arc::new(Semaphore::new(LONG_WORK_MAX)),
             clock,
-            settings,
-            feed,
-            refresh,
-            parts,
-            reporter,
-            old_after,
-            sandbox: self.config.sandbox,
-        };
-        let server = axum::serve(self.listener, router).with_graceful_shutdown(async move {
-            shutdown.await;
-            // Close the event streams of open pages; otherwise the graceful
-            // shutdown would never end.
-            _ = close.send(true);
         });
+        let hosts = AllowedHosts::new(self.address, &config.hosts);
+        let router = routes::router(&server, self.more_routes, hosts);
+        let poller = Poller {
+            server: server.clone(),
+            parts: self.parts,
+            reporter: self.reporter,
+            old_after: Duration::from_millis(config.old_after_ms),
+        };
+        let closing = server.closing.clone();
+        let serving = axum::serve(self.listener, router).with_graceful_shutdown(async move {
+            shutdown.await;
+            closing.send_replace(true);
+        });
+        let every = Duration::from_millis(config.poll_ms.max(50));
         tokio::select! {
-            ended = server => Ok(ended?),
-            () = listener.run(Duration::from_millis(self.config.poll_ms.max(50))) => Ok(()),
+            ended = serving => Ok(ended?),
+            () = poller.run(every) => Ok(()),
+            () = inventory::follow(&server, every * POLLS_PER_INVENTORY) => Ok(()),
+            () = repeat_warning(server.warning.as_deref()) => Ok(()),
         }
     }
 }
 
-/// Binds the address and serves until `shutdown`.
-///
-/// # Errors
-/// Same as [`Dashboard::bind`] and [`Dashboard::run`].
-pub async fn serve<C, H, B>(
-    config: DashboardConfig,
-    reader: Arc<C>,
-    human: Arc<H>,
-    bus: Arc<B>,
-    clock: Clock,
-    shutdown: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), DashboardError>
-where
-    C: Coordinator + 'static,
-    H: Coordinator + 'static,
-    B: Bus + 'static,
-{
-    Dashboard::bind(config)
-        .await?
-        .run(reader, human, bus, clock, shutdown)
-        .await
+/// Never returns.
+async fn repeat_warning(warning: Option<&str>) {
+    loop {
+        if let Some(warning) = warning {
+            tracing::warn!("{warning}");
+        }
+        tokio::time::sleep(WARNING_INTERVAL).await;
+    }
 }

@@ -1,23 +1,23 @@
-//! Polls the coordinator and the bus a few times a second and publishes a new snapshot.
+//! Polls the coordinator and the bus a few times a second.
 
-use crate::feed::SnapshotFeed;
+use crate::ServerState;
+use crate::mesh::{Call, with_timeout};
 use crate::outage::LastResponse;
-use crate::project::{self, PolledState, ViewSettings};
+use crate::project::PolledState;
 use picket_core::coordination::LedgerEntry;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::{Freshness, IncidentRecord};
 use picket_core::parts::ComponentHealthProvider;
-use picket_core::ports::{Bus, Coordinator, HealthReporter, PortError, PortResult, TopicValue};
-use picket_core::time::Clock;
+use picket_core::ports::{HealthReporter, PortResult, TopicValue};
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Notify;
 
 /// Number of finished ledger entries to fetch in addition to the open ones.
 const FINISHED_ENTRIES_MAX: usize = 40;
-/// Number of incidents kept. Resolved ones are removed first, starting with the oldest.
-const INCIDENTS_MAX: usize = 80;
+/// Number of resolved incidents that are kept, and of episodes. The store has the others.
+const RECENT_RECORDS_MAX: usize = 80;
+const OPEN_INCIDENTS_MAX: usize = 5_000;
 /// Maximum size of a bus record. Larger ones are ignored, because no valid incident is that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 /// Prefix of the topics on which agents publish telemetry that belongs to no workload.
@@ -25,79 +25,57 @@ const UNATTRIBUTED_TOPIC_PREFIX: &str = "unattributed.";
 /// Timeout for one call to the coordinator or the bus.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Polls one coordinator and one bus.
-pub struct SnapshotPoller<C, B> {
-    /// A coordinator client that is authenticated as the dashboard, not as its user.
-    pub coordinator: Arc<C>,
-    /// The bus on which agents publish incidents and observers publish the time of their newest
-    /// telemetry.
-    pub bus: Arc<B>,
-    pub clock: Clock,
-    /// Settings that do not change while the server runs.
-    pub settings: ViewSettings,
-    /// Where to publish snapshots.
-    pub feed: Arc<SnapshotFeed>,
-    /// Notified after a button click, to start a poll at once.
-    pub refresh: Arc<Notify>,
+/// Keeps the server's polled state current.
+pub struct Poller {
+    pub server: Arc<ServerState>,
     /// The health of Picket's components.
     pub parts: ComponentHealthProvider,
     /// Receives the success or failure of every poll, to report the dashboard's own health.
     pub reporter: Arc<dyn HealthReporter>,
     /// Data count as old if their source has not answered for this long.
     pub old_after: Duration,
-    pub sandbox: bool,
 }
 
-impl<C: Coordinator, B: Bus> SnapshotPoller<C, B> {
+impl Poller {
     /// Polls until the future is dropped.
     pub async fn run(self, every: Duration) {
-        let mut polled = PolledState {
-            coordinator: LastResponse::NEVER,
-            bus: LastResponse::NEVER,
-            ..PolledState::default()
-        };
+        let mut polled = PolledState::before_first_answer();
         let mut cursor = PollCursor::default();
         let mut tick = tokio::time::interval(every);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 _ = tick.tick() => {}
-                () = self.refresh.notified() => {}
+                () = self.server.refresh.notified() => {}
             }
             self.poll(&mut polled, &mut cursor).await;
-            self.feed.publish(project::build_snapshot(
-                &polled,
-                &self.settings,
-                (self.clock)(),
-            ));
+            self.server.polled.send_replace(Arc::new(polled.clone()));
         }
     }
 
     async fn poll(&self, polled: &mut PolledState, cursor: &mut PollCursor) {
         // Read the clock before the calls, because one of them may take long: the page extrapolates
         // the current time from this value.
-        let now = (self.clock)();
-        let (status, entries, incidents, freshness, unattributed) = tokio::join!(
-            with_timeout("the coordinator", self.coordinator.status()),
-            with_timeout(
-                "the coordinator",
-                self.coordinator.entries(FINISHED_ENTRIES_MAX)
-            ),
-            with_timeout(
-                "the bus",
-                self.bus
-                    .latest(IncidentRecord::TOPIC_PREFIX, cursor.incidents)
-            ),
-            with_timeout(
-                "the bus",
-                self.bus.latest(Freshness::TOPIC_PREFIX, cursor.freshness)
-            ),
-            with_timeout(
-                "the bus",
-                self.bus
-                    .latest(UNATTRIBUTED_TOPIC_PREFIX, cursor.unattributed)
-            ),
+        let (now, mesh) = ((self.server.clock)(), &self.server.mesh);
+        let (status, entries, roles, incidents, freshness, unattributed) = tokio::join!(
+            ask_coordinator(mesh.status()),
+            ask_coordinator(mesh.entries(FINISHED_ENTRIES_MAX)),
+            ask_coordinator(mesh.roles()),
+            ask_bus(mesh.latest(IncidentRecord::TOPIC_PREFIX, cursor.incidents)),
+            ask_bus(mesh.latest(Freshness::TOPIC_PREFIX, cursor.freshness)),
+            ask_bus(mesh.latest(UNATTRIBUTED_TOPIC_PREFIX, cursor.unattributed)),
         );
+        // A coordinator of an earlier release has no roles, which is no fault.
+        if let Ok(roles) = roles {
+            polled.roles = Some(Arc::new(roles));
+        }
+        let known = polled.policy.as_ref().map(|policy| policy.version);
+        let is_outdated = status
+            .as_ref()
+            .is_ok_and(|now| Some(now.policy_version) != known);
+        if is_outdated && let Ok(policy) = ask_coordinator(mesh.policy()).await {
+            polled.policy = Some(Arc::new(policy));
+        }
         polled.coordinator = cursor.coordinator.record_poll(
             status.is_ok() && entries.is_ok(),
             polled.coordinator,
@@ -116,7 +94,7 @@ impl<C: Coordinator, B: Bus> SnapshotPoller<C, B> {
             Ok(mut status) => {
                 // If `demonstration` is set, the page's footer says that no real actuator accepts
                 // the permits. That is false in a sandbox, which shows a banner instead.
-                status.demonstration &= !self.sandbox;
+                status.demonstration &= !self.server.sandbox;
                 polled.status = Some(status);
             }
             Err(error) => fault = Some(error),
@@ -182,17 +160,18 @@ impl ResponseTracker {
     }
 }
 
-async fn with_timeout<T>(what: &str, call: impl Future<Output = PortResult<T>>) -> PortResult<T> {
-    tokio::time::timeout(CALL_TIMEOUT, call)
-        .await
-        .unwrap_or_else(|_| {
-            Err(PortError::Timeout {
-                what: what.to_owned(),
-            })
-        })
+async fn ask_coordinator<T>(call: Call<'_, T>) -> PortResult<T> {
+    with_timeout("the coordinator", CALL_TIMEOUT, call).await
+}
+
+async fn ask_bus<T>(call: Call<'_, T>) -> PortResult<T> {
+    with_timeout("the bus", CALL_TIMEOUT, call).await
 }
 
 fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<TopicValue>) {
+    if records.is_empty() {
+        return;
+    }
     for published in records {
         *cursor = published.revision.max(*cursor);
         let record = (published.value.len() <= RECORD_BYTES_MAX)
@@ -202,7 +181,7 @@ fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
             Some(record) => {
                 _ = polled
                     .incidents
-                    .insert(record.incident.id.to_string(), record)
+                    .insert(record.incident.id.to_string(), Arc::new(record))
             }
             None => report_unreadable_record(&published.topic),
         }
@@ -226,7 +205,12 @@ fn merge_incidents(polled: &mut PolledState, cursor: &mut u64, records: Vec<Topi
             })
             .collect();
         ranked.sort_unstable();
-        for (.., id) in ranked.iter().rev().skip(INCIDENTS_MAX) {
+        let open = ranked
+            .iter()
+            .filter(|(_, is_open, ..)| *is_open && !is_episode)
+            .count();
+        let kept = open.min(OPEN_INCIDENTS_MAX) + RECENT_RECORDS_MAX;
+        for (.., id) in ranked.iter().rev().skip(kept) {
             polled.incidents.remove(id);
         }
     }
@@ -266,7 +250,7 @@ fn merge_unattributed_telemetry(
     }
 }
 
-fn report_unreadable_record(topic: &str) {
+pub fn report_unreadable_record(topic: &str) {
     metrics::counter!("picket_dashboard_unreadable_records_total").increment(1);
     tracing::warn!(topic, "skipping an unreadable record on the bus");
 }

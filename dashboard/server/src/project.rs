@@ -1,20 +1,32 @@
-//! Pure functions that build the page's snapshot from the responses of the coordinator and the bus.
+//! Pure functions that build the status and the snapshot from a caller's view.
 
 use crate::outage::{self, LastResponse};
-use crate::wire::Clock;
+use crate::view::View;
 use crate::wire::{
-    Agent, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount, Lease,
-    Safety, Snapshot, Stop, Tone, Unattributed,
+    Agent, Clock, ClusterFreshness, Entry, Freshness, Gate, Headline, Incident, InvariantCount,
+    Lease, Safety, Snapshot, Stop, Tone, Unattributed,
 };
-use crate::{entry_view, incident_view, words};
+use crate::words;
+use picket_core::access::{Permission, RolesView, Target};
 use picket_core::coordination::{BreakerView, CoordinatorStatus, LedgerEntry};
 use picket_core::ids::ClusterName;
+use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::invariants::Invariant;
 use picket_core::parts::PartState;
 use picket_core::phase::GateRule;
+use picket_core::policy::Policy;
 use picket_core::time::Timestamp;
-use std::collections::{BTreeMap, HashMap};
+use picket_dashboard_api::status::{Counts, Status, Versions};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::sync::Arc;
+
+/// Maximum number of incidents in a snapshot. The list of incidents has all.
+const SNAPSHOT_INCIDENTS_MAX: usize = 80;
+/// The curves of an open incident grow this often, without a change of its record.
+const CURVE_INTERVAL_MS: i64 = 15_000;
 
 /// The latest answers of the coordinator and the bus.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +35,9 @@ pub struct PolledState {
     pub status: Option<CoordinatorStatus>,
     /// The ledger's entries.
     pub entries: Vec<LedgerEntry>,
-    pub incidents: BTreeMap<String, IncidentRecord>,
+    pub roles: Option<Arc<RolesView>>,
+    pub policy: Option<Arc<Policy>>,
+    pub incidents: BTreeMap<String, Arc<IncidentRecord>>,
     /// The time of the newest signal from each cluster.
     pub telemetry: BTreeMap<ClusterName, Timestamp>,
     /// Telemetry that belongs to no workload, by the topic of its cluster.
@@ -38,130 +52,214 @@ pub struct PolledState {
     pub parts: Vec<PartState>,
 }
 
+impl PolledState {
+    pub fn before_first_answer() -> Self {
+        Self {
+            coordinator: LastResponse::NEVER,
+            bus: LastResponse::NEVER,
+            ..Self::default()
+        }
+    }
+}
+
 /// Settings that do not change while the server runs.
 #[derive(Clone, Debug)]
 pub struct ViewSettings {
     /// The thresholds that an agent must meet to be promoted to the next autonomy phase.
     pub gate: GateRule,
-    /// The person on whose behalf the buttons send commands.
-    pub person: String,
     /// Telemetry older than this is shown as late.
     pub fresh_within_ms: i64,
 }
 
-/// Builds the snapshot. `now` is the time on the mesh's clock. The page's time advances with it
-/// while the coordinator does not answer.
-#[must_use]
-pub fn build_snapshot(polled: &PolledState, settings: &ViewSettings, now: Timestamp) -> Snapshot {
-    let status = polled.status.as_ref();
-    let phase_of = |entry: &LedgerEntry| {
-        status
-            .and_then(|s| s.phases.get(&entry.proposal.agent))
-            .map(|p| p.state.phase)
-    };
-    let mut entries: Vec<Entry> = polled
+/// Returns the entries in the ledger, newest first.
+pub fn build_entries(view: &View) -> Vec<Entry> {
+    let mut entries: Vec<_> = view
+        .polled
         .entries
         .iter()
-        .map(|e| entry_view::to_entry_view(e, phase_of(e)))
+        .map(|one| view.entry(one))
         .collect();
-    entries.sort_by(|a, b| {
-        created_ms(b)
-            .cmp(&created_ms(a))
-            .then_with(|| b.id.cmp(&a.id))
+    entries.sort_by_cached_key(|one| {
+        Reverse((one.history.first().map(|(at, _)| *at), one.id.clone()))
     });
-    let by_id: HashMap<&str, &Entry> = entries.iter().map(|e| (e.id.as_str(), e)).collect();
-    let mut incidents: Vec<Incident> = polled
-        .incidents
-        .values()
-        // An episode is listed only as the evidence of an action that is not over.
-        .filter(|record| {
-            let entry = record.entry.as_ref().and_then(|id| by_id.get(id.as_str()));
-            !record.incident.is_episode() || entry.is_some_and(|entry| !entry.state.over)
-        })
-        .map(|record| {
-            let id = record.entry.as_ref();
-            let outcome = id
-                .and_then(|id| polled.entries.iter().find(|e| e.id == *id))
-                .and_then(|e| e.outcome.as_ref());
-            incident_view::to_incident_view(
-                record,
-                id.and_then(|id| by_id.get(id.as_str()).copied()),
-                outcome,
-            )
-        })
-        .collect();
-    incidents.sort_by(|a, b| {
-        b.opened_at_ms
-            .cmp(&a.opened_at_ms)
-            .then_with(|| b.id.cmp(&a.id))
+    entries
+}
+
+/// Returns true if the entry waits for an approval, whoever may give it.
+pub fn awaits_approval(entry: &Entry) -> bool {
+    entry.state.id == "awaiting_approval"
+}
+
+pub fn build_snapshot(view: &View, settings: &ViewSettings) -> Snapshot {
+    let entries = build_entries(view);
+    let status = build_status_with(view, settings, &entries);
+    let mut records: Vec<_> = view.polled.incidents.values().collect();
+    // An episode is listed only as the evidence of an action that is not over.
+    records.retain(|record| {
+        let entry = record.entry.as_ref().and_then(|id| view.live_entry(id));
+        !record.incident.is_episode() || entry.is_some_and(|entry| !entry.state.is_terminal())
     });
-    let is_episode = |view: &&Incident| {
-        let record = polled.incidents.get(&view.id);
-        record.is_some_and(|record| record.incident.is_episode())
-    };
-    let counted: Vec<_> = incidents
-        .iter()
-        .filter(|i| !is_episode(i))
-        .cloned()
+    records.sort_by_key(|record| {
+        let incident = &record.incident;
+        let is_open = incident.status == IncidentStatus::Open;
+        Reverse((incident.is_episode(), is_open, incident.updated_at))
+    });
+    records.truncate(SNAPSHOT_INCIDENTS_MAX);
+    let mut incidents: Vec<_> = records
+        .into_iter()
+        .filter_map(|one| view.incident(one, None))
         .collect();
-    let safety = Safety {
-        parts: outage::to_component_views(&polled.parts),
-        outage: outage::describe_outage(polled, now),
-        ..build_safety_view(polled, &settings.gate)
-    };
+    incidents.sort_by_cached_key(|one| Reverse((one.opened_at_ms, one.id.clone())));
     Snapshot {
-        clock: Clock {
-            // While the coordinator does not answer, add the time since its last answer, so that
-            // ages on the page keep growing.
-            now_ms: status
-                .map_or(now, |s| {
-                    s.now.plus_ms(
-                        polled
-                            .coordinator
-                            .at
-                            .map_or(0, |at| now.since_ms(at).max(0)),
-                    )
-                })
-                .0,
-            leader: status.and_then(|s| s.leader),
-            revision: status.map_or(0, |s| s.revision),
-            restore_epoch: status.map_or(0, |s| s.restore_epoch),
-            demonstration: status.is_some_and(|s| s.demonstration),
-            person: settings.person.clone(),
-            fault: if status.is_none() && polled.fault.is_empty() {
-                "The coordinator has not responded yet.".to_owned()
-            } else {
-                polled.fault.clone()
-            },
-        },
-        headline: build_headline(
-            &safety,
-            &counted,
-            &entries,
-            status.and_then(|s| s.breakers.first_key_value()),
-        ),
-        leases: status.map(lease_views).unwrap_or_default(),
-        safety,
-        freshness: outage::mark_unknown_freshness(
-            build_freshness_view(polled, settings.fresh_within_ms),
-            polled,
-        ),
-        unattributed: polled
-            .unattributed
-            .values()
-            .flat_map(|senders| senders.iter().take(SENDERS_PER_CLUSTER_MAX))
-            .cloned()
-            .collect(),
+        clock: status.clock,
+        headline: status.headline,
+        safety: status.safety,
+        freshness: status.freshness,
+        unattributed: unattributed_senders(&view.polled).cloned().collect(),
+        leases: view.status().map(lease_views).unwrap_or_default(),
         incidents,
         entries,
     }
 }
 
-fn created_ms(entry: &Entry) -> i64 {
-    entry.history.first().map_or(0, |(at, _)| *at)
+pub fn unattributed_senders(polled: &PolledState) -> impl Iterator<Item = &Unattributed> {
+    let clusters = polled.unattributed.values();
+    clusters.flat_map(|senders| senders.iter().take(SENDERS_PER_CLUSTER_MAX))
 }
 
-fn lease_views(status: &CoordinatorStatus) -> Vec<Lease> {
+pub fn build_status(view: &View, settings: &ViewSettings) -> Status {
+    build_status_with(view, settings, &build_entries(view))
+}
+
+/// `entries` are the result of [`build_entries`].
+pub fn build_status_with(view: &View, settings: &ViewSettings, entries: &[Entry]) -> Status {
+    let (polled, status) = (&view.polled, view.status());
+    // There can be thousands, so these have only what the headline reads.
+    let open = view.open_incidents().into_iter().map(|record| Incident {
+        service: record.incident.service.to_string(),
+        severity: record.incident.severity.number(),
+        open: true,
+        needs_person_since_ms: view.needs_person_since(record).map(|at| at.0),
+        ..Incident::default()
+    });
+    let open: Vec<_> = open.collect();
+    let safety = Safety {
+        parts: outage::to_component_views(&polled.parts),
+        outage: outage::describe_outage(polled, view.now),
+        ..build_safety_view(polled, &settings.gate)
+    };
+    let breaker = status.and_then(|status| status.breakers.first_key_value());
+    let (counts, versions) = count(view, &safety, &open, entries);
+    Status {
+        clock: build_clock(view),
+        headline: build_headline(&safety, &open, entries, breaker),
+        safety,
+        freshness: build_freshness(polled, settings),
+        counts,
+        versions,
+    }
+}
+
+pub fn build_freshness(polled: &PolledState, settings: &ViewSettings) -> Freshness {
+    outage::mark_unknown_freshness(
+        build_freshness_view(polled, settings.fresh_within_ms),
+        polled,
+    )
+}
+
+fn build_clock(view: &View) -> Clock {
+    let (polled, status) = (&view.polled, view.status());
+    // While the coordinator does not answer, add the time since its last answer, so that ages on
+    // the page keep growing.
+    let silent_ms = polled
+        .coordinator
+        .at
+        .map_or(0, |at| view.now.since_ms(at).max(0));
+    Clock {
+        now_ms: status.map_or(view.now, |s| s.now.plus_ms(silent_ms)).0,
+        leader: status.and_then(|s| s.leader),
+        revision: status.map_or(0, |s| s.revision),
+        restore_epoch: status.map_or(0, |s| s.restore_epoch),
+        demonstration: status.is_some_and(|s| s.demonstration),
+        person: view.access.who.clone(),
+        fault: if status.is_none() && polled.fault.is_empty() {
+            "The coordinator has not responded yet.".to_owned()
+        } else {
+            polled.fault.clone()
+        },
+    }
+}
+
+fn version_of(content: impl Hash) -> u32 {
+    let mut hasher = DefaultHasher::new();
+    content.hash(&mut hasher);
+    hasher.finish() as u32
+}
+
+fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> (Counts, Versions) {
+    let roles = view.polled.roles.as_deref();
+    let roles = roles.filter(|_| view.access.may(Permission::Administer, &Target::mesh()));
+    let requests: Vec<_> = roles
+        .iter()
+        .flat_map(|all| &all.requests)
+        .map(|one| &one.id)
+        .collect();
+    let mut counts = Counts {
+        incidents_open: open.len() as u32,
+        incidents_needing_person: open
+            .iter()
+            .filter_map(|one| one.needs_person_since_ms)
+            .count() as u32,
+        approvals: (entries.iter().filter(|one| awaits_approval(one)).count() + requests.len())
+            as u32,
+        judgements_due: safety.agents.iter().map(|agent| agent.judgements_due).sum(),
+        ..Counts::default()
+    };
+    let mut findings = Vec::new();
+    for totals in view
+        .inventory
+        .finding_totals
+        .iter()
+        .filter(|one| view.access.sees(&one.target))
+    {
+        counts.savings += totals.savings;
+        counts.monthly_saving_usd += totals.monthly_saving_usd;
+        counts.risks += totals.risks;
+        findings.push(totals.digest);
+    }
+    let (mut incidents, mut diagnosed) = (Vec::new(), Vec::new());
+    for (id, record) in &view.polled.incidents {
+        let (diagnosis, grade) = (
+            record.diagnosis.as_ref(),
+            view.grade_of(record).map(|one| one.at),
+        );
+        let state = (record.incident.updated_at, record.needs_person_since, grade);
+        incidents.push((
+            id,
+            state,
+            diagnosis.map(|one| &one.sentence),
+            &record.decision,
+        ));
+        diagnosed.push((id, diagnosis.is_some(), grade));
+    }
+    let curves = (!open.is_empty()).then_some(view.now.0 / CURVE_INTERVAL_MS);
+    let entries = entries
+        .iter()
+        .map(|one| (&one.id, one.history.len(), &one.approved_by, one.paging));
+    let entries = version_of((entries.collect::<Vec<_>>(), requests));
+    let policy = view.status().map(|status| status.policy_version);
+    let agents = serde_json::to_string(&safety.agents).unwrap_or_default();
+    let versions = Versions {
+        incidents: version_of((incidents, curves, entries)),
+        entries,
+        findings: version_of(findings),
+        agents: version_of((agents, diagnosed, policy)),
+        policy: version_of(policy),
+    };
+    (counts, versions)
+}
+
+pub fn lease_views(status: &CoordinatorStatus) -> Vec<Lease> {
     status
         .leases
         .iter()
@@ -175,7 +273,7 @@ fn lease_views(status: &CoordinatorStatus) -> Vec<Lease> {
         .collect()
 }
 
-fn build_safety_view(polled: &PolledState, rule: &GateRule) -> Safety {
+pub fn build_safety_view(polled: &PolledState, rule: &GateRule) -> Safety {
     let status = polled.status.as_ref();
     let count = |i: Invariant| {
         status
@@ -219,6 +317,8 @@ fn build_safety_view(polled: &PolledState, rule: &GateRule) -> Safety {
                     since_ms: state.since.0,
                     because: state.because.clone(),
                     by_fiat: state.by_fiat,
+                    assist_in: state.assist_in.keys().map(ToString::to_string).collect(),
+                    judgements_due: view.judgements_due.len() as u32,
                     gate: Gate {
                         episodes: state.episodes,
                         correct: state.correct,
@@ -308,13 +408,10 @@ fn build_headline(
         .filter(|v| v.count > 0)
         .map(|v| v.id.as_str())
         .collect();
-    let waiting = entries
-        .iter()
-        .filter(|e| e.can.iter().any(|c| c == "approve"))
-        .count();
+    let waiting = entries.iter().filter(|e| awaits_approval(e)).count();
     let look = entries
         .iter()
-        .filter(|e| e.paging && !e.can.iter().any(|c| c == "approve"))
+        .filter(|e| e.paging && !awaits_approval(e))
         .count();
     let acting: Vec<_> = entries
         .iter()
@@ -373,8 +470,8 @@ fn build_headline(
     if let Some((cluster, breaker)) = breaker {
         tone = Tone::Asks;
         text = format!(
-            "Picket has paused all actions in {cluster}: {}. Investigate, then run `picket \
-             cluster reset`. {text}",
+            "Picket has paused all actions in {cluster}: {}. Investigate, then reset it under \
+             Clusters. {text}",
             breaker.why
         );
     }

@@ -41,7 +41,7 @@ fn headline_without_incidents() {
 #[test]
 fn pending_approval_highlights_headline() {
     let waits = Entry {
-        can: vec!["approve".into(), "deny".into()],
+        state: words::entry_state_view(picket_core::ledger::EntryState::AwaitingApproval, None),
         paging: true,
         ..Entry::default()
     };
@@ -176,10 +176,12 @@ fn headline_reports_stopped_once_all_clusters_block_writes() {
 fn snapshot_before_first_response() {
     let settings = ViewSettings {
         gate: GateRule::default(),
-        person: "human:kim".into(),
         fresh_within_ms: 1,
     };
-    let snapshot = build_snapshot(&PolledState::default(), &settings, Timestamp(5));
+    let kim = picket_core::ids::Principal::Human("kim".into());
+    let access = picket_core::access::Bindings::default().access_of(&kim);
+    let view = View::new(access, Arc::default(), Arc::default(), Timestamp(5));
+    let snapshot = build_snapshot(&view, &settings);
     assert!(snapshot.clock.fault.contains("has not responded"));
     assert!(snapshot.safety.agents.is_empty());
     assert_eq!(

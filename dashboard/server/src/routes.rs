@@ -1,183 +1,111 @@
-//! The routes of the HTTP API.
+//! Connects the table of routes with the functions that serve them.
 
-use crate::assets;
-use crate::commands::{ButtonHandlers, CommandResponse};
-use crate::feed::{FeedUpdate, SnapshotFeed};
 use crate::guard::{self, AllowedHosts};
-use crate::wire::{CommandRequest, Snapshot};
-use axum::extract::{DefaultBodyLimit, Path, State};
-use axum::http::{HeaderMap, StatusCode};
-use axum::response::sse::{Event, KeepAlive, Sse};
-use axum::response::{IntoResponse as _, Response};
-use axum::routing::{get, post};
-use axum::{Json, Router};
-use futures::{Stream, StreamExt as _, stream};
-use picket_core::ports::Coordinator;
-use std::convert::Infallible;
+use crate::pages::{
+    access, agents, audit, clusters, entries, findings, incidents, overview, policy,
+};
+use crate::{ServerState, assets, caller, commands, compression, streams};
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Request};
+use axum::handler::Handler;
+use axum::middleware::{from_fn, from_fn_with_state};
+use axum::routing::{any, get, post};
+use picket_dashboard_api::routes::{self as api, Route};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-/// Maximum size of the body of a command request.
+/// Maximum size of the body of a command.
 const BODY_BYTES_MAX: usize = 16 * 1024;
-/// Maximum number of pages that can receive events at the same time.
-const EVENT_STREAMS_MAX: usize = 64;
-/// How long a page waits before it reconnects.
-const RECONNECT_DELAY: Duration = Duration::from_secs(1);
+/// Maximum size of a policy's form, which includes its rules.
+const POLICY_BYTES_MAX: usize = 128 * 1024;
 
-/// State shared by all routes.
-pub struct RouteState<H> {
-    buttons: ButtonHandlers<H>,
-    feed: Arc<SnapshotFeed>,
-    listeners: Arc<Semaphore>,
-    closing: watch::Receiver<bool>,
+struct Api(Router);
+
+impl Api {
+    fn serve<H: Handler<T, ()>, T: 'static>(self, route: Route, handler: H) -> Self {
+        let is_policy =
+            [api::VALIDATE_POLICY, api::PREVIEW_POLICY, api::SAVE_POLICY].contains(&route);
+        let limit = if is_policy {
+            POLICY_BYTES_MAX
+        } else {
+            BODY_BYTES_MAX
+        };
+        let method = if route.is_post {
+            post(handler)
+        } else {
+            get(handler)
+        };
+        let one = Router::new().route(route.path, method);
+        Self(self.0.merge(one.layer(DefaultBodyLimit::max(limit))))
+    }
 }
 
-/// Builds the router.
-pub fn router<H: Coordinator + 'static>(
-    buttons: ButtonHandlers<H>,
-    hosts: AllowedHosts,
-    closing: watch::Receiver<bool>,
-    sandbox: bool,
-) -> Router {
-    let feed = buttons.feed.clone();
-    let shared = Arc::new(RouteState {
-        buttons,
-        feed,
-        listeners: Arc::new(Semaphore::new(EVENT_STREAMS_MAX)),
-        closing,
-    });
-    Router::new()
-        .route("/api/snapshot", get(get_snapshot::<H>))
-        .route("/api/events", get(get_event_stream::<H>))
-        .route("/api/stop", post(post_stop::<H>))
-        .route("/api/resume", post(post_resume::<H>))
-        .route("/api/entries/{id}/{verb}", post(post_entry_command::<H>))
+fn api_routes() -> Router {
+    Api(Router::new())
+        .serve(api::SNAPSHOT, streams::snapshot)
+        .serve(api::EVENTS, streams::events)
+        .serve(api::LIVE, streams::live)
+        .serve(api::ME, overview::me)
+        .serve(api::OVERVIEW, overview::show)
+        .serve(api::STOP, commands::stop)
+        .serve(api::RESUME, commands::resume)
+        .serve(api::INCIDENTS, incidents::list)
+        .serve(api::INCIDENT, incidents::show)
+        .serve(api::JUDGE, incidents::judge)
+        .serve(api::ENTRIES, entries::list)
+        .serve(api::ENTRY, entries::show)
+        .serve(api::APPROVE, entries::approve)
+        .serve(api::DENY, entries::deny)
+        .serve(api::UNDO, entries::undo)
+        .serve(api::RESOLVE, entries::resolve)
+        .serve(api::APPROVALS, overview::approvals)
+        .serve(api::APPROVE_REQUEST, access::approve_request)
+        .serve(api::DENY_REQUEST, access::deny_request)
+        .serve(api::FINDINGS, findings::list)
+        .serve(api::FINDING, findings::show)
+        .serve(api::ACCEPT, findings::accept)
+        .serve(api::CLUSTERS, clusters::list)
+        .serve(api::SERVICES, clusters::services)
+        .serve(api::GRANT_ASSIST, clusters::grant_assist)
+        .serve(api::REVOKE_ASSIST, clusters::revoke_assist)
+        .serve(api::RESET_BREAKER, clusters::reset_breaker)
+        .serve(api::AGENT, agents::show)
+        .serve(api::PHASE, agents::set_phase)
+        .serve(api::SHADOW, agents::shadow_report)
+        .serve(api::SHADOW_CSV, agents::shadow_csv)
+        .serve(api::POLICY, policy::show)
+        .serve(api::VALIDATE_POLICY, policy::validate)
+        .serve(api::PREVIEW_POLICY, policy::preview)
+        .serve(api::SAVE_POLICY, policy::save)
+        .serve(api::POLICY_VERSIONS, policy::versions)
+        .serve(api::COMPARE_POLICY, policy::compare)
+        .serve(api::AUDIT, audit::list)
+        .serve(api::VERIFY_AUDIT, audit::verify)
+        .serve(api::AUDIT_CSV, audit::export_csv)
+        .serve(api::AUDIT_JSONL, audit::export_lines)
+        .serve(api::ACCESS, access::show)
+        .serve(api::BIND, access::bind)
+        .serve(api::UNBIND, access::unbind)
+        .serve(api::SECOND_ADMIN, access::set_second_admin)
+        .0
+}
+
+/// Builds the router. The routes in `more` must check their callers themselves.
+pub fn router(server: &Arc<ServerState>, more: Router, hosts: AllowedHosts) -> Router {
+    let sandbox = server.sandbox;
+    let mut router = api_routes()
+        .route_layer(from_fn_with_state(server.clone(), caller::authorize))
+        .route_layer(from_fn(compression::compress))
+        .merge(more);
+    if let Some(sign_in) = server.sign_in.clone() {
+        let forward = move |request: Request| {
+            let sign_in = sign_in.clone();
+            async move { sign_in.forward(request).await }
+        };
+        router = router.route("/auth/{*path}", any(forward));
+    }
+    router
         .fallback(get(move |uri, headers| {
             assets::serve_file(uri, headers, sandbox)
         }))
-        .with_state(shared)
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .layer(axum::middleware::from_fn_with_state(
-            hosts,
-            guard::enforce_same_origin,
-        ))
-}
-
-async fn get_snapshot<H: Coordinator + 'static>(
-    State(shared): State<Arc<RouteState<H>>>,
-) -> Json<Snapshot> {
-    Json(shared.feed.snapshot().as_ref().clone())
-}
-
-async fn post_stop<H: Coordinator + 'static>(
-    State(shared): State<Arc<RouteState<H>>>,
-    Json(act): Json<CommandRequest>,
-) -> CommandResponse {
-    shared.buttons.set_stop(act).await
-}
-
-async fn post_resume<H: Coordinator + 'static>(
-    State(shared): State<Arc<RouteState<H>>>,
-    Json(act): Json<CommandRequest>,
-) -> CommandResponse {
-    shared.buttons.release_stop(act).await
-}
-
-async fn post_entry_command<H: Coordinator + 'static>(
-    State(shared): State<Arc<RouteState<H>>>,
-    Path((id, verb)): Path<(String, String)>,
-    Json(act): Json<CommandRequest>,
-) -> CommandResponse {
-    shared.buttons.submit_entry_command(id, &verb, act).await
-}
-
-async fn get_event_stream<H: Coordinator + 'static>(
-    State(shared): State<Arc<RouteState<H>>>,
-    headers: HeaderMap,
-) -> Response {
-    let Ok(slot) = shared.listeners.clone().try_acquire_owned() else {
-        return (
-            StatusCode::SERVICE_UNAVAILABLE,
-            [("retry-after", "5")],
-            "Too many dashboard pages are open. Close one.\n",
-        )
-            .into_response();
-    };
-    let seen = headers
-        .get("last-event-id")
-        .and_then(|id| id.to_str().ok())
-        .and_then(|id| id.parse().ok());
-    let stream = stream_feed_updates(shared.feed.clone(), seen, shared.closing.clone(), slot);
-    Sse::new(stream)
-        .keep_alive(KeepAlive::new().interval(Duration::from_secs(15)))
-        .into_response()
-}
-
-struct EventStreamState {
-    feed: Arc<SnapshotFeed>,
-    seen: Option<u64>,
-    changed: watch::Receiver<u64>,
-    closing: watch::Receiver<bool>,
-    _slot: OwnedSemaphorePermit,
-}
-
-/// Streams the snapshot (or the changes that the page missed) and then each new change. The stream
-/// ends when the server shuts down.
-fn stream_feed_updates(
-    feed: Arc<SnapshotFeed>,
-    seen: Option<u64>,
-    closing: watch::Receiver<bool>,
-    slot: OwnedSemaphorePermit,
-) -> impl Stream<Item = Result<Event, Infallible>> {
-    let changed = feed.watch();
-    let follower = EventStreamState {
-        feed,
-        seen,
-        changed,
-        closing,
-        _slot: slot,
-    };
-    stream::unfold(follower, |mut f| async move {
-        loop {
-            if *f.closing.borrow() {
-                return None;
-            }
-            f.changed.borrow_and_update();
-            let events = match f.feed.updates_since(f.seen) {
-                FeedUpdate::Whole(number, snapshot) => {
-                    f.seen = Some(number);
-                    let data = serde_json::to_string(snapshot.as_ref()).unwrap_or_default();
-                    vec![Ok(Event::default()
-                        .retry(RECONNECT_DELAY)
-                        .event("snapshot")
-                        .id(number.to_string())
-                        .data(data))]
-                }
-                FeedUpdate::Changes(changes) => {
-                    f.seen = changes.last().map(|(number, _)| *number).or(f.seen);
-                    changes
-                        .into_iter()
-                        .map(|(number, json)| {
-                            Ok(Event::default()
-                                .event("delta")
-                                .id(number.to_string())
-                                .data(&*json))
-                        })
-                        .collect()
-                }
-            };
-            if !events.is_empty() {
-                return Some((stream::iter(events), f));
-            }
-            let gone = tokio::select! {
-                changed = f.changed.changed() => changed.is_err(),
-                closing = f.closing.changed() => closing.is_err(),
-            };
-            if gone {
-                return None;
-            }
-        }
-    })
-    .flatten()
+        .layer(from_fn_with_state(hosts, guard::enforce_same_origin))
 }

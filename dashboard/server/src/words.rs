@@ -63,7 +63,7 @@ pub const fn describe_reversibility(kind: Reversibility) -> &'static str {
 #[must_use]
 pub fn describe_abstention(why: &Abstention) -> String {
     match why {
-        Abstention::UnknownCause => "nothing in the catalogue explains the evidence".to_owned(),
+        Abstention::UnknownCause => "the cause is unknown".to_owned(),
         Abstention::LowConfidence { percent } => {
             format!("confidence in the best candidate is only {percent} %")
         }

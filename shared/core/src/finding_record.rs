@@ -1,5 +1,6 @@
 //! The life cycle of findings, as agents publish it on the bus.
 
+use crate::access::Target;
 use crate::finding::Finding;
 use crate::ids::{AgentKind, ClusterName, IncidentId};
 use crate::ports::{Bus, PortResult};
@@ -63,6 +64,18 @@ impl FindingRecord {
     pub fn page_of(id: &str) -> u8 {
         let digits = id.get(2..4).unwrap_or_default();
         u8::from_str_radix(digits, 16).unwrap_or_default() % PAGES
+    }
+
+    /// Returns the finding's cluster and agent, and its namespace if the subject has one.
+    #[must_use]
+    pub fn target(&self) -> Target {
+        let target = match self.finding.subject.split_once('/') {
+            Some((namespace, rest)) if rest.contains('/') => {
+                Target::namespace(&self.cluster, namespace)
+            }
+            _ => Target::cluster(&self.cluster),
+        };
+        target.of_agent(self.finding.agent)
     }
 
     #[must_use]

@@ -1,0 +1,151 @@
+//! Describes an action as a change from the present value to the new one.
+
+use crate::wire::Change;
+use picket_core::action::Remediation;
+use picket_core::coordination::LedgerEntry;
+use picket_core::ledger::EntryState;
+use picket_core::ports::Readings;
+use picket_core::quantity::{format_bytes, format_millicores};
+
+/// The ends of the JSON pointers in a receipt, and their names.
+const FIELDS: [(&str, &str); 8] = [
+    ("/limits/memory", "memory limit"),
+    ("/requests/memory", "memory request"),
+    ("/requests/cpu", "CPU request"),
+    ("/replicas", "replicas"),
+    ("/minReplicas", "least replicas"),
+    ("/maxReplicas", "most replicas"),
+    ("/storage", "volume size"),
+    ("/image", "image"),
+];
+const UNKNOWN: &str = "not known";
+
+/// `present` is what the observer reads now, and `written` what the actuator has changed.
+pub fn describe_change(
+    entry: &LedgerEntry,
+    present: Option<&Readings>,
+    written: &[Change],
+) -> Vec<Change> {
+    let named = written.iter().filter_map(|change| {
+        let (_, name) = FIELDS
+            .iter()
+            .find(|(end, _)| change.field.ends_with(*end))?;
+        Some(Change {
+            field: (*name).to_owned(),
+            ..change.clone()
+        })
+    });
+    let named: Vec<_> = named
+        .filter(|change| change.before != change.after)
+        .collect();
+    if !named.is_empty() {
+        return named;
+    }
+    // Once the action has begun, the present value is no longer the one before it.
+    let is_ahead = matches!(
+        entry.state,
+        EntryState::AwaitingApproval
+            | EntryState::Queued
+            | EntryState::Approved
+            | EntryState::Permitted
+    );
+    let (unknown, is_undo) = (Readings::default(), entry.parent.is_some());
+    let present = present.filter(|_| is_ahead && !is_undo).unwrap_or(&unknown);
+    let mut changes = plan(&entry.work.action().remediation, present);
+    if is_undo {
+        for change in &mut changes {
+            std::mem::swap(&mut change.before, &mut change.after);
+        }
+    }
+    changes
+}
+
+fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
+    let change = |field: &str, before: Option<String>, after: String| Change {
+        field: field.to_owned(),
+        before: before.unwrap_or_else(|| UNKNOWN.to_owned()),
+        after,
+    };
+    let state = |field: &str, before: &str, after: &str| {
+        vec![change(field, Some(before.to_owned()), after.to_owned())]
+    };
+    let bytes = |value: Option<f64>| value.map(|bytes| format_bytes(bytes as u64));
+    // The readings describe the main container, unless they list the container by name.
+    let of_main = |container: &str, value: Option<f64>| {
+        value.filter(|_| now.container.as_deref() == Some(container))
+    };
+    let limit = |container: &str| {
+        let listed = now.containers.iter().find(|one| one.name == container);
+        let listed = listed.and_then(|one| one.memory_limit_bytes);
+        bytes(listed.or(of_main(container, now.memory_limit_bytes)))
+    };
+    match remediation {
+        Remediation::RolloutRestart => state("pods", "running", "replaced, a few at a time"),
+        Remediation::Rollback { to_revision } => {
+            let current = now.revision.map(|(current, _)| current.to_string());
+            vec![change("revision", current, to_revision.to_string())]
+        }
+        Remediation::Scale { replicas, from } => {
+            let current = now.replicas_desired.unwrap_or(*from);
+            vec![change(
+                "replicas",
+                Some(current.to_string()),
+                replicas.to_string(),
+            )]
+        }
+        Remediation::SetMemoryLimit {
+            container,
+            limit_bytes,
+        } => {
+            vec![change(
+                "memory limit",
+                limit(container),
+                format_bytes(*limit_bytes),
+            )]
+        }
+        Remediation::SetResources {
+            container,
+            cpu_request_millicores,
+            memory_bytes,
+        } => {
+            let cores = of_main(container, now.cpu_request_cores);
+            let cpu = cores.map(|cores| format_millicores((cores * 1000.0).round() as u64));
+            let request = bytes(of_main(container, now.memory_request_bytes));
+            vec![
+                change(
+                    "CPU request",
+                    cpu,
+                    format_millicores(*cpu_request_millicores),
+                ),
+                change("memory request", request, format_bytes(*memory_bytes)),
+                change(
+                    "memory limit",
+                    limit(container),
+                    format_bytes(*memory_bytes),
+                ),
+            ]
+        }
+        Remediation::ExpandVolume { claim, size_bytes } => {
+            let volume = now.volumes.iter().find(|volume| volume.0 == *claim);
+            let size = bytes(volume.map(|volume| volume.1));
+            vec![change(
+                &format!("size of {claim}"),
+                size,
+                format_bytes(*size_bytes),
+            )]
+        }
+        Remediation::RenewCertificate { secret } => {
+            state(&format!("certificate {secret}"), "present", "newly issued")
+        }
+        Remediation::Quarantine => state("network traffic", "allowed", "blocked, except DNS"),
+        Remediation::SetReplicaBounds {
+            min, max, from_max, ..
+        } => {
+            let least = now.autoscaler.as_ref().map(|known| known.min.to_string());
+            vec![
+                change("least replicas", least, min.to_string()),
+                change("most replicas", Some(from_max.to_string()), max.to_string()),
+            ]
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Follows the bus's large topics: workloads, their graph and coverage, findings and judgements. It
+//! has a loop of its own, so that reading thousands of workloads does not delay the status bar.
+
+use crate::ServerState;
+use crate::listen::report_unreadable_record;
+use crate::mesh::{Mesh, with_timeout};
+use picket_core::access::Target;
+use picket_core::finding_record::{CheckCoverage, FindingRecord, FindingState};
+use picket_core::graph::GraphSnapshot;
+use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::outcome::Adjudication;
+use picket_core::ports::PortResult;
+use picket_core::telemetry_coverage::TelemetryCoverage;
+use picket_core::time::Timestamp;
+use picket_core::topics::PublishedService;
+use picket_store::GRADE_TOPIC_PREFIX;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// After this many polls, everything is read again. That drops what the bus no longer has, and
+/// finds the first messages of a recreated bus.
+const POLLS_PER_RESCAN: u32 = 300;
+/// After this many polls, the findings are counted again, because acceptances expire.
+const POLLS_PER_COUNT: u32 = 30;
+
+#[derive(Clone, Debug, Default)]
+pub struct Inventory {
+    /// False until the bus has answered once.
+    pub is_loaded: bool,
+    pub workloads: BTreeMap<ServiceId, Arc<PublishedService>>,
+    /// By topic, as are `finding_pages` and `checks`.
+    pub graphs: BTreeMap<String, Arc<GraphSnapshot>>,
+    pub coverage: BTreeMap<ClusterName, Arc<TelemetryCoverage>>,
+    finding_pages: BTreeMap<String, Arc<Vec<FindingRecord>>>,
+    pub finding_totals: Arc<Vec<FindingTotals>>,
+    pub checks: BTreeMap<String, CheckCoverage>,
+    pub grades: Arc<BTreeMap<IncidentId, Adjudication>>,
+    revisions: BTreeMap<&'static str, u64>,
+}
+
+/// The open findings of one agent in one namespace.
+#[derive(Clone, Debug, Default)]
+pub struct FindingTotals {
+    pub target: Target,
+    pub savings: u32,
+    pub monthly_saving_usd: f64,
+    pub risks: u32,
+    /// Changes whenever one of the findings does.
+    pub digest: u64,
+}
+
+impl Inventory {
+    pub fn findings(&self) -> impl Iterator<Item = &FindingRecord> {
+        self.finding_pages.values().flat_map(|page| page.iter())
+    }
+
+    async fn read<T: DeserializeOwned>(
+        &mut self,
+        mesh: &dyn Mesh,
+        prefix: &'static str,
+    ) -> PortResult<Vec<(String, T)>> {
+        let revision = self.revisions.entry(prefix).or_default();
+        let values = with_timeout("the bus", CALL_TIMEOUT, mesh.latest(prefix, *revision)).await?;
+        let mut read = Vec::new();
+        for published in values {
+            *revision = published.revision.max(*revision);
+            match serde_json::from_slice(&published.value) {
+                Ok(value) => read.push((published.topic, value)),
+                Err(_) => report_unreadable_record(&published.topic),
+            }
+        }
+        Ok(read)
+    }
+
+    /// Returns true if findings have changed.
+    async fn update(&mut self, mesh: &dyn Mesh) -> PortResult<bool> {
+        for (_, grade) in self.read::<Adjudication>(mesh, GRADE_TOPIC_PREFIX).await? {
+            Arc::make_mut(&mut self.grades).insert(grade.incident.clone(), grade);
+        }
+        for (_, one) in self.read::<PublishedService>(mesh, "service.").await? {
+            if one.facts.is_some() {
+                self.workloads.insert(one.service.clone(), Arc::new(one));
+            } else {
+                self.workloads.remove(&one.service);
+            }
+        }
+        for (topic, graph) in self.read(mesh, "graph.").await? {
+            self.graphs.insert(topic, Arc::new(graph));
+        }
+        for (_, one) in self
+            .read::<TelemetryCoverage>(mesh, TelemetryCoverage::TOPIC_PREFIX)
+            .await?
+        {
+            self.coverage.insert(one.cluster.clone(), Arc::new(one));
+        }
+        for (topic, checks) in self.read(mesh, CheckCoverage::TOPIC_PREFIX).await? {
+            self.checks.insert(topic, checks);
+        }
+        let pages = self.read(mesh, FindingRecord::TOPIC_PREFIX).await?;
+        let has_changed = !pages.is_empty();
+        for (topic, page) in pages {
+            self.finding_pages.insert(topic, Arc::new(page));
+        }
+        self.is_loaded = true;
+        Ok(has_changed)
+    }
+
+    fn count_findings(&self, now: Timestamp) -> Vec<FindingTotals> {
+        let mut all = BTreeMap::new();
+        for record in self.findings() {
+            let (target, finding) = (record.target(), &record.finding);
+            let key = (&record.cluster, target.namespace.clone(), finding.agent);
+            let totals: &mut FindingTotals = all.entry(key).or_default();
+            totals.target = target;
+            let (is_open, mut hasher) = (
+                record.state(now) == FindingState::Open,
+                DefaultHasher::new(),
+            );
+            (totals.digest, &finding.id, record.updated_at, is_open).hash(&mut hasher);
+            totals.digest = hasher.finish();
+            match finding.monthly_saving_usd {
+                _ if !is_open => {}
+                Some(usd) => {
+                    totals.savings += 1;
+                    totals.monthly_saving_usd += usd;
+                }
+                None => totals.risks += 1,
+            }
+        }
+        all.into_values().collect()
+    }
+}
+
+/// Polls until the future is dropped. The other loop reports it if the bus is down.
+pub async fn follow(server: &ServerState, every: Duration) {
+    let (mut inventory, mut polls) = (Inventory::default(), 0);
+    loop {
+        let before = inventory.revisions.clone();
+        if let Ok(findings_changed) = inventory.update(&*server.mesh).await {
+            let recounts = findings_changed || polls % POLLS_PER_COUNT == 0;
+            if recounts {
+                inventory.finding_totals = Arc::new(inventory.count_findings((server.clock)()));
+            }
+            if recounts || before != inventory.revisions {
+                server.inventory.send_replace(Arc::new(inventory.clone()));
+            }
+            polls = (polls + 1) % POLLS_PER_RESCAN;
+            if polls == 0 {
+                inventory = Inventory::default();
+            }
+        }
+        _ = tokio::time::timeout(every, server.refresh_inventory.notified()).await;
+    }
+}

@@ -1,0 +1,196 @@
+//! Bindings, and the requests that wait for a second admin.
+
+use super::overview::allowed;
+use super::policy_form::describe_differences;
+use crate::caller::{Caller, to_api_role};
+use crate::commands::submit;
+use crate::failure::{Failure, Reply};
+use crate::view::View;
+use crate::wire::{CommandRequest, CommandResult};
+use axum::Json;
+use axum::extract::Path;
+use picket_core::access::{
+    AccessChange, AccessScope, Binding, Permission, Role, SecondAdmin, Subject, Target,
+    is_same_person,
+};
+use picket_core::action::Digest;
+use picket_core::coordination::Command;
+use picket_core::ids::{AgentKind, ClusterName};
+use picket_dashboard_api::access as api;
+use picket_dashboard_api::approvals::AdminRequest;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+pub fn admin_requests(view: &View) -> Vec<AdminRequest> {
+    let may = |permission| view.access.may(permission, &Target::mesh());
+    let Some(roles) = view
+        .polled
+        .roles
+        .as_ref()
+        .filter(|_| may(Permission::Administer))
+    else {
+        return Vec::new();
+    };
+    let show = |request: &picket_core::access::AdminRequest| {
+        let is_own = is_same_person(&request.by, &view.access.who);
+        AdminRequest {
+            id: request.id.clone(),
+            digest: request.digest.to_string(),
+            by: request.by.clone(),
+            expires_at_ms: Some(request.expires_at.0),
+            sentence: request.summary(),
+            diff: match (&request.command, &view.polled.policy) {
+                (Command::SetPolicy { policy }, Some(in_force)) => {
+                    describe_differences(in_force, policy, None)
+                }
+                _ => Vec::new(),
+            },
+            can: allowed([
+                ("approve", !is_own && may(Permission::Promote)),
+                ("deny", true),
+            ]),
+        }
+    };
+    roles.requests.iter().map(show).collect()
+}
+
+async fn change_access(
+    caller: &Caller,
+    verb: &'static str,
+    request_id: &str,
+    change: AccessChange,
+) -> Reply<CommandResult> {
+    caller.require(Permission::Administer, &Target::mesh())?;
+    submit(caller, verb, request_id, change.into()).await
+}
+
+pub async fn approve_request(
+    caller: Caller,
+    Path(request): Path<String>,
+    Json(act): Json<CommandRequest>,
+) -> Reply<CommandResult> {
+    caller.require(Permission::Promote, &Target::mesh())?;
+    let digest = Digest(act.digest);
+    let change = AccessChange::ConfirmRequest { request, digest };
+    change_access(&caller, "approve-request", &act.request_id, change).await
+}
+
+pub async fn deny_request(
+    caller: Caller,
+    Path(request): Path<String>,
+    Json(act): Json<CommandRequest>,
+) -> Reply<CommandResult> {
+    let change = AccessChange::RejectRequest { request };
+    change_access(&caller, "deny-request", &act.request_id, change).await
+}
+
+pub async fn show(caller: Caller) -> Reply<api::AccessPage> {
+    caller.require(Permission::Administer, &Target::mesh())?;
+    let roles = caller.server.mesh.roles().await?;
+    let bindings = roles.bindings.all.into_iter().map(|binding| api::Binding {
+        subject: binding.subject.to_string(),
+        role: to_api_role(binding.role),
+        clusters: binding
+            .scope
+            .clusters
+            .into_iter()
+            .map(|name| name.0)
+            .collect(),
+        namespaces: binding.scope.namespaces.into_iter().collect(),
+        agents: binding
+            .scope
+            .agents
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
+    });
+    let used = roles
+        .certificates
+        .into_iter()
+        .map(|(name, used)| api::CertificateUse {
+            name,
+            commands: used.commands,
+            last_at_ms: used.last_at.0,
+        });
+    let mut certificates: Vec<_> = used.collect();
+    certificates.sort_by_key(|used| Reverse(used.last_at_ms));
+    let SecondAdmin {
+        loosen_policy,
+        grant_role,
+        raise_phase,
+    } = roles.second_admin;
+    Ok(Json(api::AccessPage {
+        bindings: bindings.collect(),
+        second_admin: api::SecondAdmin {
+            loosen_policy,
+            grant_role,
+            raise_phase,
+        },
+        certificates,
+    }))
+}
+
+fn to_binding(binding: api::Binding) -> Result<Binding, Failure> {
+    let agents = binding.agents.iter().map(|name| name.parse::<AgentKind>());
+    let agents: Result<BTreeSet<_>, _> = agents.collect();
+    let role = Role::ALL
+        .into_iter()
+        .find(|role| to_api_role(*role) == binding.role);
+    Ok(Binding {
+        subject: binding
+            .subject
+            .parse::<Subject>()
+            .map_err(Failure::bad_request)?,
+        role: role.unwrap_or(Role::Viewer),
+        scope: AccessScope {
+            clusters: binding.clusters.into_iter().map(ClusterName).collect(),
+            namespaces: binding.namespaces.into_iter().collect(),
+            agents: agents.map_err(|error| Failure::bad_request(error.to_string()))?,
+        },
+    })
+}
+
+pub async fn bind(caller: Caller, Json(act): Json<api::BindingRequest>) -> Reply<CommandResult> {
+    let binding = to_binding(act.binding)?;
+    change_access(
+        &caller,
+        "bind",
+        &act.request_id,
+        AccessChange::GrantRole { binding },
+    )
+    .await
+}
+
+pub async fn unbind(caller: Caller, Json(act): Json<api::BindingRequest>) -> Reply<CommandResult> {
+    let binding = to_binding(act.binding)?;
+    change_access(
+        &caller,
+        "unbind",
+        &act.request_id,
+        AccessChange::RevokeRole { binding },
+    )
+    .await
+}
+
+pub async fn set_second_admin(
+    caller: Caller,
+    Json(act): Json<api::SecondAdminRequest>,
+) -> Reply<CommandResult> {
+    let api::SecondAdmin {
+        loosen_policy,
+        grant_role,
+        raise_phase,
+    } = act.required;
+    let required = SecondAdmin {
+        loosen_policy,
+        grant_role,
+        raise_phase,
+    };
+    change_access(
+        &caller,
+        "second-admin",
+        &act.request_id,
+        AccessChange::SetSecondAdmin { required },
+    )
+    .await
+}

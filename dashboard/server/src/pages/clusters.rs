@@ -1,0 +1,352 @@
+//! Clusters with their health and coverage, and the graph of their services.
+
+use super::overview::allowed;
+use crate::caller::Caller;
+use crate::commands::{reason_or, submit};
+use crate::failure::{Failure, Reply};
+use crate::view::View;
+use crate::wire::{ClusterFreshness, CommandRequest, CommandResult, Freshness, Tone};
+use crate::{outage, project, words};
+use axum::Json;
+use axum::extract::Path;
+use picket_core::access::{AccessChange, Permission, Target};
+use picket_core::coordination::Command;
+use picket_core::graph::CallEdge;
+use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::incident_record::IncidentRecord;
+use picket_core::parts::Part;
+use picket_core::phase::Phase;
+use picket_core::telemetry_coverage::ServiceCoverage;
+use picket_core::topics::{PublishedService, graph_topic};
+use picket_dashboard_api::services::{Cluster, Coverage, Edge, Graph, Node};
+use picket_store::sees_service;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An older report of the coverage says nothing about the present.
+const COVERAGE_AGE_MAX_MS: i64 = 10 * 60_000;
+const MISSING_NAMES_MAX: usize = 20;
+
+fn workloads<'a>(view: &'a View, cluster: &ClusterName) -> Vec<&'a PublishedService> {
+    let all = view.inventory.workloads.values().map(|one| &**one);
+    all.filter(|one| one.service.cluster == *cluster && sees_service(&view.access, &one.service))
+        .collect()
+}
+
+/// Returns all calls in a cluster, also those that the caller may not see.
+fn calls<'a>(view: &'a View, cluster: &ClusterName) -> &'a [CallEdge] {
+    match view.inventory.graphs.get(&graph_topic(cluster)) {
+        Some(graph) => &graph.calls,
+        None => &[],
+    }
+}
+
+fn coverage_of(view: &View, service: &ServiceId) -> ServiceCoverage {
+    let report = view.inventory.coverage.get(&service.cluster);
+    let report = report.filter(|report| view.now.since_ms(report.at) < COVERAGE_AGE_MAX_MS);
+    report
+        .and_then(|report| report.services.get(service))
+        .copied()
+        .unwrap_or_default()
+}
+
+/// Describes services by their present state.
+pub struct Nodes<'a> {
+    view: &'a View,
+    /// The worst open incident of each service.
+    incidents: BTreeMap<&'a ServiceId, &'a IncidentRecord>,
+}
+
+impl<'a> Nodes<'a> {
+    pub fn new(view: &'a View) -> Self {
+        let mut incidents = BTreeMap::new();
+        for record in view.open_incidents() {
+            for service in
+                std::iter::once(&record.incident.service).chain(&record.incident.services)
+            {
+                incidents.entry(service).or_insert(record);
+            }
+        }
+        Self { view, incidents }
+    }
+
+    fn node(&self, service: &ServiceId) -> Node {
+        let known = self.view.inventory.workloads.get(service);
+        let pods = known
+            .and_then(|one| one.facts.as_ref())
+            .map(|facts| (facts.ready, facts.desired));
+        let (incident, coverage) = (self.incidents.get(service), coverage_of(self.view, service));
+        let state = match pods {
+            Some((ready, desired)) if ready < desired => format!("{ready} of {desired} pods ready"),
+            _ if incident.is_some() => "incident".to_owned(),
+            _ => String::new(),
+        };
+        Node {
+            id: service.to_string(),
+            namespace: service.namespace.clone(),
+            name: service.name.clone(),
+            pods,
+            requests_per_s: coverage.per_s.map(f64::from),
+            is_measured: coverage.requests || coverage.usage,
+            tone: match incident {
+                Some(record) if record.needs_person_since.is_some() => Tone::Asks,
+                Some(_) => Tone::Bad,
+                None => Tone::Quiet,
+            },
+            state,
+            incident: incident.map(|record| record.incident.id.to_string()),
+            hops: None,
+        }
+    }
+
+    /// Returns these services in their order, with the present calls among them and the `recorded`
+    /// ones. The caller must see all of them.
+    pub fn graph<'s>(
+        &self,
+        cluster: &ClusterName,
+        services: &BTreeSet<&ServiceId>,
+        recorded: impl Iterator<Item = (&'s ServiceId, &'s ServiceId)>,
+    ) -> Graph {
+        let index: BTreeMap<&ServiceId, u32> = services.iter().copied().zip(0..).collect();
+        let mut edges = BTreeMap::new();
+        let mut add = |caller: &ServiceId, callee: &ServiceId, count: u64| {
+            if let (Some(from), Some(to)) = (index.get(caller), index.get(callee)) {
+                edges.insert((*from, *to), count);
+            }
+        };
+        for (caller, callee) in recorded {
+            add(caller, callee, 0);
+        }
+        for call in calls(self.view, cluster) {
+            add(&call.caller, &call.callee, call.count);
+        }
+        let edge = |((caller, callee), calls): ((u32, u32), u64)| Edge {
+            caller,
+            callee,
+            calls,
+        };
+        Graph {
+            nodes: services.iter().map(|service| self.node(service)).collect(),
+            edges: edges.into_iter().map(edge).collect(),
+        }
+    }
+}
+
+pub async fn services(caller: Caller, Path(name): Path<String>) -> Reply<Graph> {
+    let (cluster, view) = (caller.cluster(&name)?, caller.view());
+    let mut services: BTreeSet<_> = workloads(&view, &cluster)
+        .into_iter()
+        .map(|one| &one.service)
+        .collect();
+    let graph = view.inventory.graphs.get(&graph_topic(&cluster));
+    let in_telemetry = graph.into_iter().flat_map(|graph| &graph.services);
+    services.extend(in_telemetry.filter(|one| sees_service(&view.access, one)));
+    // A host outside the cluster belongs to no team, but only those who call it need to know it.
+    if !view.access.sees(&Target::cluster(&cluster)) {
+        let own = calls(&view, &cluster)
+            .iter()
+            .filter(|call| view.access.sees(&Target::service(&call.caller)));
+        let called: BTreeSet<_> = own.map(|call| &call.callee).collect();
+        services.retain(|one| !one.namespace.is_empty() || called.contains(one));
+    }
+    if services.is_empty() && !view.clusters().contains(&cluster) {
+        return Err(Failure::not_found("cluster"));
+    }
+    Ok(Json(Nodes::new(&view).graph(
+        &cluster,
+        &services,
+        std::iter::empty(),
+    )))
+}
+
+fn coverage(view: &View, cluster: &ClusterName, workloads: &[&PublishedService]) -> Vec<Coverage> {
+    let connected: BTreeSet<_> = calls(view, cluster)
+        .iter()
+        .flat_map(|call| [&call.caller, &call.callee])
+        .collect();
+    let count = |title: &str, without: &str, is_covered: &dyn Fn(&ServiceId) -> bool| {
+        let services = workloads.iter().map(|one| &one.service);
+        let missing: Vec<_> = services.filter(|service| !is_covered(service)).collect();
+        let name = |service: &ServiceId| format!("{}/{}", service.namespace, service.name);
+        Coverage {
+            title: title.to_owned(),
+            covered: (workloads.len() - missing.len()) as u32,
+            of: workloads.len() as u32,
+            without: without.to_owned(),
+            missing: missing
+                .into_iter()
+                .take(MISSING_NAMES_MAX)
+                .map(name)
+                .collect(),
+        }
+    };
+    vec![
+        count(
+            "Requests",
+            "Slow and failing requests go unnoticed.",
+            &|service| coverage_of(view, service).requests,
+        ),
+        count(
+            "Memory and CPU",
+            "Leaks and waste go unnoticed.",
+            &|service| coverage_of(view, service).usage,
+        ),
+        count(
+            "Calls between services",
+            "Causes cannot be traced from one service to another.",
+            &|service| connected.contains(service),
+        ),
+    ]
+}
+
+fn describe_health(view: &View, cluster: &Cluster, fresh_within_ms: i64) -> (Tone, String) {
+    let ClusterFreshness {
+        telemetry_at_ms,
+        facts_at_ms,
+        unknown,
+        ..
+    } = cluster.freshness;
+    let is_late = |at_ms: i64| view.now.0 - at_ms > fresh_within_ms;
+    if !cluster.breaker.is_empty() {
+        return (
+            Tone::Asks,
+            format!("All actions are paused: {}.", cluster.breaker),
+        );
+    }
+    if let Some(part) = cluster.parts.iter().find(|part| part.is_trouble) {
+        return (
+            Tone::Asks,
+            format!("The {} is not working: {}.", part.title, part.missing),
+        );
+    }
+    if unknown || facts_at_ms.is_none_or(is_late) {
+        return (
+            Tone::Asks,
+            "The state of this cluster is not known at present.".to_owned(),
+        );
+    }
+    let ready = format!(
+        "{} of {} have all their pods ready.",
+        cluster.workloads - cluster.workloads_degraded,
+        words::format_count(cluster.workloads as usize, "workload", "workloads")
+    );
+    match telemetry_at_ms {
+        None => (Tone::Quiet, format!("{ready} No telemetry has arrived.")),
+        Some(at_ms) if is_late(at_ms) => (Tone::Asks, format!("{ready} Telemetry is late.")),
+        Some(_) => (Tone::Quiet, ready),
+    }
+}
+
+fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
+    let (workloads, target) = (workloads(view, name), Target::cluster(name));
+    let degraded = workloads.iter().filter_map(|one| one.facts.as_ref());
+    let mut parts = view.polled.parts.clone();
+    parts.retain(|state| {
+        matches!(&state.part, Part::Observer { cluster } | Part::Actuator { cluster } if cluster == name)
+    });
+    let breaker = view.status().and_then(|status| status.breakers.get(name));
+    let (mut grants, mut observes) = (Vec::new(), false);
+    for (agent, phase) in view.status().into_iter().flat_map(|status| &status.phases) {
+        observes |= phase.state.phase_in(name) == Phase::Observe;
+        grants.extend(phase.state.assist_in.get(name).map(|grant| {
+            format!(
+                "{} has Assist from {}: {}.",
+                words::agent_label(agent),
+                grant.by,
+                grant.why
+            )
+        }));
+    }
+    let own = freshness
+        .clusters
+        .iter()
+        .find(|one| one.cluster == name.as_str());
+    let senders =
+        project::unattributed_senders(&view.polled).filter(|one| one.cluster == name.as_str());
+    let incidents = view.open_incidents().into_iter();
+    let may = |permission| view.access.may(permission, &target);
+    let mut cluster = Cluster {
+        name: name.to_string(),
+        freshness: own.cloned().unwrap_or_default(),
+        parts: outage::to_component_views(&parts),
+        workloads: workloads.len() as u32,
+        workloads_degraded: degraded.filter(|facts| facts.ready < facts.desired).count() as u32,
+        incidents_open: incidents
+            .filter(|one| one.incident.service.cluster == *name)
+            .count() as u32,
+        coverage: coverage(view, name, &workloads),
+        unattributed: senders.cloned().collect(),
+        breaker: breaker
+            .map(|breaker| breaker.why.clone())
+            .unwrap_or_default(),
+        assist_grant: grants.join(" "),
+        can: allowed([
+            ("grant-assist", observes && may(Permission::Promote)),
+            (
+                "revoke-assist",
+                !grants.is_empty() && may(Permission::Demote),
+            ),
+            (
+                "reset-breaker",
+                breaker.is_some() && may(Permission::Resume),
+            ),
+        ]),
+        ..Cluster::default()
+    };
+    (cluster.tone, cluster.sentence) = describe_health(view, &cluster, freshness.fresh_within_ms);
+    cluster
+}
+
+pub async fn list(caller: Caller) -> Reply<Vec<Cluster>> {
+    let view = caller.view();
+    let freshness = project::build_freshness(&view.polled, &caller.server.settings);
+    let names = view.clusters().into_iter();
+    Ok(Json(
+        names
+            .map(|name| describe(&view, name, &freshness))
+            .collect(),
+    ))
+}
+
+fn require(caller: &Caller, name: &str, permission: Permission) -> Result<ClusterName, Failure> {
+    let cluster = caller.cluster(name)?;
+    caller.require(permission, &Target::cluster(&cluster))?;
+    Ok(cluster)
+}
+
+pub async fn grant_assist(
+    caller: Caller,
+    Path(name): Path<String>,
+    Json(act): Json<CommandRequest>,
+) -> Reply<CommandResult> {
+    let change = AccessChange::GrantAssist {
+        cluster: require(&caller, &name, Permission::Promote)?,
+        agent: None,
+        stop_epoch: act.stop_epoch,
+        why: reason_or(&act.why, "granted on the dashboard"),
+    };
+    submit(&caller, "grant-assist", &act.request_id, change.into()).await
+}
+
+pub async fn revoke_assist(
+    caller: Caller,
+    Path(name): Path<String>,
+    Json(act): Json<CommandRequest>,
+) -> Reply<CommandResult> {
+    let change = AccessChange::RevokeAssist {
+        cluster: require(&caller, &name, Permission::Demote)?,
+        agent: None,
+    };
+    submit(&caller, "revoke-assist", &act.request_id, change.into()).await
+}
+
+pub async fn reset_breaker(
+    caller: Caller,
+    Path(name): Path<String>,
+    Json(act): Json<CommandRequest>,
+) -> Reply<CommandResult> {
+    let command = Command::ResetBreaker {
+        cluster: require(&caller, &name, Permission::Resume)?,
+        why: reason_or(&act.why, "reset on the dashboard"),
+    };
+    submit(&caller, "reset-breaker", &act.request_id, command).await
+}

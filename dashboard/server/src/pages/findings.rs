@@ -1,0 +1,245 @@
+//! The list of findings, and accepting one until a date.
+
+use super::lists;
+use crate::caller::Caller;
+use crate::commands::{done, reason_or};
+use crate::failure::{Failure, Reply};
+use crate::view::View;
+use crate::wire::CommandResult;
+use crate::words;
+use axum::Json;
+use axum::extract::{Path, Query};
+use axum::http::StatusCode;
+use picket_core::access::{Permission, Target};
+use picket_core::finding::FindingSeverity;
+use picket_core::finding_record::{FindingAcceptance, FindingRecord, FindingState};
+use picket_core::ids::AgentKind;
+use picket_core::time::Timestamp;
+use picket_dashboard_api::findings::{
+    AcceptRequest, Acceptance, AgentFindings, Finding, Findings, UnknownCheck,
+};
+use picket_dashboard_api::list::ListQuery;
+use picket_store::{FindingQuery, PageQuery, StoreRequest, StoreResponse, format_utc};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+fn to_finding(view: &View, record: &FindingRecord) -> Finding {
+    let (finding, state) = (record.finding.clone(), record.state(view.now));
+    let accepted = record
+        .accepted
+        .as_ref()
+        .filter(|_| state == FindingState::Accepted);
+    Finding {
+        id: finding.id,
+        agent: finding.agent.to_string(),
+        check: finding.check,
+        controls: finding.controls,
+        cluster: record.cluster.to_string(),
+        subject: finding.subject,
+        container: finding.container,
+        severity: finding.severity.to_string(),
+        state: state.to_string(),
+        summary: finding.summary,
+        fix: finding.fix,
+        evidence: finding.evidence,
+        monthly_saving_usd: finding.monthly_saving_usd,
+        first_seen_ms: record.first_seen.0,
+        accepted: accepted.map(|one| Acceptance {
+            until_ms: one.until.0,
+            by: one.by.clone(),
+            why: one.why.clone(),
+        }),
+        episode: record.episode.as_ref().map(ToString::to_string),
+        can_accept: state != FindingState::Gone
+            && view.access.may(Permission::Acknowledge, &record.target()),
+    }
+}
+
+/// Applies every filter but the agent.
+fn select<'a>(
+    view: &'a View,
+    list: &ListQuery,
+    filters: &PageQuery,
+) -> Result<Vec<&'a FindingRecord>, Failure> {
+    let state = match list.state.as_str() {
+        "" | "open" => Some(FindingState::Open),
+        "accepted" => Some(FindingState::Accepted),
+        "all" => None,
+        _ => return Err(lists::unknown_value("state", "open, accepted or all")),
+    };
+    let has_saving = match list.kind.as_str() {
+        "" => None,
+        "saving" => Some(true),
+        "risk" => Some(false),
+        _ => return Err(lists::unknown_value("kind", "saving or risk")),
+    };
+    let least: FindingSeverity = match list.severity.as_str() {
+        "" => FindingSeverity::Low,
+        name => name
+            .parse::<FindingSeverity>()
+            .map_err(Failure::bad_request)?,
+    };
+    let selected = view.inventory.findings().filter(|record| {
+        let (finding, target) = (&record.finding, record.target());
+        let text = || {
+            format!(
+                "{} {} {} {}",
+                finding.id, finding.check, finding.subject, finding.summary
+            )
+        };
+        view.access.sees(&target)
+            && filters.fits(&target)
+            && finding.severity >= least
+            && state.is_none_or(|state| record.state(view.now) == state)
+            && has_saving.is_none_or(|has| finding.monthly_saving_usd.is_some() == has)
+            && (filters.search.is_empty() || filters.is_mentioned_in(&text()))
+    });
+    Ok(selected.collect())
+}
+
+fn count_by_agent(records: &[&FindingRecord]) -> Vec<AgentFindings> {
+    let mut agents = BTreeMap::<AgentKind, (u32, f64)>::new();
+    for record in records {
+        let (count, saving) = agents.entry(record.finding.agent).or_default();
+        *count += 1;
+        *saving += record.finding.monthly_saving_usd.unwrap_or(0.0);
+    }
+    let show = |(agent, (count, monthly_saving_usd)): (AgentKind, (u32, f64))| AgentFindings {
+        agent: agent.to_string(),
+        title: words::agent_label(&agent).to_owned(),
+        count,
+        monthly_saving_usd,
+    };
+    agents.into_iter().map(show).collect()
+}
+
+/// The reason why a check is unknown can name any namespace of its cluster.
+fn unknown_checks(view: &View, cluster: &str, agent: Option<AgentKind>) -> Vec<UnknownCheck> {
+    let mut unknown = Vec::new();
+    for of in view.inventory.checks.values() {
+        let is_selected = (cluster.is_empty() || of.cluster.as_str() == cluster)
+            && agent.is_none_or(|agent| agent == of.agent);
+        if !is_selected
+            || !view.access.sees_cluster(&of.cluster)
+            || !view.access.sees_agent(of.agent)
+        {
+            continue;
+        }
+        let sees_all = view
+            .access
+            .sees(&Target::cluster(&of.cluster).of_agent(of.agent));
+        unknown.extend(of.unknown.iter().map(|(check, why)| UnknownCheck {
+            cluster: of.cluster.to_string(),
+            agent: of.agent.to_string(),
+            check: check.clone(),
+            why: if sees_all {
+                why.clone()
+            } else {
+                "some of its inputs are missing".to_owned()
+            },
+        }));
+    }
+    unknown
+}
+
+pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Findings> {
+    let (mut filters, view) = (lists::to_filters(&caller, &list)?, caller.view());
+    let agent = filters.agent.take();
+    let mut records = select(&view, &list, &filters)?;
+    let agents = count_by_agent(&records);
+    records.retain(|record| agent.is_none_or(|agent| record.finding.agent == agent));
+    records.sort_by_cached_key(|&record| {
+        let finding = &record.finding;
+        let cents = (finding.monthly_saving_usd.unwrap_or(0.0) * 100.0) as i64;
+        (
+            record.state(view.now),
+            Reverse((finding.severity, cents)),
+            &finding.subject,
+            &finding.id,
+        )
+    });
+    let total = records.len() as u32;
+    let mut page = lists::slice(records, &list.after, filters.max, |one| {
+        Some(to_finding(&view, one))
+    })?;
+    if !view.inventory.is_loaded || view.polled.bus.is_old {
+        page.notice = "The bus has not answered, so findings may be missing.".to_owned();
+    }
+    Ok(Json(Findings {
+        page,
+        total,
+        agents,
+        unknown: unknown_checks(&view, &filters.cluster, agent),
+    }))
+}
+
+/// The bus keeps a finding for a week after it is gone, and the store longer.
+async fn find(caller: &Caller, view: &View, id: String) -> Result<FindingRecord, Failure> {
+    let mut found = view
+        .inventory
+        .findings()
+        .find(|one| one.finding.id == id)
+        .cloned();
+    if found.is_none() {
+        let query = FindingQuery {
+            id: Some(id),
+            with_gone: true,
+            ..FindingQuery::default()
+        };
+        if let StoreResponse::Findings { mut records, .. } =
+            caller.ask_store(StoreRequest::Findings { query }).await?
+        {
+            found = records.pop();
+        }
+    }
+    let found = found.filter(|record| caller.access.sees(&record.target()));
+    found.ok_or_else(|| Failure::not_found("finding"))
+}
+
+pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<Finding> {
+    let view = caller.view();
+    let record = find(&caller, &view, id).await?;
+    Ok(Json(to_finding(&view, &record)))
+}
+
+/// The agent keeps the acceptance with the finding. It only keeps the agent from proposing, so the
+/// coordinator has no part in it.
+pub async fn accept(
+    caller: Caller,
+    Path(id): Path<String>,
+    Json(act): Json<AcceptRequest>,
+) -> Reply<CommandResult> {
+    let view = caller.view();
+    let record = find(&caller, &view, id).await?;
+    caller.require(Permission::Acknowledge, &record.target())?;
+    if record.gone_at.is_some() {
+        return Err(Failure::new(
+            StatusCode::CONFLICT,
+            "This finding is gone already.",
+        ));
+    }
+    let acceptance = FindingAcceptance {
+        until: Timestamp(act.until_ms),
+        by: caller.access.who.clone(),
+        why: reason_or(&act.why, ""),
+        at: view.now,
+    };
+    if acceptance.why.is_empty() {
+        return Err(Failure::bad_request("Say why the finding is acceptable."));
+    }
+    if acceptance.until <= view.now {
+        let now = format_utc(view.now);
+        return Err(Failure::bad_request(format!("Choose a date after {now}.")));
+    }
+    let topic = FindingAcceptance::topic_prefix(&record.cluster) + &record.finding.id;
+    let value = serde_json::to_vec(&acceptance).unwrap_or_default();
+    caller.server.mesh.put(&topic, value).await?;
+    tracing::info!(
+        finding = record.finding.id,
+        by = acceptance.by,
+        "a finding was accepted"
+    );
+    Ok(done(
+        "The finding shows as accepted once its agent has read this.",
+    ))
+}

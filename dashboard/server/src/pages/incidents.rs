@@ -1,0 +1,428 @@
+//! The list of incidents, one incident with its curves, and judging its diagnosis.
+
+use super::clusters::Nodes;
+use super::entries::{WHOLE_LEDGER, from_decision, made_at};
+use super::lists::{self, StoredList};
+use crate::caller::Caller;
+use crate::commands::{done, submit};
+use crate::failure::{Failure, Reply};
+use crate::view::{View, incident_target};
+use crate::wire::{CommandResult, Incident};
+use crate::{measures, words};
+use axum::Json;
+use axum::extract::{Path, Query};
+use axum::http::StatusCode;
+use picket_core::access::Permission;
+use picket_core::cause::Cause;
+use picket_core::coordination::{Command, LedgerEntry};
+use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::ids::ServiceId;
+use picket_core::incident::{ChangeKind, IncidentStatus};
+use picket_core::incident_curves::{self, IncidentCurves};
+use picket_core::incident_record::IncidentRecord;
+use picket_core::ledger::EntryState;
+use picket_core::outcome::Adjudication;
+use picket_core::time::Timestamp;
+use picket_dashboard_api::incidents::{
+    Choice, Curve, IncidentDetail, JudgeRequest, Judgement, Mark, MarkKind, Passage, Point,
+};
+use picket_dashboard_api::list::{ListQuery, Page};
+use picket_dashboard_api::services::Graph;
+use picket_store::{
+    GRADE_TOPIC_PREFIX, IncidentParts, ListedIncident, PageQuery, RecordPage, StoreRequest,
+    StoreResponse, restrict_curves, restrict_incident,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+const INCIDENTS: StoredList<ListedIncident> = StoredList {
+    ask: |query| StoreRequest::IncidentPage { query },
+    unpack: |answer| match answer {
+        StoreResponse::IncidentPage { page } => Some(page),
+        _ => None,
+    },
+};
+/// The agent adds the summary of earlier incidents as evidence with this id.
+const HISTORY_EVIDENCE_ID: &str = "history";
+
+pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Page<Incident>> {
+    let severity = match list.severity.parse::<u8>() {
+        _ if list.severity.is_empty() => None,
+        Ok(number @ 1..=4) => Some(number),
+        _ => return Err(lists::unknown_value("severity", "1, 2, 3 or 4")),
+    };
+    let view = caller.view();
+    match list.state.as_str() {
+        "" | "resolved" => {
+            let query = PageQuery {
+                state: list.state.clone(),
+                severity,
+                ..lists::to_query(&caller, &list)?
+            };
+            let (page, notice) = read_page(&caller, &view, &query).await;
+            Ok(Json(lists::to_page(page, notice, |one| {
+                to_incident(&view, one)
+            })))
+        }
+        "open" | "needs_person" => {
+            let query = PageQuery {
+                severity,
+                ..lists::to_filters(&caller, &list)?
+            };
+            let mut open = view.open_incidents();
+            open.retain(|record| {
+                (list.state == "open" || view.needs_person_since(record).is_some())
+                    && query.selects_incident(record)
+            });
+            lists::slice(open, &list.after, query.max, |one| view.incident(one, None)).map(Json)
+        }
+        _ => Err(lists::unknown_value(
+            "state",
+            "open, needs_person or resolved",
+        )),
+    }
+}
+
+/// Returns a page from the store and the bus, and why it is incomplete.
+pub async fn read_page(
+    caller: &Caller,
+    view: &View,
+    query: &PageQuery,
+) -> (RecordPage<ListedIncident>, String) {
+    let (stored, notice) = INCIDENTS.read_or_explain(caller, query).await;
+    let key = |one: &ListedIncident| {
+        (
+            one.record.incident.opened_at,
+            one.record.incident.id.to_string(),
+        )
+    };
+    let mut live = Vec::new();
+    for record in view.polled.incidents.values() {
+        let is_open = record.incident.status == IncidentStatus::Open;
+        if (query.state.is_empty() || !is_open) && query.selects_incident(record) {
+            let known = stored.items.iter().find(|one| {
+                one.record.incident.id == record.incident.id && one.record.entry == record.entry
+            });
+            live.push(ListedIncident {
+                record: IncidentRecord::clone(record),
+                decision: known.and_then(|one| one.decision.clone()),
+            });
+        }
+    }
+    (lists::merge_live(stored, live, query, key), notice)
+}
+
+pub fn to_incident(view: &View, listed: ListedIncident) -> Option<Incident> {
+    view.incident(&listed.record, listed.decision.map(from_decision).as_ref())
+}
+
+/// Returns an incident that the caller sees, what else the store has about it, and why the store
+/// did not answer.
+pub async fn find(
+    caller: &Caller,
+    view: &View,
+    id: &str,
+) -> Result<(IncidentRecord, IncidentParts, String), Failure> {
+    let live = view
+        .polled
+        .incidents
+        .get(id)
+        .map(|record| IncidentRecord::clone(record));
+    let request = StoreRequest::IncidentParts {
+        id: id.into(),
+        opened_since: live
+            .as_ref()
+            .map(|one| one.incident.opened_at)
+            .unwrap_or_default(),
+    };
+    let (mut parts, notice) = match caller.ask_store(request).await {
+        Ok(StoreResponse::IncidentParts { parts }) => (*parts, String::new()),
+        Ok(_) => return Err(Failure::unexpected_answer()),
+        Err(failure) if live.is_none() => return Err(failure),
+        Err(failure) => (IncidentParts::default(), failure.message),
+    };
+    let record = live.or(parts.record.take());
+    let record = record.filter(|record| caller.access.sees(&incident_target(record)));
+    Ok((
+        record.ok_or_else(|| Failure::not_found("incident"))?,
+        parts,
+        notice,
+    ))
+}
+
+/// Returns the incident's entries that the caller sees, oldest first. The ledger's version of an
+/// entry goes before the store's, because only that one can be undone.
+async fn entries_of(
+    caller: &Caller,
+    view: &View,
+    record: &IncidentRecord,
+    stored: Vec<picket_store::Decision>,
+) -> Vec<LedgerEntry> {
+    let has_older = stored
+        .iter()
+        .any(|one| one.state == EntryState::Settled && view.live_entry(&one.id).is_none());
+    let mut older = Vec::new();
+    if has_older {
+        older = caller
+            .server
+            .mesh
+            .entries(WHOLE_LEDGER)
+            .await
+            .unwrap_or_default();
+    }
+    let all = stored.into_iter().map(from_decision).chain(older);
+    let own = all
+        .chain(view.polled.entries.iter().cloned())
+        .filter(|entry| {
+            entry.proposal.incident == record.incident.id && view.access.sees_entry(entry)
+        });
+    let by_time: BTreeMap<_, _> = own
+        .map(|entry| ((made_at(&entry), entry.id.clone()), entry))
+        .collect();
+    by_time.into_values().collect()
+}
+
+/// Returns the causes that a judgement can name. Without the coordinator, they are the built-in ones.
+async fn known_causes(caller: &Caller) -> BTreeSet<Cause> {
+    let manifests = caller.server.mesh.agents().await.unwrap_or_default();
+    let listed = manifests.iter().flat_map(|one| one.causes.keys().copied());
+    listed.chain(Cause::ALL).collect()
+}
+
+pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<IncidentDetail> {
+    let view = caller.view();
+    let (record, mut parts, notice) = find(&caller, &view, &id).await?;
+    // The page must open while the coordinator is down, without waiting for it.
+    let (mut entries, mut causes) = (Vec::new(), BTreeSet::from(Cause::ALL));
+    let decisions = std::mem::take(&mut parts.decisions);
+    if view.polled.coordinator.is_old {
+        entries.extend(decisions.into_iter().rev().map(from_decision));
+        entries.retain(|entry| view.access.sees_entry(entry));
+    } else {
+        entries = entries_of(&caller, &view, &record, decisions).await;
+        causes = known_causes(&caller).await;
+    }
+    let choice = |cause: Cause| Choice {
+        id: cause.to_string(),
+        words: words::cause_label(cause),
+    };
+    let detail = describe(&view, &record, parts, &entries, notice);
+    Ok(Json(IncidentDetail {
+        causes: causes.into_iter().map(choice).collect(),
+        ..detail.ok_or_else(|| Failure::not_found("incident"))?
+    }))
+}
+
+fn describe(
+    view: &View,
+    record: &IncidentRecord,
+    parts: IncidentParts,
+    entries: &[LedgerEntry],
+    mut notice: String,
+) -> Option<IncidentDetail> {
+    let latest = entries
+        .iter()
+        .rfind(|entry| Some(&entry.id) == record.entry.as_ref());
+    let mut incident = view.incident(record, latest)?;
+    let mut seen_before = String::new();
+    if let Some(diagnosis) = &mut incident.diagnosis
+        && let Some(index) = diagnosis
+            .evidence
+            .iter()
+            .position(|one| one.id == HISTORY_EVIDENCE_ID)
+    {
+        seen_before = diagnosis.evidence.remove(index).text;
+    }
+    let (shown, mut recorded) = (restrict_incident(record, &view.access)?, parts.curves);
+    restrict_curves(&mut recorded, record, &view.access);
+    if notice.is_empty() && recorded.curves.is_empty() {
+        notice = if record.is_from_api() {
+            "The cluster's API reported this incident, so it has no curves.".to_owned()
+        } else {
+            "No curves were recorded. They appear if the service sends metrics or spans.".to_owned()
+        };
+    }
+    let grade = view.grade_of(record).or(parts.grade.as_ref());
+    let is_judged_by_people = record.diagnosis.is_some() && !record.is_from_api();
+    Some(IncidentDetail {
+        incident,
+        curves: recorded
+            .curves
+            .iter()
+            .map(|curve| to_curve(curve, &shown))
+            .collect(),
+        marks: marks(&recorded, entries),
+        graph: graph_around(view, &shown, &recorded),
+        passages: recorded.passages.into_iter().map(to_passage).collect(),
+        entries: entries
+            .iter()
+            .map(|one| view.entry_of_incident(one, Some(record)))
+            .collect(),
+        judgement: grade.map(|grade| Judgement {
+            correct: grade.correct,
+            by: grade.by.clone(),
+            at_ms: grade.at.0,
+        }),
+        can_judge: is_judged_by_people
+            && view.access.may(Permission::Judge, &incident_target(record)),
+        causes: Vec::new(),
+        seen_before,
+        notice,
+    })
+}
+
+fn to_passage(cited: incident_curves::CitedPassage) -> Passage {
+    Passage {
+        document: cited.document.0,
+        title: cited.title,
+        heading: cited.heading,
+        text: cited.text,
+    }
+}
+
+fn to_curve(curve: &incident_curves::Curve, record: &IncidentRecord) -> Curve {
+    let (title, unit, factor) = measures::describe_curve(curve.symptom);
+    let scale = |value: f32| f64::from(value) * factor;
+    let point = |&(at, value): &(Timestamp, f32)| Point {
+        at_ms: at.0,
+        value: scale(value),
+        band: curve.band.map(|(low, high)| (scale(low), scale(high))),
+        is_breach: at >= record.incident.onset
+            && curve
+                .band
+                .is_some_and(|(low, high)| !(low..=high).contains(&value)),
+    };
+    Curve {
+        service: curve.service.to_string(),
+        title: title.to_owned(),
+        series: curve.series.clone(),
+        unit,
+        points: curve.points.iter().map(point).collect(),
+        limit: (curve.symptom == picket_core::anomaly::Symptom::MemoryHigh).then_some(1.0),
+        step_ms: curve.step_ms,
+    }
+}
+
+fn marks(recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
+    let mut marks = Vec::new();
+    for change in &recorded.changes {
+        if !matches!(change.kind, ChangeKind::Picket | ChangeKind::PicketRollback) {
+            marks.push(Mark {
+                at_ms: change.at.0,
+                kind: MarkKind::Change,
+                service: change.service.to_string(),
+                words: change.what.clone(),
+            });
+        }
+    }
+    for entry in entries
+        .iter()
+        .filter(|entry| entry.state != EntryState::Failed)
+    {
+        let claimed = entry
+            .history
+            .iter()
+            .find(|(_, state)| *state == EntryState::Claimed);
+        let (action, is_undo) = (entry.work.action(), entry.parent.is_some());
+        marks.extend(claimed.map(|(at, _)| Mark {
+            at_ms: at.0,
+            kind: if is_undo {
+                MarkKind::Undo
+            } else {
+                MarkKind::Action
+            },
+            service: action.service.to_string(),
+            words: format!(
+                "{}{}",
+                if is_undo { "undo: " } else { "" },
+                action.sentence()
+            ),
+        }));
+    }
+    marks.sort_by_key(|mark| mark.at_ms);
+    marks
+}
+
+/// `shown` and `recorded` must hold only what the caller sees.
+fn graph_around(view: &View, shown: &IncidentRecord, recorded: &IncidentCurves) -> Graph {
+    let incident = &shown.incident;
+    let hops: BTreeMap<&ServiceId, u32> = recorded
+        .blast_radius
+        .iter()
+        .map(|(id, hops)| (id, *hops))
+        .collect();
+    let mut services: BTreeSet<&ServiceId> = hops.keys().copied().collect();
+    services.insert(&incident.service);
+    services.extend(&incident.services);
+    services.extend(incident.subgraph.iter().flat_map(|(a, b)| [a, b]));
+    let calls = incident.subgraph.iter().map(|(a, b)| (a, b));
+    let mut graph = Nodes::new(view).graph(&incident.service.cluster, &services, calls);
+    for (node, service) in graph.nodes.iter_mut().zip(services) {
+        node.hops = hops.get(service).copied();
+    }
+    graph
+}
+
+pub async fn judge(
+    caller: Caller,
+    Path(id): Path<String>,
+    Json(act): Json<JudgeRequest>,
+) -> Reply<CommandResult> {
+    let view = caller.view();
+    let (record, ..) = find(&caller, &view, &id).await?;
+    caller.require(Permission::Judge, &incident_target(&record))?;
+    let named = match record.diagnosis.as_ref().map(|found| &found.verdict) {
+        Some(Verdict::Cause { cause, .. }) => Some(*cause),
+        Some(Verdict::Abstained { .. }) => None,
+        None => {
+            let message = "This incident has no diagnosis yet, so there is nothing to judge.";
+            return Err(Failure::new(StatusCode::CONFLICT, message));
+        }
+    };
+    let mut cause = named;
+    if !act.cause.is_empty() {
+        let known = known_causes(&caller).await;
+        cause = known.into_iter().find(|cause| cause.as_str() == act.cause);
+        if cause.is_none() {
+            return Err(lists::unknown_value(
+                "cause",
+                "a cause from an agent's manifest",
+            ));
+        }
+    }
+    let cause = cause.map_or_else(|| "abstained".to_owned(), |cause| cause.to_string());
+    let grade = Adjudication {
+        incident: record.incident.id.clone(),
+        agent: record.incident.agent,
+        episode: format!("{}|{cause}", record.incident.service),
+        correct: act.correct,
+        diagnosed: named.is_some(),
+        stated: record
+            .diagnosis
+            .as_ref()
+            .and_then(Diagnosis::uncalibrated_probability),
+        by: caller.access.who.clone(),
+        at: view.now.max(record.incident.opened_at),
+    };
+    // The coordinator keeps only counts, so the store learns of the judgement from the bus.
+    let topic = format!("{GRADE_TOPIC_PREFIX}{}", grade.incident);
+    let value = serde_json::to_vec(&grade).unwrap_or_default();
+    let adjudication = Adjudication {
+        by: String::new(),
+        at: Timestamp::default(),
+        ..grade
+    };
+    let reply = submit(
+        &caller,
+        "judge",
+        &act.request_id,
+        Command::Adjudicate { adjudication },
+    )
+    .await?;
+    if let Err(error) = caller.server.mesh.put(&topic, value).await {
+        return Ok(done(&format!(
+            "It counts, but this page will not show it: {error}."
+        )));
+    }
+    caller.server.refresh_inventory.notify_one();
+    Ok(reply)
+}

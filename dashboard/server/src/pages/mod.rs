@@ -1,0 +1,13 @@
+//! One module for the routes of each page.
+
+pub mod access;
+pub mod agents;
+pub mod audit;
+pub mod clusters;
+pub mod entries;
+pub mod findings;
+pub mod incidents;
+mod lists;
+pub mod overview;
+pub mod policy;
+mod policy_form;

@@ -1,0 +1,327 @@
+//! The editor of an agent's policy: validation, the preview, saving and versions.
+
+use super::entries::DECISIONS;
+use super::lists::{self, LONG_TIME};
+use super::policy_form::{describe_differences, from_form, name_of, to_form, to_problem};
+use crate::caller::Caller;
+use crate::commands::submit;
+use crate::failure::{Failure, Reply};
+use crate::wire::{Change, CommandResult};
+use crate::words;
+use axum::Json;
+use axum::extract::{Path, Query};
+use axum::http::StatusCode;
+use picket_core::access::{Bindings, Permission, Target};
+use picket_core::action::RemediationKind;
+use picket_core::coordination::Command;
+use picket_core::ids::{AgentKind, Principal};
+use picket_core::manifest::AgentManifest;
+use picket_core::policy::{
+    self as rules, PREVIEW_DAYS_MAX, PREVIEW_DECISIONS_MAX, PastDecision, Policy, SaveError,
+};
+use picket_dashboard_api::incidents::Choice;
+use picket_dashboard_api::policy::{
+    Limits, PolicyForm, PolicyPage, PolicyRequest, PolicyVersion, Preview, PreviewChange, Problem,
+    SettingSpec, Validation,
+};
+use picket_store::{Decision, PageQuery};
+use serde::Deserialize;
+use std::collections::BTreeSet;
+
+const PREVIEW_DAYS: u32 = 14;
+const LISTED_CHANGES_MAX: usize = 200;
+
+/// The policy's caps, freezes and rules can name any workload.
+fn readable_agent(caller: &Caller, name: &str) -> Result<AgentKind, Failure> {
+    let agent = caller.agent(name)?;
+    if caller.access.sees(&Target::mesh().of_agent(agent)) {
+        return Ok(agent);
+    }
+    Err(Failure::forbidden(
+        "Reading the policy needs a role for all clusters and namespaces.",
+    ))
+}
+
+async fn read_policy(caller: &Caller, name: &str) -> Result<(Policy, AgentManifest), Failure> {
+    let (agent, mesh) = (readable_agent(caller, name)?, &caller.server.mesh);
+    let (policy, manifests) = tokio::try_join!(mesh.policy(), mesh.agents())?;
+    let manifest = manifests
+        .into_iter()
+        .find(|manifest| manifest.name == agent);
+    Ok((policy, manifest.ok_or_else(|| Failure::not_found("agent"))?))
+}
+
+pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<PolicyPage> {
+    let (policy, manifest) = read_policy(&caller, &name).await?;
+    let (agent, limits) = (manifest.name, &policy.limits);
+    let kinds: BTreeSet<RemediationKind> = manifest.causes.values().flatten().copied().collect();
+    let remedy = |kind: &RemediationKind| Choice {
+        id: kind.to_string(),
+        words: kind.as_str().replace('_', " "),
+    };
+    let setting = |spec: rules::SettingSpec| SettingSpec {
+        name: spec.name.into_owned(),
+        description: spec.description.into_owned(),
+        choices: Vec::new(),
+        range: Some((spec.min, spec.max)),
+        default: spec.default.to_string(),
+        is_per_namespace: true,
+    };
+    let mut shared = policy.differences_from(&Policy::default());
+    shared.retain(|one| one.agent.is_none() && matches!(one.key.as_str(), "caps" | "freezes"));
+    let refusal = caller
+        .require(Permission::TightenPolicy, &Target::mesh().of_agent(agent))
+        .err();
+    Ok(Json(PolicyPage {
+        agent: agent.to_string(),
+        version: policy.version,
+        form: to_form(policy.of_agent(agent)),
+        mesh: Limits {
+            min_confidence: Some(limits.min_confidence),
+            min_confidence_irreversible: Some(limits.min_confidence_irreversible),
+            cooldown_ms: Some(limits.cooldown_ms),
+            max_actions_per_hour: Some(limits.max_actions_per_hour),
+            approval_severities: policy.approval_severities.clone(),
+            remedies: Some(kinds.iter().map(ToString::to_string).collect()),
+        },
+        remedies: kinds.iter().map(remedy).collect(),
+        settings: manifest.all_settings().into_iter().map(setting).collect(),
+        inherited: shared.into_iter().filter_map(|one| one.after).collect(),
+        read_only: match &policy.file {
+            Some(file) => format!("The policy comes from the file {file}. Change it there."),
+            None => refusal.map(|failure| failure.message).unwrap_or_default(),
+        },
+    }))
+}
+
+/// A form applied to the policy in force.
+struct Draft {
+    agent: AgentKind,
+    in_force: Policy,
+    policy: Policy,
+    problems: Vec<Problem>,
+    loosens: bool,
+}
+
+/// Cedar takes a while, so it must not run on a thread that serves requests.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| {
+        let message = format!("The policy could not be checked: {error}.");
+        Failure::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+    })
+}
+
+impl Draft {
+    async fn new(caller: &Caller, name: &str, form: &PolicyForm) -> Result<Self, Failure> {
+        let (in_force, manifest) = read_policy(caller, name).await?;
+        let (own, mut problems) = from_form(form);
+        let (now, turn) = ((caller.server.clock)(), caller.take_turn().await?);
+        run_blocking(move || {
+            let (agent, _turn) = (manifest.name, turn);
+            let mut policy = in_force.clone().with_agent(agent, own);
+            let found = picket_rules::check_draft(&in_force, &mut policy, &[manifest], now);
+            problems.extend(found.into_iter().map(to_problem));
+            Self {
+                agent,
+                loosens: policy.is_looser_than(&in_force, now),
+                in_force,
+                policy,
+                problems,
+            }
+        })
+        .await
+    }
+
+    fn require_valid(self) -> Result<Self, Failure> {
+        match self.problems.first() {
+            None => Ok(self),
+            Some(Problem { field, message, .. }) => {
+                let message = format!("Correct the form first. {}: {message}", name_of(field));
+                Err(Failure::new(StatusCode::UNPROCESSABLE_ENTITY, message))
+            }
+        }
+    }
+}
+
+pub async fn validate(
+    caller: Caller,
+    Path(name): Path<String>,
+    Json(act): Json<PolicyRequest>,
+) -> Reply<Validation> {
+    let draft = Draft::new(&caller, &name, &act.form).await?;
+    Ok(Json(Validation {
+        diff: describe_differences(&draft.in_force, &draft.policy, Some(draft.agent)),
+        problems: draft.problems,
+        loosens: draft.loosens,
+    }))
+}
+
+fn to_past(decision: Decision) -> Option<PastDecision> {
+    decision.undoes.is_none().then_some(PastDecision {
+        id: decision.id,
+        proposal: decision.proposal,
+        asked: decision.asked,
+        violations: decision.violations,
+        history: decision.history,
+    })
+}
+
+pub async fn preview(
+    caller: Caller,
+    Path(name): Path<String>,
+    Json(act): Json<PolicyRequest>,
+) -> Reply<Preview> {
+    let days = act.days.unwrap_or(PREVIEW_DAYS);
+    if !(1..=PREVIEW_DAYS_MAX).contains(&days) {
+        return Err(lists::unknown_value(
+            "days",
+            &format!("between 1 and {PREVIEW_DAYS_MAX}"),
+        ));
+    }
+    let draft = Draft::new(&caller, &name, &act.form)
+        .await?
+        .require_valid()?;
+    let turn = caller.take_turn().await?;
+    // The mesh's cooldown and rate count the decisions of all agents, also hidden ones.
+    let everything = Bindings::default().access_of(&Principal::Dashboard);
+    let query = PageQuery {
+        since: (caller.server.clock)().plus_ms(-i64::from(days) * 86_400_000),
+        ..PageQuery::new(everything, PREVIEW_DECISIONS_MAX as u32)
+    };
+    let page = DECISIONS.read(&caller, query, LONG_TIME).await?;
+    let (cut_at, access) = (page.next.map(|(at, _)| at), caller.access.clone());
+    let past: Vec<_> = page.items.into_iter().filter_map(to_past).collect();
+    let mut found = run_blocking(move || {
+        let _turn = turn;
+        picket_rules::preview_draft(&draft.in_force, &draft.policy, &past, |past| {
+            access
+                .sees(&Target::service(&past.proposal.action.service).of_agent(past.proposal.agent))
+        })
+    })
+    .await?;
+    found.cut_at = found.cut_at.or(cut_at);
+    Ok(Json(describe_preview(found, days)))
+}
+
+fn describe_preview(found: rules::Preview, days: u32) -> Preview {
+    let sentence = found.sentence(&words::format_count(days as usize, "day", "days"));
+    let unknown = |key: &String| format!("The effect of {} cannot be replayed.", name_of(key));
+    let mut not_replayed: Vec<_> = found.not_replayed.iter().map(unknown).collect();
+    let count = |n: usize| words::format_count(n, "decision was", "decisions were");
+    if found.without_inputs > 0 {
+        not_replayed.push(format!(
+            "{} stored without inputs.",
+            count(found.without_inputs)
+        ));
+    }
+    if found.in_observe > 0 {
+        let counted = count(found.in_observe);
+        not_replayed.push(format!(
+            "{counted} made in Observe, and replayed as if the agent could act."
+        ));
+    }
+    let change = |change: rules::ChangedDecision| PreviewChange {
+        entry: change.entry.0,
+        incident: change.incident.0,
+        at_ms: change.at.0,
+        action: change.action.sentence(),
+        before: change.before.text().to_owned(),
+        after: change.after.text().to_owned(),
+        why: change.why.join("; "),
+    };
+    Preview {
+        sentence,
+        decisions: found.replayed as u32,
+        changes: found
+            .changes
+            .into_iter()
+            .take(LISTED_CHANGES_MAX)
+            .map(change)
+            .collect(),
+        not_replayed,
+    }
+}
+
+pub async fn save(
+    caller: Caller,
+    Path(name): Path<String>,
+    Json(act): Json<PolicyRequest>,
+) -> Reply<CommandResult> {
+    let draft = Draft::new(&caller, &name, &act.form)
+        .await?
+        .require_valid()?;
+    let permission = if draft.loosens {
+        Permission::LoosenPolicy
+    } else {
+        Permission::TightenPolicy
+    };
+    caller.require(permission, &Target::mesh().of_agent(draft.agent))?;
+    let next = draft
+        .in_force
+        .next_version(draft.policy, act.version, &act.comment);
+    let policy = Box::new(next.map_err(|error| {
+        let status = match error {
+            SaveError::Comment => StatusCode::BAD_REQUEST,
+            SaveError::ReadOnly(_) | SaveError::Outdated { .. } => StatusCode::CONFLICT,
+        };
+        Failure::new(status, format!("Not saved: {error}."))
+    })?);
+    submit(
+        &caller,
+        "policy",
+        &act.request_id,
+        Command::SetPolicy { policy },
+    )
+    .await
+}
+
+/// Lists the versions that changed something for the agent, and the oldest that is kept.
+pub async fn versions(caller: Caller, Path(name): Path<String>) -> Reply<Vec<PolicyVersion>> {
+    let agent = readable_agent(&caller, &name)?;
+    let all = caller.server.mesh.policy_versions().await?;
+    let mut listed = Vec::new();
+    for (index, version) in all.iter().enumerate().rev() {
+        let before = index.checked_sub(1).map(|index| &all[index].policy);
+        let diff = before.map(|before| describe_differences(before, &version.policy, Some(agent)));
+        if diff.as_ref().is_none_or(|diff| !diff.is_empty()) {
+            listed.push(PolicyVersion {
+                version: version.policy.version,
+                at_ms: version.at.unwrap_or_default().0,
+                by: version.by.clone().unwrap_or_default(),
+                comment: version.policy.comment.clone(),
+                form: to_form(version.policy.of_agent(agent)),
+                diff: diff.unwrap_or_default(),
+            });
+        }
+    }
+    Ok(Json(listed))
+}
+
+#[derive(Deserialize)]
+pub struct Compared {
+    from: u64,
+    to: u64,
+}
+
+pub async fn compare(
+    caller: Caller,
+    Path(name): Path<String>,
+    Query(compared): Query<Compared>,
+) -> Reply<Vec<Change>> {
+    let agent = readable_agent(&caller, &name)?;
+    let all = caller.server.mesh.policy_versions().await?;
+    let find = |number: u64| {
+        let found = all
+            .iter()
+            .map(|one| &one.policy)
+            .find(|one| one.version == number);
+        found.ok_or_else(|| Failure::not_found("version"))
+    };
+    Ok(Json(describe_differences(
+        find(compared.from)?,
+        find(compared.to)?,
+        Some(agent),
+    )))
+}

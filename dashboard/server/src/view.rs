@@ -1,0 +1,258 @@
+//! The polled state of the mesh as one caller may see it. Every page is built from a view, so that
+//! none can forget a filter.
+
+use crate::inventory::Inventory;
+use crate::project::PolledState;
+use crate::wire::{Entry, Incident};
+use crate::{diff, entry_view, incident_view};
+use picket_core::access::{Access, Permission, Target, is_same_person};
+use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
+use picket_core::ids::{ClusterName, EntryId, ServiceId};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::ledger::EntryState;
+use picket_core::outcome::Adjudication;
+use picket_core::parts::Part;
+use picket_core::time::Timestamp;
+use picket_store::{NameMask, restrict_incident, services_named_in};
+use std::sync::Arc;
+
+pub struct View {
+    pub access: Access,
+    /// Only what the caller sees. Show its entries and incidents through [`Self::entry`] and
+    /// [`Self::incident`], because their texts can name other teams' workloads.
+    pub polled: PolledState,
+    unfiltered: Arc<PolledState>,
+    /// Not filtered, because it is large and each page needs little of it.
+    pub inventory: Arc<Inventory>,
+    /// The time on the mesh's clock.
+    pub now: Timestamp,
+}
+
+pub fn incident_target(record: &IncidentRecord) -> Target {
+    Target::service(&record.incident.service).of_agent(record.incident.agent)
+}
+
+impl View {
+    pub fn new(
+        access: Access,
+        unfiltered: Arc<PolledState>,
+        inventory: Arc<Inventory>,
+        now: Timestamp,
+    ) -> Self {
+        let mut polled = PolledState::clone(&unfiltered);
+        polled.entries.retain(|entry| access.sees_entry(entry));
+        polled
+            .incidents
+            .retain(|_, record| access.sees(&incident_target(record)));
+        polled
+            .telemetry
+            .retain(|cluster, _| access.sees_cluster(cluster));
+        for senders in polled.unattributed.values_mut() {
+            senders.retain(|one| access.sees(&Target::cluster(&one.cluster.as_str().into())));
+        }
+        polled.parts.retain(|state| match &state.part {
+            Part::Observer { cluster } | Part::Actuator { cluster } => access.sees_cluster(cluster),
+            Part::Agent { kind } => access.sees_agent(*kind),
+            _ => true,
+        });
+        if !access.sees(&Target::mesh()) {
+            // An error can name any workload.
+            for failure in polled
+                .parts
+                .iter_mut()
+                .filter_map(|state| state.failure.as_mut())
+            {
+                "Its log has the error.".clone_into(&mut failure.why);
+            }
+        }
+        if let Some(status) = &mut polled.status {
+            let incidents = &polled.incidents;
+            access.filter_status(status, |_, id| incidents.contains_key(id.as_str()));
+        }
+        Self {
+            access,
+            polled,
+            unfiltered,
+            inventory,
+            now,
+        }
+    }
+
+    pub const fn status(&self) -> Option<&CoordinatorStatus> {
+        self.polled.status.as_ref()
+    }
+
+    pub fn live_entry(&self, id: &EntryId) -> Option<&LedgerEntry> {
+        self.polled.entries.iter().find(|entry| entry.id == *id)
+    }
+
+    /// Returns the open incidents, worst first. Episodes of findings are no incidents.
+    pub fn open_incidents(&self) -> Vec<&IncidentRecord> {
+        let records = self.polled.incidents.values().map(|record| &**record);
+        let mut open: Vec<_> = records
+            .filter(|one| one.incident.status == IncidentStatus::Open && !one.incident.is_episode())
+            .collect();
+        open.sort_by_key(|one| {
+            let incident = &one.incident;
+            let newest_first = std::cmp::Reverse(incident.opened_at);
+            (
+                incident.severity.number(),
+                one.needs_person_since.is_none(),
+                newest_first,
+            )
+        });
+        open
+    }
+
+    /// Returns since when an incident needs a person, unless its entry already waits for one.
+    pub fn needs_person_since(&self, record: &IncidentRecord) -> Option<Timestamp> {
+        let since = record.needs_person_since?;
+        let entry = record.entry.as_ref().and_then(|id| self.live_entry(id));
+        let waits = entry.is_some_and(|entry| {
+            incident_view::needs_operator(&crate::words::entry_state_view(
+                entry.state,
+                entry.helped(),
+            ))
+        });
+        (!waits).then_some(since)
+    }
+
+    /// Returns a person's judgement of this occurrence of the incident, if it is still on the bus.
+    pub fn grade_of(&self, record: &IncidentRecord) -> Option<&Adjudication> {
+        let grade = self.inventory.grades.get(&record.incident.id);
+        grade.filter(|grade| grade.at >= record.incident.opened_at)
+    }
+
+    /// Returns the clusters that any component has reported.
+    pub fn clusters(&self) -> std::collections::BTreeSet<&ClusterName> {
+        let mut names: std::collections::BTreeSet<_> = self.polled.telemetry.keys().collect();
+        names.extend(
+            self.status()
+                .into_iter()
+                .flat_map(|status| status.facts_age_ms.keys()),
+        );
+        names.extend(
+            self.polled
+                .parts
+                .iter()
+                .filter_map(|state| match &state.part {
+                    Part::Observer { cluster } | Part::Actuator { cluster } => Some(cluster),
+                    _ => None,
+                }),
+        );
+        names
+    }
+
+    fn mask(&self, service: &ServiceId, record: Option<&IncidentRecord>) -> NameMask<'_> {
+        let mut related = record.map(services_named_in).unwrap_or_default();
+        related.push(service);
+        let facts = self
+            .inventory
+            .workloads
+            .get(service)
+            .and_then(|one| one.facts.as_ref());
+        related.extend(facts.into_iter().flat_map(|facts| &facts.dependants));
+        NameMask::new(&self.access, related)
+    }
+
+    /// Converts an entry that the caller sees.
+    pub fn entry(&self, entry: &LedgerEntry) -> Entry {
+        let record = self
+            .unfiltered
+            .incidents
+            .get(entry.proposal.incident.as_str());
+        self.entry_of_incident(entry, record.map(|record| &**record))
+    }
+
+    /// Like [`Self::entry`], for an entry whose incident may no longer be on the bus.
+    pub fn entry_of_incident(&self, entry: &LedgerEntry, record: Option<&IncidentRecord>) -> Entry {
+        let mut entry = entry.clone();
+        self.access.filter_entry(&mut entry);
+        let service = &entry.work.action().service;
+        let phase = self
+            .status()
+            .and_then(|status| status.phases.get(&entry.proposal.agent));
+        let phase = phase.map(|view| view.state.phase_in(&service.cluster));
+        let mut shown = entry_view::to_entry_view(&entry, phase);
+        let present = self
+            .inventory
+            .workloads
+            .get(service)
+            .map(|one| &one.readings);
+        shown.diff = diff::describe_change(&entry, present, &shown.changes);
+        shown.who_else = self.who_else(&entry);
+        if let Some(record) = record.filter(|_| entry.parent.is_none()) {
+            let saving = incident_view::describe_waste(record, Some(&entry));
+            shown.sentence = saving.unwrap_or(shown.sentence);
+        }
+        let (target, first) = (Target::entry(&entry), entry.first_approved_by.as_deref());
+        let has_approved = first.is_some_and(|first| is_same_person(first, &self.access.who));
+        shown.can.retain(|command| match command.as_str() {
+            "approve" => !has_approved && self.access.may(Permission::Approve, &target),
+            "deny" => self.access.may(Permission::Approve, &target),
+            _ => self.access.may(Permission::Undo, &target),
+        });
+        if entry.digest.0.is_empty() {
+            // It comes from the store, and a command must name the digest in the ledger.
+            shown.can.clear();
+        }
+        if self.access.sees(&Target::mesh()) {
+            return shown;
+        }
+        if record.is_none() {
+            // Without the incident, it is unknown which workloads the sentence names.
+            shown.sentence.clear();
+        }
+        let mask = self.mask(service, record);
+        let reasons = shown.rules.iter_mut().map(|rule| &mut rule.reason);
+        let texts = [
+            &mut shown.sentence,
+            &mut shown.asked_because,
+            &mut shown.outcome,
+            &mut shown.report,
+        ];
+        for text in reasons.chain(texts) {
+            *text = mask.apply(text);
+        }
+        shown
+    }
+
+    fn who_else(&self, entry: &LedgerEntry) -> String {
+        let severity = entry.severity.number();
+        let policy = self.polled.policy.as_deref();
+        let needs_two = policy.is_some_and(|all| all.two_person_severities.contains(&severity));
+        match &entry.first_approved_by {
+            _ if entry.state != EntryState::AwaitingApproval => String::new(),
+            Some(first) => format!("{first} has approved. A second person must agree."),
+            None if needs_two => format!("Severity {severity} needs two people's approval."),
+            None => String::new(),
+        }
+    }
+
+    /// Converts an incident; `None` if the caller does not see it. `stored` is its entry if that has
+    /// left the ledger.
+    pub fn incident(
+        &self,
+        record: &IncidentRecord,
+        stored: Option<&LedgerEntry>,
+    ) -> Option<Incident> {
+        let restricted = restrict_incident(record, &self.access)?;
+        let live = record.entry.as_ref().and_then(|id| self.live_entry(id));
+        let entry = live.filter(|entry| entry.proposal.incident == record.incident.id);
+        let entry = entry
+            .or(stored)
+            .filter(|entry| self.access.sees_entry(entry));
+        let shown_entry = entry.map(|entry| self.entry_of_incident(entry, Some(record)));
+        let outcome = entry.and_then(|entry| entry.outcome.as_ref());
+        let mut shown = incident_view::to_incident_view(&restricted, shown_entry.as_ref(), outcome);
+        if let Some(sentence) = incident_view::describe_waste(&restricted, entry) {
+            shown.sentence = sentence;
+        }
+        let service = entry.map_or(&record.incident.service, |one| &one.work.action().service);
+        let mask = self.mask(service, Some(record));
+        (shown.sentence, shown.decision) =
+            (mask.apply(&shown.sentence), mask.apply(&shown.decision));
+        Some(shown)
+    }
+}
