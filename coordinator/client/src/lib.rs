@@ -12,6 +12,7 @@ mod identity;
 mod membership;
 mod once;
 mod policy;
+mod relay;
 mod route;
 mod watch;
 
