@@ -2,8 +2,9 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease, member,
-    model, openapi, phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
+    account, act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease,
+    login, member, model, openapi, phase, pki, policy, reference, replay, role, savings, shadow,
+    support_bundle, top,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
@@ -75,6 +76,8 @@ enum Command {
         #[arg(long, default_value = DEFAULT_USER)]
         person: String,
     },
+    /// Run the sign-in process, which checks who the dashboard's users are.
+    SignIn,
     /// Run a notifier, which sends chat messages and pages. Several elect the one that sends.
     Notifier,
     /// Run the recorder, which writes decisions and incidents to the store and answers queries.
@@ -96,6 +99,20 @@ enum Command {
     /// Validate a configuration file, or print its schema.
     #[command(subcommand)]
     Config(config::ConfigCommand),
+    /// Sign in to a dashboard, so that commands work through its address without a certificate.
+    Login(login::LoginOptions),
+    /// End the session of `picket login`.
+    Logout {
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Add, list and remove the users who sign in with a password.
+    #[command(subcommand)]
+    User(account::UserCommand),
+    /// Create, list and revoke the tokens with which scripts sign in.
+    #[command(subcommand)]
+    Token(account::TokenCommand),
     /// Check all configured components and suggest fixes.
     Doctor(doctor::DoctorOptions),
     /// Show agents' autonomy phases, open incidents and open actions, refreshed every two seconds.
@@ -111,6 +128,9 @@ enum Command {
     /// Show and change the autonomy phase that limits what each agent may do.
     #[command(subcommand)]
     Phase(phase::PhaseCommand),
+    /// Show and change the roles of users, and answer requests for a second admin.
+    #[command(subcommand)]
+    Role(role::RoleCommand),
     /// List, acquire and release leases on namespaces and clusters.
     #[command(subcommand)]
     Lease(lease::LeaseCommand),
@@ -179,6 +199,7 @@ impl Command {
     const fn role(&self) -> Option<&'static str> {
         Some(match self {
             Self::Gateway(_) => "gateway",
+            Self::SignIn => "sign-in",
             Self::Observer { .. } => "observer",
             Self::Agent { command: None, .. } => "agent",
             Self::Coordinator { .. } => "coordinator",
@@ -190,6 +211,21 @@ impl Command {
         })
     }
 
+    /// Returns false for commands that need a certificate or the mesh's own files.
+    const fn works_with_login(&self) -> bool {
+        !matches!(
+            self,
+            Self::Doctor(_)
+                | Self::SupportBundle(_)
+                | Self::Backup(_)
+                | Self::Restore(_)
+                | Self::Member(_)
+                | Self::Db(_)
+                | Self::Audit(_)
+                | Self::Kb(_)
+        )
+    }
+
     /// Returns true for commands that print an answer and exit. Only these may be killed by
     /// SIGPIPE. The others write to child processes, such as git, and must handle a closed pipe as
     /// an error.
@@ -197,11 +233,14 @@ impl Command {
         match self {
             Self::Config(_)
             | Self::Scan(_)
+            | Self::User(_)
+            | Self::Token(_)
             | Self::Doctor(_)
             | Self::Top(_)
             | Self::Savings { .. }
             | Self::SupportBundle(_)
             | Self::Phase(_)
+            | Self::Role(_)
             | Self::Lease(_)
             | Self::Openapi { .. }
             | Self::Model(_)
@@ -246,7 +285,14 @@ fn main() -> ExitCode {
 }
 
 async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCode> {
-    let wiring = || options.load_wiring();
+    let (is_role, works_with_login) = (command.role().is_some(), command.works_with_login());
+    let wiring = || {
+        if is_role {
+            options.load_wiring()
+        } else {
+            options.load_wiring_or_login(works_with_login)
+        }
+    };
     match command {
         Command::Gateway(options) => roles::gateway::run(&wiring()?, &options).await?,
         Command::Observer { cluster } => roles::observer::run(&wiring()?, &cluster).await?,
@@ -277,14 +323,20 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Notifier => roles::notifier::run(&wiring()?).await?,
         Command::Recorder => roles::recorder::run(&wiring()?).await?,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,
+        Command::SignIn => roles::sign_in::run(&wiring()?).await?,
         Command::Up(options) => up::run(&options).await?,
         Command::Scan(options) => return scan::run(&options).await,
         Command::Config(command) => return config::run(&command),
+        Command::Login(options) => login::login(&options).await?,
+        Command::Logout { json } => login::logout(json).await?,
+        Command::User(command) => account::run_user(&wiring()?, &command).await?,
+        Command::Token(command) => account::run_token(&wiring()?, &command).await?,
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Top(options) => top::run(&wiring()?, &options).await?,
         Command::Savings { json } => savings::run(&wiring()?, json).await?,
         Command::SupportBundle(options) => support_bundle::run(&wiring()?, &options).await?,
         Command::Phase(command) => phase::run(&wiring()?, &command).await?,
+        Command::Role(command) => role::run(&wiring()?, &command).await?,
         Command::Lease(command) => lease::run(&wiring()?, &command).await?,
         Command::Openapi { .. } => openapi::run()?,
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,
