@@ -10,6 +10,7 @@ mod demo;
 #[path = "../python/environment.rs"]
 mod environment;
 mod kill_nine;
+mod login;
 mod mixed_versions;
 mod notifier;
 mod own_agent;

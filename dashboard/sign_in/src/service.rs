@@ -314,7 +314,7 @@ impl SignInService {
             count_sign_in("throttled");
             let why = format!(
                 "Too many wrong passwords for this name. Try again in {} seconds.",
-                (wait_ms + 999) / 1000
+                wait_ms / 1000 + 1
             );
             return Err(Failure::new(StatusCode::TOO_MANY_REQUESTS, why));
         }
