@@ -213,7 +213,8 @@ async fn redeem(service: &SignInService, visit: &Visit) -> Result<Response, Fail
         .redeem(query.get("code"), &challenge, now)
         .await
         .map_err(provider_failure)?;
-    if service.has_local_users() && service.accounts.read(|all| all.has_user(&user.name)) {
+    // This holds with local users switched off, too, because their bindings remain.
+    if service.accounts.read(|all| all.has_user(&user.name)) {
         return Err(Failure::forbidden(format!(
             "A local user has the name {}, so the provider's user cannot sign in with it.",
             user.name

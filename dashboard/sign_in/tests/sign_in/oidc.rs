@@ -100,6 +100,7 @@ async fn providers_user_cannot_take_a_local_users_name() {
     let started = mesh.restart(|url, settings| {
         let provider = Provider::start(url);
         settings.provider = provider.settings();
+        settings.local_users = false;
         settings.provider.name_claim = "name".to_owned();
         provider
     });
