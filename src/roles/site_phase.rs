@@ -4,7 +4,7 @@ use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Config;
-use picket_core::coordination::Command;
+use picket_core::coordination::{Answer, Command};
 use picket_core::ids::AgentKind;
 use picket_core::phase::Phase;
 use picket_core::policy::{PhaseCap, Policy};
@@ -102,8 +102,20 @@ async fn try_apply_autonomy_limit(
             caps,
             ..current
         });
-        crate::commands::submit_with_client(person, Command::SetPolicy { policy }).await?;
-        tracing::info!(current_phase = %wanted, "changed the autonomy limit for all agents");
+        match person.submit_once(Command::SetPolicy { policy }).await? {
+            // A retry would only add more requests.
+            Answer::AwaitingSecondAdmin { request } => {
+                tracing::warn!("current_phase applies after `picket role confirm {request}`");
+                return Ok(());
+            }
+            Answer::Refused { violations } => {
+                let reasons: Vec<_> = violations.into_iter().map(|one| one.reason).collect();
+                anyhow::bail!("refused: {}", reasons.join("; "));
+            }
+            _ => {
+                tracing::info!(current_phase = %wanted, "changed the autonomy limit for all agents");
+            }
+        }
     }
     std::fs::write(&file, serde_json::to_vec(&wanted)?)
         .with_context(|| format!("{}: cannot be written", file.display()))

@@ -61,8 +61,8 @@ async fn check_chat(wiring: &Wiring) -> Option<CheckResult> {
         CheckResult::warning(
             "chat approvers",
             format!("no role lets {} approve", missing.join(", ")),
-            "give the role approver to each `user:NAME`, or to `chat` for all of them, with \
-             `picket role grant`",
+            "run `picket role grant approver user:NAME` for each, or `picket role grant approver \
+             chat` for all",
         )
     })
 }
