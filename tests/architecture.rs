@@ -181,6 +181,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-dashboard-page",
             "picket-coordinator-client",
             "picket-rules",
+            "picket-sign-in",
             "picket-store",
         ],
     ),

@@ -1,71 +1,185 @@
-//! `picket dashboard`: serves the dashboard, submits approvals and STOP on behalf of a user, and
-//! runs the store.
+//! `picket dashboard`: serves the dashboard, and submits its users' commands to the coordinator.
 
-use super::{chat, site_phase, store};
+use super::embedded::EmbeddedRoles;
+use super::site_phase;
+use super::store::client::query_store;
 use crate::parts;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator::tls::TlsIdentity;
-use picket_core::ids::Principal;
+use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
+use picket_core::access::RolesView;
+use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry};
+use picket_core::ids::{Principal, RequestId};
+use picket_core::manifest::AgentManifest;
 use picket_core::parts::Part;
-use picket_dashboard_server::{Dashboard, DashboardConfig};
+use picket_core::policy::{Policy, PolicyVersion};
+use picket_core::ports::{Bus as _, Coordinator as _, PortError, TopicValue};
+use picket_core::secret::Secret;
+use picket_dashboard_server::{Call, Dashboard, DashboardConfig, Mesh};
+use picket_nats::JetStreamBus;
+use picket_sign_in::client::{SignIn, SignInClient};
+use picket_store::{StoreRequest, StoreResponse};
 use std::sync::Arc;
 
-/// Runs the dashboard until it should exit. Its buttons use the certificate of `person`.
+/// Runs the dashboard until it should exit. Without sign-in, its buttons use the certificate of
+/// `person`.
 ///
 /// # Errors
 /// Returns an error if it cannot start.
 pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
-    let listen = &wiring.config.mesh.dashboard_listen;
-    let human = Principal::Human(person.to_owned());
+    let sign_in = connect_to_sign_in(wiring)?;
+    let (settings, listen) = (&wiring.config.mesh, &wiring.config.mesh.dashboard_listen);
+    let mut hosts = settings.dashboard_hosts.clone();
+    if sign_in.is_some() {
+        hosts.push(host_of(&wiring.config.sign_in.public_url(settings)));
+    }
     let config = DashboardConfig {
         listen: listen
             .parse()
             .with_context(|| format!("mesh.dashboard_listen: `{listen}` is not host:port"))?,
-        hosts: wiring.config.mesh.dashboard_hosts.clone(),
-        person: human.to_string(),
+        hosts,
+        sign_in: sign_in.clone(),
+        person: person.to_owned(),
+        proxy_authenticates: settings.dashboard_proxy_authenticates,
         gate: wiring.config.gate_rule(),
         sandbox: crate::sandbox::is_sandbox(wiring)?,
         ..DashboardConfig::default()
     };
-    let place = store::resolve_location(wiring)?;
-    let chat = chat::start(wiring).await?;
-    let dashboard = Dashboard::bind(config).await?;
+    let embedded = EmbeddedRoles::start(wiring).await?;
+    let mut dashboard = Dashboard::bind(config).await?;
     tracing::info!(address = %dashboard.address(), "dashboard is up");
-    let identity = TlsIdentity::read(wiring.pki_dir(), &Principal::Dashboard)?;
     let reader = wiring.coordinator_client(&Principal::Dashboard)?;
-    let human = wiring.coordinator_client(&human)?;
-    tokio::spawn(site_phase::apply_configured_phase(
-        wiring.clone(),
-        human.clone(),
-    ));
-    let human = Arc::new(human);
+    let mut human = None;
+    if sign_in.is_none() {
+        let client = wiring.coordinator_client(&Principal::Human(person.to_owned()))?;
+        tokio::spawn(site_phase::apply_configured_phase(
+            wiring.clone(),
+            client.clone(),
+        ));
+        human = Some(client);
+    }
     let bus = wiring.connect_bus().await?;
+    if let Some(sign_in) = sign_in {
+        let relay = crate::relay::router(sign_in, reader.clone(), bus.clone());
+        dashboard = dashboard.with_routes(relay);
+    }
     let health = parts::watch_health_reports(wiring, bus.clone(), reader.clone());
-    let (store_bus, ledger) = (bus.clone(), reader.clone());
-    let chat = chat
-        .map(|chat| chat::connect_to_bus(wiring, chat, health.clone(), bus.clone()))
-        .transpose()?;
-    let dashboard = dashboard.with_component_health(
-        health,
-        Arc::new(parts::health_reporter(
-            wiring,
-            Part::Dashboard,
-            Some(bus.clone()),
-        )),
-    );
-    let page = dashboard.run(
-        Arc::new(reader),
+    let reporter = parts::health_reporter(wiring, Part::Dashboard, Some(bus.clone()));
+    let mesh = Arc::new(Connections {
+        reader,
         human,
-        Arc::new(bus),
-        wiring.clock_fn(),
-        super::shutdown_signal(),
-    );
-    let (page, chat, ()) = tokio::join!(
-        page,
-        chat::run(wiring, chat),
-        store::run(wiring, place, identity, &store_bus, &ledger)
-    );
+        bus: bus.clone(),
+    });
+    let page = dashboard
+        .with_component_health(health.clone(), Arc::new(reporter))
+        .run(mesh, wiring.clock_fn(), super::shutdown_signal());
+    let (page, embedded) = tokio::join!(page, embedded.run(wiring, bus, health));
     page?;
-    chat
+    embedded
+}
+
+fn connect_to_sign_in(wiring: &Wiring) -> anyhow::Result<Option<Arc<dyn SignIn>>> {
+    let settings = &wiring.config.sign_in;
+    if !settings.is_on() {
+        return Ok(None);
+    }
+    let tls = TlsIdentity::read(wiring.pki_dir(), &Principal::Dashboard)?.client_config()?;
+    Ok(Some(Arc::new(SignInClient::new(&settings.address, tls)?)))
+}
+
+/// Returns the `Host` header that a browser sends for a URL without a path.
+fn host_of(url: &str) -> String {
+    let (scheme, host) = url.split_once("://").unwrap_or(("", url));
+    let usual_port = if scheme == "https" { ":443" } else { ":80" };
+    host.strip_suffix(usual_port).unwrap_or(host).to_lowercase()
+}
+
+struct Connections {
+    /// Has the dashboard's certificate.
+    reader: CoordinatorClient,
+    /// Has the certificate of the configured person; `None` with sign-in.
+    human: Option<CoordinatorClient>,
+    bus: JetStreamBus,
+}
+
+impl Mesh for Connections {
+    fn status(&self) -> Call<'_, CoordinatorStatus> {
+        Box::pin(self.reader.status())
+    }
+
+    fn entries(&self, ended_max: usize) -> Call<'_, Vec<LedgerEntry>> {
+        Box::pin(self.reader.entries(ended_max))
+    }
+
+    fn roles(&self) -> Call<'_, RolesView> {
+        Box::pin(self.reader.roles())
+    }
+
+    fn policy(&self) -> Call<'_, Policy> {
+        Box::pin(self.reader.policy())
+    }
+
+    fn policy_versions(&self) -> Call<'_, Vec<PolicyVersion>> {
+        Box::pin(self.reader.policy_versions())
+    }
+
+    fn agents(&self) -> Call<'_, Vec<AgentManifest>> {
+        Box::pin(self.reader.agents())
+    }
+
+    fn submit(&self, token: Option<Secret>, id: RequestId, command: Command) -> Call<'_, Answer> {
+        let client = match token {
+            Some(token) => Some(self.reader.on_behalf_of(OnBehalfOf::Token {
+                token,
+                confirmation: None,
+            })),
+            None => self.human.clone(),
+        };
+        Box::pin(async move {
+            match client {
+                Some(client) => client.submit(id, command).await,
+                None => Err(PortError::missing_permission(
+                    "the dashboard",
+                    "nobody has signed in",
+                )),
+            }
+        })
+    }
+
+    fn latest<'a>(&'a self, prefix: &'a str, since: u64) -> Call<'a, Vec<TopicValue>> {
+        Box::pin(self.bus.latest(prefix, since))
+    }
+
+    fn put<'a>(&'a self, topic: &'a str, value: Vec<u8>) -> Call<'a, ()> {
+        Box::pin(self.bus.put(topic, value))
+    }
+
+    fn ask_store(&self, request: StoreRequest) -> Call<'_, StoreResponse> {
+        Box::pin(async move {
+            let answer = query_store(&self.bus, &request).await;
+            answer.map_err(|error| PortError::Unavailable {
+                what: "the store".to_owned(),
+                why: format!("{error:#}"),
+            })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_header_has_no_default_port() {
+        let urls = [
+            "https://Picket.example:443",
+            "https://picket.example:8443",
+            "http://localhost:8080",
+        ];
+        assert_eq!(
+            urls.map(host_of),
+            ["picket.example", "picket.example:8443", "localhost:8080"]
+        );
+    }
 }

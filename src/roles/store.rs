@@ -9,16 +9,20 @@ use crate::wiring::Wiring;
 use anyhow::Context as _;
 use futures::StreamExt as _;
 use picket_coordinator::tls::TlsIdentity;
+use picket_coordinator_client::CoordinatorClient;
+use picket_core::access::{Bindings, Permission, Target};
 use picket_core::config::VectorDb;
-use picket_core::ports::{Coordinator, HealthReporter};
+use picket_core::ids::Principal;
+use picket_core::ports::{Coordinator as _, HealthReporter, PortResult};
 use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_store::{
-    AnyStore, BatchJournal, LedgerAndBusReader, PostgresSettings, QUERY_SUBJECT, Retention,
-    StoreLocation, StoreRequest, StoreResponse, StoreService,
+    AnyStore, BatchJournal, LedgerAndBusReader, OversightReader, PostgresSettings, QUERY_SUBJECT,
+    Retention, StoreLocation, StoreRequest, StoreResponse, StoreService,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// The environment variable that usually contains the address of a PostgreSQL database.
 const DATABASE_VARIABLE: &str = "DATABASE_URL";
@@ -103,7 +107,7 @@ pub async fn run(
     place: StoreLocation,
     identity: TlsIdentity,
     bus: &JetStreamBus,
-    ledger: &impl Coordinator,
+    ledger: &CoordinatorClient,
     reporter: &dyn HealthReporter,
 ) {
     let retention = Retention::from(&wiring.config.store);
@@ -120,10 +124,18 @@ pub async fn run(
              runbooks are searched without an index"
         );
     }
-    let signer_of = move |statement: &[u8], signature: &str| {
-        identity
+    let (bindings, known_bindings) = watch::channel(Bindings::default());
+    let signer_of = move |statement: &[u8], signature: &str| -> Result<Principal, String> {
+        let signer = identity
             .signer_of(statement, signature)
-            .map_err(|error| error.to_string())
+            .map_err(|error| error.to_string())?;
+        let access = known_bindings.borrow().access_of(&signer);
+        if matches!(signer, Principal::Human(_))
+            && !access.may(Permission::Administer, &Target::mesh())
+        {
+            return Err(format!("{signer} is not an admin"));
+        }
+        Ok(signer)
     };
     let store = AnyStore::from_location(place.clone(), wiring.clock_fn());
     let owner = StoreService::new(
@@ -135,12 +147,30 @@ pub async fn run(
         Arc::new(signer_of),
     );
     let mut follower = LedgerAndBusReader::default();
+    let mut oversight = OversightReader::default();
     tokio::select! {
+        () = super::run_steps_until_shutdown(POLL_INTERVAL_MS, &(), async || follow_people(&mut oversight, ledger, &owner, &bindings).await) => {}
         () = super::run_steps_until_shutdown(POLL_INTERVAL_MS, reporter, async || follower.step(ledger, bus, &owner).await) => {}
         () = serve_queries(&owner, bus) => {}
         () = prune_periodically(&owner) => {}
         () = super::run_steps_until_shutdown(ROLL_UP_INTERVAL_MS, &(), async || owner.roll_up().await) => {}
     }
+}
+
+/// Stores the commands of users and the agents' track records, and keeps `bindings` current.
+async fn follow_people(
+    reader: &mut OversightReader,
+    ledger: &CoordinatorClient,
+    owner: &StoreService<AnyStore>,
+    bindings: &watch::Sender<Bindings>,
+) -> PortResult<()> {
+    let (commands, status, roles) = tokio::try_join!(
+        ledger.activity(reader.after()),
+        ledger.status(),
+        ledger.roles()
+    )?;
+    bindings.send_replace(roles.bindings);
+    reader.store(&commands, &status, owner).await
 }
 
 async fn serve_queries(owner: &StoreService<AnyStore>, bus: &JetStreamBus) {

@@ -3,6 +3,8 @@
 
 mod episodes;
 mod fake;
+mod pages;
+mod roles;
 
 use fake::{RunningDashboard, samples};
 use picket_core::coordination::Command;
@@ -485,13 +487,11 @@ async fn survives_unreadable_record_and_reports_outage() {
 #[tokio::test]
 async fn headline_reports_outage_and_clock_advances() {
     let running = fake::start_dashboard().await;
-    let mut events = EventStreamReader::connect(&running, None).await;
-    events.next().await;
     samples::publish_freshness(&running.bus).await;
     let calm = "No open incidents. Nothing needs your approval.";
-    events
-        .read_until_delta(|d| d.headline.as_ref().is_some_and(|h| h.text == calm))
-        .await;
+    pages::wait_for(&running, "", "/api/snapshot", calm).await;
+    let mut events = EventStreamReader::connect(&running, None).await;
+    events.next().await;
 
     running.coordinator.set_down(true);
     events

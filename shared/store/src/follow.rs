@@ -32,6 +32,7 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 /// Number of polls after which the bus is read from the beginning again. A recreated bus restarts
 /// its revision numbers, so its first messages would otherwise be missed.
 const POLLS_PER_BUS_RESCAN: u32 = 600;
+const POLLS_PER_COMMAND_RESCAN: u32 = 300;
 
 /// Copies new records from the ledger and the bus to the store, and tracks how far it has read.
 /// After a start, it reads both from the beginning, so it misses no record that they still hold.
@@ -52,13 +53,21 @@ pub struct LedgerAndBusReader {
 #[derive(Debug, Default)]
 pub struct OversightReader {
     /// The number of the last stored command of a user.
-    pub commands: u64,
+    commands: u64,
+    polls: u32,
     /// Each agent's stored number of episodes, accuracy and lower bound.
     figures: BTreeMap<AgentKind, (u32, f64, f64)>,
 }
 
 impl OversightReader {
-    /// Stores the commands, which must be those after [`Self::commands`], and each track record
+    /// Returns the number of the command after which to read. Now and then it is 0, because a
+    /// recreated coordinator numbers its commands from the start.
+    #[must_use]
+    pub const fn after(&self) -> u64 {
+        if self.polls == 0 { 0 } else { self.commands }
+    }
+
+    /// Stores the commands, which must be those after [`Self::after`], and each track record
     /// that has changed.
     ///
     /// # Errors
@@ -81,6 +90,7 @@ impl OversightReader {
         }
         owner.write(batch).await?;
         self.figures = figures;
+        self.polls = (self.polls + 1) % POLLS_PER_COMMAND_RESCAN;
         self.commands = commands.last().map_or(self.commands, |last| last.number);
         Ok(())
     }

@@ -21,6 +21,9 @@ use picket_dashboard_api::approvals::AdminRequest;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+/// The coordinator keeps only the end of a request, which is this long after its beginning.
+const REQUEST_LIFETIME_MS: i64 = 24 * 3_600_000;
+
 pub fn admin_requests(view: &View) -> Vec<AdminRequest> {
     let may = |permission| view.access.may(permission, &Target::mesh());
     let Some(roles) = view
@@ -37,6 +40,7 @@ pub fn admin_requests(view: &View) -> Vec<AdminRequest> {
             id: request.id.clone(),
             digest: request.digest.to_string(),
             by: request.by.clone(),
+            at_ms: request.expires_at.0 - REQUEST_LIFETIME_MS,
             expires_at_ms: Some(request.expires_at.0),
             sentence: request.summary(),
             diff: match (&request.command, &view.polled.policy) {

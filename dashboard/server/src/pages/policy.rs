@@ -207,21 +207,7 @@ pub async fn preview(
 
 fn describe_preview(found: rules::Preview, days: u32) -> Preview {
     let sentence = found.sentence(&words::format_count(days as usize, "day", "days"));
-    let unknown = |key: &String| format!("The effect of {} cannot be replayed.", name_of(key));
-    let mut not_replayed: Vec<_> = found.not_replayed.iter().map(unknown).collect();
-    let count = |n: usize| words::format_count(n, "decision was", "decisions were");
-    if found.without_inputs > 0 {
-        not_replayed.push(format!(
-            "{} stored without inputs.",
-            count(found.without_inputs)
-        ));
-    }
-    if found.in_observe > 0 {
-        let counted = count(found.in_observe);
-        not_replayed.push(format!(
-            "{counted} made in Observe, and replayed as if the agent could act."
-        ));
-    }
+    let not_replayed = found.caveats();
     let change = |change: rules::ChangedDecision| PreviewChange {
         entry: change.entry.0,
         incident: change.incident.0,

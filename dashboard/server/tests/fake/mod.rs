@@ -1,8 +1,10 @@
 //! An in-memory coordinator and bus with only the functions that the dashboard uses.
 #![allow(dead_code, reason = "each test uses a part")]
 
+pub mod mesh;
 pub mod samples;
 
+use mesh::{FakeMesh, FakeSignIn};
 use picket_core::action::Digest;
 use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView, StopView, WatchPage,
@@ -20,11 +22,12 @@ use picket_core::signal::SignalBatch;
 use picket_core::time::Clock;
 use picket_core::time::Timestamp;
 use picket_dashboard_server::{Dashboard, DashboardConfig};
+use picket_store::{SqliteStore, StoreService};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::oneshot;
 
 pub fn now() -> Timestamp {
@@ -96,6 +99,11 @@ impl FakeCoordinator {
         let mut inner = self.0.lock().unwrap();
         inner.entries.retain(|e| e.id != entry.id);
         inner.entries.push(entry);
+    }
+
+    pub fn entry(&self, id: &str) -> LedgerEntry {
+        let entries = self.0.lock().unwrap().entries.clone();
+        entries.into_iter().find(|e| e.id.as_str() == id).unwrap()
     }
 
     pub fn move_entry_to(&self, id: &str, to: EntryState) {
@@ -350,6 +358,8 @@ pub struct RunningDashboard {
     pub address: SocketAddr,
     pub coordinator: Arc<FakeCoordinator>,
     pub bus: Arc<FakeBus>,
+    pub store: Arc<StoreService<SqliteStore>>,
+    pub mesh: Arc<FakeMesh>,
     stop: Option<oneshot::Sender<()>>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -359,35 +369,53 @@ pub async fn start_dashboard() -> RunningDashboard {
 }
 
 pub async fn start_dashboard_with_sandbox(sandbox: bool) -> RunningDashboard {
-    let (coordinator, bus) = (FakeCoordinator::new(), Arc::new(FakeBus::default()));
-    let config = DashboardConfig {
-        person: "human:kim".into(),
-        poll_ms: 100,
-        old_after_ms: 300,
+    start(DashboardConfig {
         sandbox,
         ..DashboardConfig::default()
+    })
+    .await
+}
+
+pub async fn start_dashboard_with_sign_in() -> RunningDashboard {
+    start(DashboardConfig {
+        sign_in: Some(Arc::new(FakeSignIn)),
+        ..DashboardConfig::default()
+    })
+    .await
+}
+
+async fn start(config: DashboardConfig) -> RunningDashboard {
+    let config = DashboardConfig {
+        person: "kim".into(),
+        poll_ms: 100,
+        old_after_ms: 300,
+        ..config
     };
-    let dashboard = Dashboard::bind(config).await.unwrap();
+    let (mesh, dashboard) = (FakeMesh::new(), Dashboard::bind(config).await.unwrap());
     let address = dashboard.address();
     let (stop, stopped) = oneshot::channel::<()>();
     let clock: Clock = Arc::new(now);
-    let (reader, human, of_bus) = (coordinator.clone(), coordinator.clone(), bus.clone());
+    let serve = dashboard.run(mesh.clone(), clock, async move { _ = stopped.await });
+    let recorder = mesh.clone();
+    let record = async move {
+        let mut seconds = tokio::time::interval(Duration::from_secs(1));
+        loop {
+            seconds.tick().await;
+            recorder.record().await;
+        }
+    };
     let task = tokio::spawn(async move {
-        dashboard
-            .run(
-                reader,
-                human,
-                of_bus,
-                clock,
-                async move { _ = stopped.await },
-            )
-            .await
-            .unwrap();
+        tokio::select! {
+            served = serve => served.unwrap(),
+            () = record => {}
+        }
     });
     RunningDashboard {
         address,
-        coordinator,
-        bus,
+        coordinator: mesh.ledger.clone(),
+        bus: mesh.bus.clone(),
+        store: mesh.store.clone(),
+        mesh,
         stop: Some(stop),
         task,
     }

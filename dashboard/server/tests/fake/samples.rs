@@ -91,9 +91,9 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
             sample_anomaly(
                 name,
                 Symptom::MemoryHigh,
-                "container.memory.working_set",
-                534_773_760.0,
-                311_427_072.0,
+                "container.memory.working_set of limit",
+                0.99,
+                0.58,
                 7.4,
             ),
             sample_anomaly(

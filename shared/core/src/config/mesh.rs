@@ -28,6 +28,10 @@ pub struct Mesh {
     /// Hosts (`NAME:PORT`) that the dashboard accepts in addition to loopback, such as a published
     /// container port.
     pub dashboard_hosts: Vec<String>,
+    /// True if a proxy lets only authenticated users reach the dashboard. Otherwise a dashboard
+    /// without sign-in warns if other machines can reach it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dashboard_proxy_authenticates: bool,
     /// The roles that run as processes of their own instead of inside the dashboard: `notifier`
     /// (chat and paging) and `recorder` (the store). With sign-in, the notifier always does.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -56,6 +60,7 @@ impl Default for Mesh {
             otlp_http_listen: "127.0.0.1:4318".to_owned(),
             dashboard_listen: "127.0.0.1:8080".to_owned(),
             dashboard_hosts: Vec::new(),
+            dashboard_proxy_authenticates: false,
             separate_roles: Vec::new(),
             page_url: String::new(),
             look_interval: Span::from_s(5),

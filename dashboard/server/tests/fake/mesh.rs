@@ -1,0 +1,192 @@
+//! The dashboard's surroundings. The real state machine keeps roles and the policy, and the store is
+//! real. The ledger is a fake, so that a test can put entries into any state.
+
+use super::{FakeBus, FakeCoordinator, now};
+use axum::extract::Request;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
+use futures::future::BoxFuture;
+use picket_core::access::{RolesView, User, UserKind};
+use picket_core::config::StoreSettings;
+use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry};
+use picket_core::ids::{Principal, RequestId};
+use picket_core::manifest::AgentManifest;
+use picket_core::policy::{Policy, PolicyVersion};
+use picket_core::ports::{Bus as _, Coordinator as _, PortError, TopicValue};
+use picket_core::secret::Secret;
+use picket_dashboard_server::{Call, Mesh};
+use picket_sign_in::api::Session;
+use picket_sign_in::client::{SessionError, SignIn};
+use picket_state_machine::{InMemoryCoordinator, Settings};
+use picket_store::{
+    BatchJournal, LedgerAndBusReader, RecordBatch, Retention, SqliteStore, StoreRequest,
+    StoreResponse, StoreService,
+};
+use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+pub struct FakeMesh {
+    pub ledger: Arc<FakeCoordinator>,
+    pub bus: Arc<FakeBus>,
+    pub rules: InMemoryCoordinator,
+    pub store: Arc<StoreService<SqliteStore>>,
+    pub is_store_down: AtomicBool,
+    /// Every command that the dashboard has sent, with its sender.
+    pub sent: Mutex<Vec<(Principal, Command)>>,
+    follower: tokio::sync::Mutex<LedgerAndBusReader>,
+    _folder: tempfile::TempDir,
+}
+
+/// Returns the user of a test. The one called `bot` has a service token.
+pub fn user(name: &str) -> Principal {
+    let kind = if name == "bot" {
+        UserKind::Service
+    } else {
+        UserKind::Person
+    };
+    User::new(kind, name).into()
+}
+
+impl FakeMesh {
+    pub fn new() -> Arc<Self> {
+        let folder = tempfile::tempdir().unwrap();
+        let store = StoreService::new(
+            SqliteStore::new(folder.path().join("store.db"), Arc::new(now)),
+            "here".to_owned(),
+            Retention::from(&StoreSettings::default()),
+            BatchJournal::new(folder.path().join("journal"), 1 << 20),
+            Arc::new(now),
+            Arc::new(|_, _| Err("confirmations are disabled".to_owned())),
+        );
+        let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
+        Arc::new(Self {
+            ledger: FakeCoordinator::new(),
+            bus: Arc::default(),
+            rules: InMemoryCoordinator::new(Settings::default(), key, Arc::new(now)),
+            store: Arc::new(store),
+            is_store_down: AtomicBool::new(false),
+            sent: Mutex::default(),
+            follower: tokio::sync::Mutex::default(),
+            _folder: folder,
+        })
+    }
+
+    /// Does one step of the recorder. It fails while a test has taken the bus down.
+    pub async fn record(&self) {
+        let mut follower = self.follower.lock().await;
+        let entries = self.ledger.entries(usize::MAX).await.unwrap();
+        self.store
+            .write(RecordBatch::from_entries(&entries))
+            .await
+            .unwrap();
+        _ = follower.step(&*self.ledger, &*self.bus, &*self.store).await;
+    }
+
+    /// Sends a command to the state machine directly.
+    pub async fn submit_as(&self, who: Principal, id: &str, command: Command) -> Answer {
+        let handle = self.rules.handle_for(who);
+        handle.submit(id.into(), command).await.unwrap()
+    }
+
+    pub fn take_sent(&self) -> Vec<(Principal, Command)> {
+        std::mem::take(&mut *self.sent.lock().unwrap())
+    }
+}
+
+impl Mesh for FakeMesh {
+    fn status(&self) -> Call<'_, CoordinatorStatus> {
+        Box::pin(self.ledger.status())
+    }
+
+    fn entries(&self, ended_max: usize) -> Call<'_, Vec<LedgerEntry>> {
+        Box::pin(self.ledger.entries(ended_max))
+    }
+
+    fn roles(&self) -> Call<'_, RolesView> {
+        Box::pin(ready(Ok(self.rules.clone_state().roles())))
+    }
+
+    fn policy(&self) -> Call<'_, Policy> {
+        Box::pin(ready(Ok(self.rules.clone_state().policy())))
+    }
+
+    fn policy_versions(&self) -> Call<'_, Vec<PolicyVersion>> {
+        Box::pin(ready(Ok(self.rules.clone_state().policy_versions())))
+    }
+
+    fn agents(&self) -> Call<'_, Vec<AgentManifest>> {
+        Box::pin(ready(Ok(self.rules.clone_state().manifests())))
+    }
+
+    fn submit(&self, token: Option<Secret>, id: RequestId, command: Command) -> Call<'_, Answer> {
+        let who = token.map_or_else(
+            || Principal::Human("kim".to_owned()),
+            |token| user(token.expose()),
+        );
+        self.sent
+            .lock()
+            .unwrap()
+            .push((who.clone(), command.clone()));
+        Box::pin(async move {
+            match command {
+                Command::Stop { .. }
+                | Command::Resume { .. }
+                | Command::Approve { .. }
+                | Command::Deny { .. } => self.ledger.submit(id, command).await,
+                _ => Ok(self.submit_as(who, id.as_str(), command).await),
+            }
+        })
+    }
+
+    fn latest<'a>(&'a self, prefix: &'a str, since: u64) -> Call<'a, Vec<TopicValue>> {
+        Box::pin(self.bus.latest(prefix, since))
+    }
+
+    fn put<'a>(&'a self, topic: &'a str, value: Vec<u8>) -> Call<'a, ()> {
+        Box::pin(self.bus.put(topic, value))
+    }
+
+    fn ask_store(&self, request: StoreRequest) -> Call<'_, StoreResponse> {
+        Box::pin(async move {
+            if self.is_store_down.load(Ordering::SeqCst) {
+                let (what, why) = ("the store".to_owned(), "it is not running".to_owned());
+                return Err(PortError::Unavailable { what, why });
+            }
+            // The bus carries both as JSON.
+            let request: StoreRequest =
+                serde_json::from_slice(&serde_json::to_vec(&request).unwrap()).unwrap();
+            let answer = serde_json::to_vec(&self.store.answer(&request).await).unwrap();
+            Ok(serde_json::from_slice(&answer).unwrap())
+        })
+    }
+}
+
+/// Takes the cookie `session=NAME` for a session of that user, whose token is the name.
+pub struct FakeSignIn;
+
+impl SignIn for FakeSignIn {
+    fn session<'a>(
+        &'a self,
+        headers: &'a HeaderMap,
+    ) -> BoxFuture<'a, Result<Session, SessionError>> {
+        let cookie = headers.get("cookie").and_then(|value| value.to_str().ok());
+        let session = cookie
+            .and_then(|text| text.strip_prefix("session="))
+            .map(|name| Session {
+                name: name.to_owned(),
+                is_service: name == "bot",
+                groups: Vec::new(),
+                expires_at: now().plus_ms(60_000),
+                token: name.to_owned(),
+            });
+        let signed_out = || SessionError::SignedOut("Sign in.".to_owned());
+        Box::pin(ready(session.ok_or_else(signed_out)))
+    }
+
+    fn forward(&self, request: Request) -> BoxFuture<'_, Response> {
+        let policy = [("content-security-policy", "form-action 'self'")];
+        let page = (policy, format!("sign-in got {}", request.method()));
+        Box::pin(ready(page.into_response()))
+    }
+}

@@ -1,0 +1,371 @@
+//! Who may use which route, and what each caller sees.
+
+use super::pages::{get_as, post_as, publish_team, wait_for};
+use super::*;
+use fake::mesh::user;
+use picket_core::access::{AccessChange, AccessScope, Binding, Role, SecondAdmin};
+use picket_core::coordination::Answer;
+use picket_core::ids::Principal;
+use picket_core::limits::LimitRule;
+use picket_dashboard_api::routes::{self, ROUTES, Route};
+use picket_dashboard_server::wire::CommandResult;
+use serde_json::json;
+
+/// One user for each role, the highest first.
+const USERS: [(&str, routes::Role); 4] = [
+    ("admin", routes::Role::Admin),
+    ("operator", routes::Role::Operator),
+    ("approver", routes::Role::Approver),
+    ("viewer", routes::Role::Viewer),
+];
+/// A service token cannot use these, whatever its role.
+const FOR_PEOPLE: [Route; 7] = [
+    routes::APPROVE,
+    routes::DENY,
+    routes::JUDGE,
+    routes::RESUME,
+    routes::RESET_BREAKER,
+    routes::GRANT_ASSIST,
+    routes::APPROVE_REQUEST,
+];
+
+async fn change_access(running: &RunningDashboard, change: AccessChange) {
+    let (id, root) = (
+        picket_core::action::Digest::of(change.summary().as_bytes()),
+        Principal::Human("root".into()),
+    );
+    let answer = running.mesh.submit_as(root, &id.0, change.into()).await;
+    assert_eq!(answer, Answer::Done);
+}
+
+fn binding(subject: &str, role: Role, namespaces: &[&str]) -> Binding {
+    let scope = AccessScope {
+        namespaces: namespaces.iter().map(|name| (*name).to_owned()).collect(),
+        ..AccessScope::default()
+    };
+    let subject = subject.parse().unwrap();
+    Binding {
+        subject,
+        role,
+        scope,
+    }
+}
+
+/// Starts a dashboard with sign-in, with the records of the teams `shop` and `treasury`.
+async fn start_with_teams() -> RunningDashboard {
+    let running = fake::start_dashboard_with_sign_in().await;
+    let mut all = Role::ALL
+        .map(|role| binding(&format!("user:{role}"), role, &[]))
+        .to_vec();
+    all.extend([
+        binding("service:bot", Role::Admin, &[]),
+        binding("user:second", Role::Admin, &[]),
+        binding("user:shopper", Role::Admin, &["shop"]),
+        binding("user:outsider", Role::Admin, &["elsewhere"]),
+    ]);
+    for binding in all {
+        change_access(&running, AccessChange::GrantRole { binding }).await;
+    }
+    publish_team(&running, 1, "shop", "cart").await;
+    publish_team(&running, 2, "treasury", "vault-ledger").await;
+    running.mesh.record().await;
+    wait_for(&running, "admin", "/api/findings", "f-2").await;
+    wait_for(&running, "admin", "/api/snapshot", "inc-2").await;
+    running
+}
+
+/// Returns the route's path for the records of a team.
+fn path_of(route: &Route, team: u32) -> String {
+    let id = match route.path.split('/').nth(2) {
+        Some("incidents") => format!("inc-{team}"),
+        Some("entries") => format!("act-{team}"),
+        Some("findings") => format!("f-{team}"),
+        Some("clusters") => "east".to_owned(),
+        Some("agents") => "sre".to_owned(),
+        _ => "req-1".to_owned(),
+    };
+    route.of(&id)
+}
+
+/// Sends a request that is valid for the route. Of a stream, it returns the first event.
+async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) -> (u16, String) {
+    let version = running.mesh.rules.clone_state().policy().version;
+    let path = format!("{}?from={version}&to={version}", path_of(route, team));
+    if [routes::EVENTS, routes::LIVE].contains(route) {
+        let (request, cookie) = (format!("GET {path}"), format!("cookie: session={name}\r\n"));
+        let mut reader = BufReader::new(connect_and_send(running, &request, &cookie, "").await);
+        let mut line = String::new();
+        reader.read_line(&mut line).await.unwrap();
+        return match line.split(' ').nth(1).unwrap().parse().unwrap() {
+            200 => (200, EventStreamReader(reader).next().await.2),
+            status => (status, line),
+        };
+    }
+    if !route.is_post {
+        return get_as(running, name, &path).await;
+    }
+    let entry = running.coordinator.entry(&format!("act-{team}"));
+    let switches = json!({ "loosen_policy": false, "grant_role": false, "raise_phase": false });
+    let body = json!({
+        "request_id": format!("request-of-{name}"), "digest": entry.digest, "why": "a test",
+        "resolution": "settled", "correct": true, "phase": "observe",
+        "until_ms": fake::now().0 + 60_000, "version": version, "comment": "a test",
+        "form": { "limits": { "cooldown_ms": 3_600_000 } }, "required": switches,
+        "binding": { "subject": "user:new", "role": "viewer" },
+    });
+    post_as(running, name, &path, &body).await
+}
+
+#[tokio::test]
+async fn every_route_is_refused_below_its_role_by_the_dashboard_and_by_the_coordinator() {
+    let running = start_with_teams().await;
+    for route in ROUTES {
+        let mut commands = Vec::new();
+        for (name, role) in USERS {
+            let (status, text) = call(&running, name, route, 1).await;
+            let sent = running.mesh.take_sent();
+            if role < route.role {
+                assert_eq!((status, sent.len()), (403, 0), "{name} {route:?}: {text}");
+                for (number, command) in commands.iter().enumerate() {
+                    let id =
+                        picket_core::action::Digest::of(format!("{route:?}{number}").as_bytes());
+                    let answer = running
+                        .mesh
+                        .submit_as(user(name), &id.0, Command::clone(command))
+                        .await;
+                    let is_refused = matches!(&answer, Answer::Refused { violations }
+                        if violations[0].rule == LimitRule::Role);
+                    assert!(is_refused, "{name} {command:?}: {answer:?}");
+                }
+                continue;
+            }
+            // The coordinator may refuse the command for a reason other than the role.
+            let is_served = status == 200 || text.contains("The coordinator refused");
+            assert!(is_served, "{name} {route:?}: {status} {text}");
+            assert!(sent.iter().all(|(who, _)| *who == user(name)), "{sent:?}");
+            commands.extend(sent.into_iter().map(|(_, command)| command));
+        }
+        let has_no_command = [
+            routes::ACCEPT,
+            routes::VALIDATE_POLICY,
+            routes::PREVIEW_POLICY,
+        ];
+        assert_eq!(
+            commands.is_empty(),
+            !route.is_post || has_no_command.contains(route),
+            "{route:?}"
+        );
+        assert_eq!(
+            call(&running, "stranger", route, 1).await.0,
+            401,
+            "{route:?}"
+        );
+        let request = format!(
+            "{} {}",
+            if route.is_post { "POST" } else { "GET" },
+            path_of(route, 1)
+        );
+        assert_eq!(
+            send_request(&running, &request, COMMAND_HEADERS, "{}")
+                .await
+                .0,
+            401,
+            "{route:?}"
+        );
+        if FOR_PEOPLE.contains(route) {
+            assert_eq!(call(&running, "bot", route, 1).await.0, 403, "{route:?}");
+        }
+        if route.is_post && *route != routes::STOP {
+            let (status, text) = call(&running, "outsider", route, 1).await;
+            assert!(matches!(status, 403 | 404), "{route:?}: {status} {text}");
+        }
+        assert_eq!(running.mesh.take_sent(), [], "{route:?}");
+    }
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn no_route_shows_a_team_the_workloads_of_another() {
+    let running = start_with_teams().await;
+    // The shop's incident spreads to the other team.
+    let other = picket_core::ids::ServiceId::new("east", "treasury", "vault-ledger");
+    let mut record = samples::with_diagnosis(
+        samples::undiagnosed_incident("inc-1", "cart"),
+        "vault-ledger slowed because cart was killed for memory.",
+    );
+    record.incident.services.push(other.clone());
+    record
+        .incident
+        .subgraph
+        .push((other.clone(), record.incident.service.clone()));
+    record.incident.anomalies[2].service = other;
+    record.decision = Some("waiting for the action on east/treasury/vault-ledger".to_owned());
+    record.diagnosis.as_mut().unwrap().evidence[0].text = "vault-ledger-7f fails".to_owned();
+    let entry = samples::entry_for_incident("act-3", &record, EntryState::Shadowed, Severity::Two);
+    running.coordinator.put(entry);
+    samples::publish_incident(&running.bus, &record).await;
+    running.mesh.record().await;
+    wait_for(
+        &running,
+        "admin",
+        "/api/incidents/inc-1",
+        "vault-ledger slowed",
+    )
+    .await;
+    wait_for(&running, "admin", "/api/snapshot", "vault-ledger-7f").await;
+    let mut shown_to_admin = Vec::new();
+    for route in ROUTES.iter().filter(|route| !route.is_post) {
+        for team in [1, 2] {
+            let (_, text) = call(&running, "shopper", route, team).await;
+            assert!(
+                !text.contains("vault") && !text.contains("treasury"),
+                "{route:?}: {text}"
+            );
+        }
+        if call(&running, "admin", route, 2).await.1.contains("vault") {
+            shown_to_admin.push(*route);
+        }
+    }
+    for route in [
+        routes::SNAPSHOT,
+        routes::EVENTS,
+        routes::OVERVIEW,
+        routes::INCIDENTS,
+        routes::INCIDENT,
+        routes::ENTRIES,
+        routes::APPROVALS,
+        routes::FINDINGS,
+        routes::CLUSTERS,
+        routes::SERVICES,
+        routes::AGENT,
+        routes::SHADOW_CSV,
+        routes::AUDIT,
+        routes::AUDIT_CSV,
+        routes::AUDIT_JSONL,
+    ] {
+        assert!(
+            shown_to_admin.contains(&route),
+            "the test has no data for {route:?}"
+        );
+    }
+    for list in ["incidents", "entries", "findings", "audit"] {
+        let (_, text) = get_as(&running, "shopper", &format!("/api/{list}?q=vault")).await;
+        assert!(text.contains(r#""items":[],"next":null"#), "{list}: {text}");
+    }
+    let (_, text) = get_as(&running, "shopper", "/api/overview").await;
+    let counts = &serde_json::from_str::<serde_json::Value>(&text).unwrap()["status"]["counts"];
+    let counted = ["incidents_open", "approvals", "risks"].map(|name| counts[name].as_u64());
+    assert_eq!(counted, [Some(1); 3]);
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn stream_and_session_end_when_the_role_is_revoked() {
+    let running = start_with_teams().await;
+    let stream =
+        connect_and_send(&running, "GET /api/live", "cookie: session=viewer\r\n", "").await;
+    let mut events = EventStreamReader(BufReader::new(stream));
+    assert_eq!(events.next().await.0, "status");
+    let binding = binding("user:viewer", Role::Viewer, &[]);
+    change_access(&running, AccessChange::RevokeRole { binding }).await;
+    let ended = async { while events.next().await.0 != "ended" {} };
+    tokio::time::timeout(Duration::from_secs(20), ended)
+        .await
+        .unwrap();
+    assert_eq!(get_as(&running, "viewer", "/api/me").await.0, 401);
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn second_admin_is_sent_to_confirm_at_sign_in() {
+    let running = start_with_teams().await;
+    let required = SecondAdmin {
+        grant_role: true,
+        ..SecondAdmin::default()
+    };
+    change_access(&running, AccessChange::SetSecondAdmin { required }).await;
+    let (status, text) = call(&running, "admin", &routes::BIND, 1).await;
+    assert!(status == 200 && text.contains("second admin"), "{text}");
+    let text = wait_for(&running, "second", "/api/approvals", "user:new").await;
+    let request = &serde_json::from_str::<serde_json::Value>(&text).unwrap()["requests"][0];
+    let (id, digest) = (
+        request["id"].as_str().unwrap(),
+        request["digest"].as_str().unwrap(),
+    );
+    let body = json!({ "request_id": "confirm-1", "digest": digest });
+    let (status, text) = post_as(&running, "second", &routes::APPROVE_REQUEST.of(id), &body).await;
+    let result: CommandResult = serde_json::from_str(&text).unwrap();
+    let link = format!("/auth/confirm?request={id}&digest={digest}&next=%2Fapprovals");
+    assert_eq!((status, result.confirm_at), (403, Some(link)));
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn every_post_refuses_other_sites_and_oversized_bodies_and_no_page_can_be_framed() {
+    let running = start_with_teams().await;
+    let plain = "content-type: application/json\r\ncookie: session=admin\r\n";
+    let oversized = json!({ "why": "x".repeat(140_000) }).to_string();
+    for route in ROUTES.iter().filter(|route| route.is_post) {
+        let request = format!("POST {}", path_of(route, 1));
+        for more in [
+            "",
+            "x-picket: 1\r\norigin: http://other.example\r\n",
+            "x-picket: 1\r\nsec-fetch-site: cross-site\r\n",
+        ] {
+            let (status, _) =
+                send_request(&running, &request, &format!("{plain}{more}"), "{}").await;
+            assert_eq!(status, 403, "{request} {more}");
+        }
+        // The server may close the connection before it has read the body.
+        let mut stream = TcpStream::connect(running.address).await.unwrap();
+        let (host, length) = (running.address, oversized.len());
+        let text = format!(
+            "{request} HTTP/1.1\r\nhost: {host}\r\ncontent-length: {length}\r\nx-picket: 1\r\n{plain}\r\n{oversized}"
+        );
+        _ = stream.write_all(text.as_bytes()).await;
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line).await.unwrap();
+        assert!(line.contains(" 413 "), "{request}: {line}");
+    }
+    assert_eq!(running.mesh.take_sent(), []);
+    for path in ["/", "/approvals", "/api/me"] {
+        let (_, text) = send_request(&running, &format!("GET {path}"), "", "").await;
+        assert!(
+            text.contains("frame-ancestors 'none'") && text.contains("x-frame-options: DENY"),
+            "{text}"
+        );
+    }
+    let (status, text) = send_request(&running, "POST /auth/sign-in", "", "").await;
+    assert!(
+        status == 200 && text.ends_with("sign-in got POST"),
+        "{text}"
+    );
+    assert!(
+        text.contains("form-action 'self'") && text.contains("x-frame-options: DENY"),
+        "{text}"
+    );
+    running.shut_down().await;
+}
+
+#[test]
+fn warns_of_an_exposed_dashboard_unless_users_sign_in_or_a_proxy_authenticates() {
+    use picket_dashboard_server::DashboardConfig;
+    let warns = |change: fn(&mut DashboardConfig)| {
+        let mut config = DashboardConfig {
+            hosts: vec!["picket.example:8080".to_owned()],
+            ..DashboardConfig::default()
+        };
+        change(&mut config);
+        config.exposure_warning().is_some()
+    };
+    assert!(warns(|_| {}));
+    assert!(warns(|config| {
+        config.hosts = vec!["localhost:9090".to_owned()];
+        config.listen = ([0, 0, 0, 0], 8080).into();
+    }));
+    assert!(!warns(|config| config.hosts.clear()));
+    assert!(!warns(|config| config.proxy_authenticates = true));
+    assert!(!warns(
+        |config| config.sign_in = Some(std::sync::Arc::new(fake::mesh::FakeSignIn))
+    ));
+}
