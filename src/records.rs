@@ -1,4 +1,4 @@
-//! Reads incidents, findings and the shadow report for a command: from the bus and the store, or
+//! Reads incidents, findings and decisions for a command: from the bus and the store, or
 //! through the dashboard after `picket login`.
 
 use crate::commands::db::unexpected_response_error;
@@ -12,7 +12,9 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_nats::JetStreamBus;
-use picket_store::{FindingQuery, ShadowedAction, StoreRequest, StoreResponse};
+use picket_store::{
+    Decision, FindingQuery, PageQuery, RecordPage, ShadowedAction, StoreRequest, StoreResponse,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +44,10 @@ pub enum RecordQuery {
         since_ms: i64,
         agent: Option<AgentKind>,
     },
+    /// One page of the stored decisions. The dashboard replaces the query's access.
+    Decisions {
+        query: Box<PageQuery>,
+    },
 }
 
 /// The answer to a [`RecordQuery`]. What was not asked for is empty.
@@ -51,6 +57,7 @@ pub struct Records {
     pub incidents: Vec<IncidentRecord>,
     pub findings: Vec<FindingRecord>,
     pub coverage: Vec<CheckCoverage>,
+    pub decisions: Option<RecordPage<Decision>>,
     pub shadowed: Vec<ShadowedAction>,
     /// With `shadowed`: the store's time, and when it was created.
     pub now: Timestamp,
@@ -74,7 +81,7 @@ impl RecordSource {
         })
     }
 
-    /// Returns all pages of an answer.
+    /// Answers a query.
     ///
     /// # Errors
     /// Returns an error if the bus, the store or the dashboard does not answer.
@@ -131,6 +138,13 @@ pub(crate) async fn read_from_mesh(
                 ..FindingQuery::default()
             };
             all.findings = read_stored_findings(bus, query).await?;
+        }
+        RecordQuery::Decisions { query } => {
+            let question = StoreRequest::DecisionPage { query: *query };
+            let StoreResponse::DecisionPage { page } = query_store(bus, &question).await? else {
+                return unexpected_response_error();
+            };
+            all.decisions = Some(page);
         }
         RecordQuery::Coverage => {
             all.coverage = read_topics(bus, CheckCoverage::TOPIC_PREFIX).await?;

@@ -14,7 +14,6 @@ use axum::{Extension, Json, Router};
 use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
 use picket_core::access::{Access, Permission, Target};
 use picket_core::coordination::{self, Answer, Command};
-use picket_core::finding_record::FindingRecord;
 use picket_core::ids::IncidentId;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Coordinator as _, PortError};
@@ -185,9 +184,17 @@ async fn read(
 async fn read_records(
     State(relay): State<Arc<Relay>>,
     Extension(user): Extension<CoordinatorClient>,
-    Json(query): Json<RecordQuery>,
+    Json(mut query): Json<RecordQuery>,
 ) -> Result<Json<Records>, Problem> {
     let access = user.access().await?;
+    if let RecordQuery::Decisions { query } = &mut query {
+        // A decision's reasons can name any workload.
+        if !access.sees(&Target::mesh()) {
+            let why = "this needs a role for all clusters and namespaces";
+            return Err(Problem(StatusCode::FORBIDDEN, why.to_owned()));
+        }
+        query.access = access.clone();
+    }
     let words = match &query {
         RecordQuery::StoredIncidents { search, .. } => search.clone(),
         _ => String::new(),
@@ -240,7 +247,7 @@ fn keep_visible(records: &mut Records, access: &Access) {
     records.incidents = incidents.iter().filter_map(restrict).collect();
     records
         .findings
-        .retain(|record| access.sees(&target_of_finding(record)));
+        .retain(|record| access.sees(&record.target()));
     records
         .coverage
         .retain(|one| access.sees_cluster(&one.cluster) && access.sees_agent(one.agent));
@@ -257,18 +264,8 @@ fn keep_visible(records: &mut Records, access: &Access) {
         .retain(|act| access.sees(&Target::service(&act.service).of_agent(act.agent)));
     for act in &mut records.shadowed {
         // Without the incident, the bare names of other teams' workloads cannot be recognised.
-        if !access.sees(&Target::cluster(&act.service.cluster)) {
+        if !access.sees(&Target::mesh()) {
             (act.why, act.evidence) = (HIDDEN_TEXT.to_owned(), None);
         }
     }
-}
-
-fn target_of_finding(record: &FindingRecord) -> Target {
-    let place = match record.finding.subject.split_once('/') {
-        Some((namespace, rest)) if rest.contains('/') => {
-            Target::namespace(&record.cluster, namespace)
-        }
-        _ => Target::cluster(&record.cluster),
-    };
-    place.of_agent(record.finding.agent)
 }

@@ -7,12 +7,13 @@ use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::policy::Policy;
-use picket_core::ports::Coordinator as _;
+use picket_core::ports::{Coordinator as _, PortError};
 
 #[derive(serde::Serialize)]
 pub struct MeshOverview {
     pub status: CoordinatorStatus,
-    pub policy: Policy,
+    /// `None` if the user's role is too limited to read it.
+    pub policy: Option<Policy>,
     /// The open incidents and episodes, the most severe first.
     pub incidents: Vec<IncidentRecord>,
     pub actions: Vec<LedgerEntry>,
@@ -33,9 +34,13 @@ impl OverviewReader {
 
     /// Reads the current state, with all open actions and the newest `ended_max` finished ones.
     pub async fn read(&self, ended_max: usize) -> anyhow::Result<MeshOverview> {
+        let policy = match self.coordinator.policy().await {
+            Err(PortError::Refused { .. }) => None,
+            read => Some(read?),
+        };
         Ok(MeshOverview {
             status: self.coordinator.status().await?,
-            policy: self.coordinator.policy().await?,
+            policy,
             incidents: fetch_open_incidents(&self.source).await?,
             actions: self.coordinator.entries(ended_max).await?,
         })

@@ -2,7 +2,7 @@
 //! changes did.
 
 use super::{print_json, table};
-use crate::roles::store::client::query_store;
+use crate::records::{RecordQuery, RecordSource};
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
 use picket_coordinator_client::CoordinatorClient;
@@ -13,7 +13,7 @@ use picket_core::policy::{
 };
 use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
-use picket_store::{PageQuery, StoreRequest, StoreResponse};
+use picket_store::PageQuery;
 use serde_json::json;
 
 const DAY_MS: i64 = 86_400_000;
@@ -88,15 +88,15 @@ async fn read_stored_decisions(
     client: &CoordinatorClient,
     since: Timestamp,
 ) -> anyhow::Result<Vec<PastDecision>> {
-    let bus = wiring.connect_bus().await?;
+    let source = RecordSource::connect(wiring).await?;
     let mut query = PageQuery::new(client.access().await?, DECISIONS_PER_PAGE);
     query.since = since;
     let mut all = Vec::new();
     loop {
-        let question = StoreRequest::DecisionPage {
-            query: query.clone(),
+        let question = RecordQuery::Decisions {
+            query: Box::new(query.clone()),
         };
-        let StoreResponse::DecisionPage { page } = query_store(&bus, &question).await? else {
+        let Some(page) = source.read(question).await?.decisions else {
             bail!("unexpected response from the store");
         };
         let proposals = page.items.into_iter().filter(|one| one.undoes.is_none());

@@ -4,6 +4,7 @@ use super::overview::{MeshOverview, OverviewReader};
 use super::table;
 use crate::wiring::Wiring;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::phase::Phase;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
@@ -87,7 +88,8 @@ fn print_status(overview: &MeshOverview) {
         println!("STOP was set by {}", status.stop.by);
     }
     let phases = status.phases.iter().map(|(agent, view)| {
-        let highest = overview.policy.highest_phase(*agent);
+        let policy = overview.policy.as_ref();
+        let highest = policy.map_or(Phase::Autonomous, |policy| policy.highest_phase(*agent));
         let phase = view.state.phase.min(highest);
         let mut text = format!("{agent} in {phase}");
         for cluster in view.state.assist_in.keys() {
@@ -99,6 +101,9 @@ fn print_status(overview: &MeshOverview) {
         text
     });
     println!("agents: {}", Vec::from_iter(phases).join(", "));
+    if overview.policy.is_none() {
+        println!("the policy may allow less, but your role cannot read it");
+    }
     for (cluster, age_ms) in &status.facts_age_ms {
         let is_blocked = status.breakers.contains_key(cluster);
         let breaker = if is_blocked { ", breaker open" } else { "" };

@@ -113,6 +113,7 @@ async fn assert_teams_are_apart(run: &SignedInRun) {
         "no finding",
     );
     assert_fails(&mut command(run, "lee", "user ls"), "may not manage");
+    print(run, "lee", "savings");
     print(run, "lee", "incident adjudicate inc-shop --correct");
 }
 
