@@ -47,7 +47,6 @@ fn story(detail: IncidentDetail) -> AnyView {
         title("sentence", &incident.sentence),
         block("line", decision),
         paragraph("quiet", &detail.seen_before),
-        paragraph("note asks", &detail.notice),
         curves(&detail),
         block("halves", vec![block("stack", proof), block("stack", acts)]),
     ];
@@ -79,10 +78,7 @@ fn curves(detail: &IncidentDetail) -> AnyView {
         .map(|curve| chart(curve, time, &detail.marks, "limit"))
         .collect();
     let legend = if charts.is_empty() {
-        paragraph(
-            "empty",
-            "No curve is stored with this incident. Curves come from the service's metrics and traces.",
-        )
+        nothing()
     } else {
         let baseline = term(
             "",
@@ -106,9 +102,10 @@ fn curves(detail: &IncidentDetail) -> AnyView {
         details("More curves", vec![block("charts", more)])
     };
     let marks = mark_legend(&detail.marks, time);
+    let notice = paragraph("quiet", &detail.notice);
     panel(
         "What happened",
-        vec![block("charts", charts), legend, marks, more],
+        vec![notice, block("charts", charts), legend, marks, more],
     )
 }
 
