@@ -8,18 +8,33 @@ use crate::side_files;
 use crate::wiring::Wiring;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_core::access::{Bindings, Permission, User, UserKind};
-use picket_core::config::SeparableRole;
+use picket_core::config::{Mesh, SeparableRole};
 use picket_core::ids::Principal;
+use std::net::SocketAddr;
 
-/// Returns no checks for a mesh without sign-in and chat.
+/// Returns no checks for a dashboard on loopback without sign-in and chat.
 pub async fn check_people(wiring: &Wiring) -> Vec<CheckResult> {
     let mut checks = Vec::new();
     if wiring.config.sign_in.is_on() {
         checks.push(check_sign_in(&wiring.config.sign_in.address).await);
         checks.extend(check_configured_phase(wiring).await);
+    } else {
+        checks.extend(check_exposure(&wiring.config.mesh));
     }
     checks.extend(check_chat(wiring).await);
     checks
+}
+
+fn check_exposure(mesh: &Mesh) -> Option<CheckResult> {
+    let listen: SocketAddr = mesh.dashboard_listen.parse().ok()?;
+    (!listen.ip().is_loopback() && !mesh.dashboard_proxy_authenticates).then(|| {
+        CheckResult::warning(
+            "sign-in",
+            format!("off, so whoever reaches {listen} can approve actions"),
+            "turn it on (docs/sign-in.md), or set mesh.dashboard_proxy_authenticates if a proxy \
+             checks who users are",
+        )
+    })
 }
 
 async fn check_sign_in(address: &str) -> CheckResult {
@@ -81,6 +96,16 @@ fn approvers_without_role(settings: &ChatOpsSettings, bindings: &Bindings) -> Ve
 mod tests {
     use super::*;
     use picket_core::access::{Binding, Role};
+
+    #[test]
+    fn warns_of_a_dashboard_that_anyone_can_use() {
+        let mut mesh = Mesh::default();
+        assert!(check_exposure(&mesh).is_none());
+        mesh.dashboard_listen = "0.0.0.0:8080".to_owned();
+        assert!(check_exposure(&mesh).is_some());
+        mesh.dashboard_proxy_authenticates = true;
+        assert!(check_exposure(&mesh).is_none());
+    }
 
     #[test]
     fn names_chat_approvers_whom_the_coordinator_would_refuse() {
