@@ -87,7 +87,7 @@ async fn example_agent_is_governed_like_a_built_in_one() {
         run.wait_until(&format!("{state:?}"), WITHIN, found).await
     };
     two_in(EntryState::Shadowed).await;
-    assert!(own().await.iter().all(|entry| entry.permit.is_none()));
+    assert!(own().await.iter().all(|entry| entry.claim.is_none()));
     let is_listed = async || {
         let findings = picket(&["finding", "ls", "--agent", "example"]);
         (findings.contains("payments/Deployment/checkout")).then_some(())

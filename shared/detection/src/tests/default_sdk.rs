@@ -65,6 +65,7 @@ const fn pods(desired: u32, total: u32, ready: u32) -> WorkloadPods {
         restarts: 0,
         crashed_at: None,
         oom_killed_at: None,
+        ran_ms: None,
     };
     WorkloadPods {
         desired,

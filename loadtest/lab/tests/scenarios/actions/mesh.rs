@@ -90,13 +90,13 @@ impl TestMesh {
         let (bus, pager) = (InMemoryBus::default(), RecordingPager::default());
         let journal = tempfile::tempdir().unwrap();
         let observer = coordinator.handle_for(Principal::Observer(CLUSTER.into()));
-        let objects = Some(reader.object_source());
+        let object_source = Some(reader.object_source());
         let mesh = Self {
             step_s: 5,
             agents: Some(build_agents(&config, &coordinator, &bus, &pager)),
             actuator: Some(build_actuator(&config, &coordinator, &cluster, &journal)),
             observer: Observer::new(observer_settings(&config), bus.clone(), observer, reader)
-                .with_objects(objects),
+                .with_objects(object_source),
             coordinator,
             changes: ChangeFeed::new(changes),
             cluster,
