@@ -20,6 +20,15 @@ fn sample_problem(workload: &str, was_there_before: bool) -> ClusterProblem {
     }
 }
 
+/// Returns a problem that agents see only in telemetry.
+fn pull_problem(workload: &str, was_there_before: bool) -> ClusterProblem {
+    ClusterProblem {
+        reason: "ImagePullBackOff".into(),
+        symptom: None,
+        ..sample_problem(workload, was_there_before)
+    }
+}
+
 async fn open_incidents(bus: &InMemoryBus) -> Vec<(String, bool)> {
     let records = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await.unwrap();
     let records = records
@@ -112,7 +121,7 @@ async fn put_agent_incident(bus: &InMemoryBus, of: &ClusterProblem, names_cause:
 #[tokio::test]
 async fn opens_and_resolves_incident_per_problem() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
-    let both = [sample_problem("old", true), sample_problem("new", false)];
+    let both = [pull_problem("old", true), pull_problem("new", false)];
     update_incidents(&mut incidents, &bus, &both, false, 0).await;
     assert_eq!(
         open_incidents(&bus).await,
@@ -136,14 +145,7 @@ async fn opens_and_resolves_incident_per_problem() {
     );
     // A restarted observer finds all problems already present.
     let mut next = ProblemIncidents::default();
-    update_incidents(
-        &mut next,
-        &bus,
-        &[sample_problem("new", true)],
-        false,
-        9_000,
-    )
-    .await;
+    update_incidents(&mut next, &bus, &[pull_problem("new", true)], false, 9_000).await;
     assert_eq!(open_incidents(&bus).await, [("new".to_owned(), true)]);
     update_incidents(&mut next, &bus, &[], false, 12_000).await;
     assert!(open_incidents(&bus).await.is_empty());
@@ -191,6 +193,21 @@ async fn waits_for_agent_diagnosis_when_telemetry_exists() {
             .await
             .unwrap()
     );
+}
+
+#[tokio::test]
+async fn crash_without_telemetry_waits_for_an_agent_and_joins_its_incident() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let found = [sample_problem("cart", false)];
+    update_incidents(&mut incidents, &bus, &found, false, 5_000).await;
+    assert_eq!(open_incidents(&bus).await, []);
+    update_incidents(&mut incidents, &bus, &found, false, DIAGNOSIS_GRACE_MS).await;
+    assert_eq!(open_incidents(&bus).await, [("cart".to_owned(), false)]);
+    put_agent_incident(&bus, &found[0], true, false).await;
+    update_incidents(&mut incidents, &bus, &found, false, PAGE_GRACE_MS).await;
+    assert_eq!(open_incidents(&bus).await, []);
+    assert_eq!(published_pages(&bus).await, []);
+    assert!(incidents.evidence_of(&found[0].workload)[1].contains("no such table"));
 }
 
 #[tokio::test]
@@ -279,9 +296,9 @@ async fn ignores_oom_kill_that_agent_resolved() {
 async fn pages_once_for_new_severe_problem() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
     let mut found = vec![
-        sample_problem("old", true),
-        sample_problem("new", false),
-        sample_problem("of-little-weight", false),
+        pull_problem("old", true),
+        pull_problem("new", false),
+        pull_problem("of-little-weight", false),
     ];
     update_incidents(&mut incidents, &bus, &found, false, 0).await;
     assert_eq!(
@@ -321,7 +338,7 @@ async fn problem_during_observer_downtime_is_new() {
     update_incidents(&mut ProblemIncidents::default(), &bus, &[], false, 0).await;
     let since = |workload: &str, later_ms: i64| ClusterProblem {
         since: NOW.plus_ms(later_ms),
-        ..sample_problem(workload, true)
+        ..pull_problem(workload, true)
     };
     let found = [since("late", 60_000), since("old", -60_000)];
     update_incidents(
@@ -401,7 +418,7 @@ async fn incident_about_waste_hides_no_crash_but_its_action_delays_the_page() {
 #[tokio::test]
 async fn incident_and_page_last_until_the_new_pods_are_ready() {
     let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
-    let found = [sample_problem("starting", false)];
+    let found = [pull_problem("starting", false)];
     update_incidents(&mut incidents, &bus, &found, false, 0).await;
     for mut observer in [incidents, ProblemIncidents::default()] {
         update_incidents(&mut observer, &bus, &[], false, 90_000).await;
