@@ -5,19 +5,21 @@ use super::table;
 use crate::roles::store::client::read_stored_findings;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
+use picket_adapters::clock::wall_clock;
 use picket_core::config::Span;
 use picket_core::finding::FindingSeverity;
 use picket_core::finding_record::{
     CheckCoverage, FindingAcceptance, FindingRecord, FindingState, read_findings,
 };
 use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_nats::JetStreamBus;
 use picket_store::{FindingQuery, format_utc};
 use serde_json::json;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Inspect and accept findings.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -204,6 +206,7 @@ async fn list(
              agents run (`picket doctor`)"
         );
     }
+    warn_of_stopped_agents(bus, &coverage).await?;
     if json {
         let findings: Vec<_> = records.iter().map(|one| with_state(one, now)).collect();
         let unknown = unknown.iter().map(|(of, check, why)| {
@@ -222,6 +225,28 @@ async fn list(
     }
     if left_out > 0 {
         println!("\n{left_out} less severe findings are beyond the agents' limit and not listed");
+    }
+    Ok(())
+}
+
+/// The bus keeps the findings of an agent that has stopped, and they look current.
+async fn warn_of_stopped_agents(
+    bus: &JetStreamBus,
+    coverage: &[CheckCoverage],
+) -> anyhow::Result<()> {
+    let agents = coverage.iter().map(|one| Part::Agent { kind: one.agent });
+    let agents: BTreeSet<_> = agents.collect();
+    let (mut health, now) = (
+        HealthTracker::new(agents.clone(), Timestamp(0)),
+        wall_clock(),
+    );
+    let reports = bus.latest(PartReport::TOPIC_PREFIX, 0).await?;
+    health.record_bus_poll(Some(&reports), now);
+    for state in health.states(now) {
+        if agents.contains(&state.part) && state.standing != PartHealth::Working {
+            let (agent, health) = (state.part.title(), state.describe_health(now));
+            eprintln!("the findings of the {agent} may be out of date: {health}");
+        }
     }
     Ok(())
 }

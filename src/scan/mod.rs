@@ -6,7 +6,7 @@ mod sarif;
 
 pub(crate) use report::CheckResults;
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use picket_agent_runtime::AgentProfile;
 use picket_built_in_agents::built_in_profiles;
@@ -155,13 +155,19 @@ fn read_manifests(options: &ScanOptions) -> anyhow::Result<Manifests> {
             eprintln!("skipped {more} more, which --json lists");
         }
     }
-    match (manifests.object_count, options.namespace.join(" or ")) {
-        (1.., _) => Ok(manifests),
-        (0, names) if names.is_empty() => {
-            bail!("nothing was checked, because the input has no Kubernetes manifest")
-        }
-        (0, names) => bail!("nothing was checked, because no manifest is in namespace {names}"),
+    if manifests.object_count == 0 {
+        let why = match options.namespace.join(" or ") {
+            names if names.is_empty() => "the input has no Kubernetes manifest".to_owned(),
+            names => format!("no manifest is in namespace {names}"),
+        };
+        // A pipeline must not pass because the command before it printed nothing.
+        ensure!(
+            options.fail_on.is_none(),
+            "--fail-on cannot pass, because {why}"
+        );
+        eprintln!("nothing was checked, because {why}");
     }
+    Ok(manifests)
 }
 
 fn ensure_below(results: &CheckResults, severity: FindingSeverity) -> anyhow::Result<()> {

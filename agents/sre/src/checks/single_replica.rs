@@ -79,8 +79,11 @@ fn backends<'a>(inputs: &CheckInputs<'a>) -> Vec<Backend<'a>> {
     let backend = |workload: &'a Object| {
         let autoscaler = autoscalers.get(&workload.subject()).copied();
         let replicas = count(&workload.fields["spec"]["replicas"]);
+        let restart_policy = str_at(workload.pod_spec(), "/restartPolicy");
         let pods_min = match (workload.kind, autoscaler) {
             (Kind::Job | Kind::CronJob, _) => return None,
+            // The test pod of a Helm chart has the labels of the chart's Service.
+            _ if matches!(restart_policy, Some("Never" | "OnFailure")) => return None,
             (Kind::DaemonSet, _) => f64::INFINITY,
             _ if replicas == 0.0 => return None,
             (_, Some(autoscaler)) => count(&autoscaler.fields["spec"]["minReplicas"]),
@@ -163,7 +166,10 @@ mod tests {
             object("HorizontalPodAutoscaler", "auto", &spec)
         };
         let rollout = json!({"workloadRef": {"kind": "Deployment", "name": "web"}});
+        let mut chart_test = object("Pod", "test", &json!({"restartPolicy": "Never"}));
+        chart_test["metadata"]["labels"] = json!({"app": "web"});
         for (mut objects, is_single) in [
+            (vec![web(None), chart_test], true),
             (vec![web(Some(1))], true),
             (vec![web(None)], true),
             (vec![web(Some(0))], false),
