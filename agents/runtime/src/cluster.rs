@@ -2,7 +2,7 @@
 
 mod context;
 
-use super::crashes::crash_anomalies;
+use super::crashes::{UnprovenRecoveries, crash_anomalies};
 use super::facts_cache::ClusterStateCache;
 use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
@@ -44,6 +44,7 @@ pub(super) struct ClusterView {
     facts_cache: ClusterStateCache,
     degraded: BTreeMap<ServiceId, Timestamp>,
     worsenings: Worsenings,
+    unproven: UnprovenRecoveries,
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
@@ -93,6 +94,7 @@ impl ClusterView {
             facts_cache: ClusterStateCache::default(),
             degraded: BTreeMap::new(),
             worsenings: Worsenings::default(),
+            unproven: UnprovenRecoveries::default(),
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
@@ -344,6 +346,9 @@ impl ClusterView {
             !deviations.iter().any(is_same)
         });
         deviations.append(&mut crashes);
+        let is_measured = |service: &_| self.detector.readings(service, now).is_measured();
+        self.unproven
+            .update(&self.facts_cache.readings, is_measured, now);
         let deviating: Vec<_> = deviations.iter().map(|a| a.service.clone()).collect();
         let changes = self.changes_since(
             &deviating,
@@ -376,6 +381,7 @@ impl ClusterView {
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
             correlator.check_recoveries(&self.detector, now);
+            correlator.hold_open(|anomaly| self.unproven.covers(anomaly));
             let before = correlator.suppressed_incident_count();
             events.extend(correlator.ingest(
                 &anomalies,

@@ -5,6 +5,7 @@ use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::ids::ServiceId;
 use picket_core::ports::Readings;
 use picket_core::time::Timestamp;
+use std::collections::BTreeMap;
 
 /// How long a crash counts once the pods are ready again. It covers the delay of metrics, with
 /// which it must be compared.
@@ -75,10 +76,92 @@ pub(crate) fn crash_anomalies(
     .collect()
 }
 
+/// The workloads without telemetry that have crashed, and whose pods have not yet run long enough
+/// to show a recovery. The pods that replace them know nothing of the crashes.
+#[derive(Debug, Default)]
+pub(crate) struct UnprovenRecoveries(BTreeMap<ServiceId, QuietPeriod>);
+
+#[derive(Copy, Clone, Debug)]
+struct QuietPeriod {
+    since: Timestamp,
+    needed_ms: i64,
+}
+
+impl UnprovenRecoveries {
+    pub fn update(
+        &mut self,
+        readings: &BTreeMap<ServiceId, Readings>,
+        is_measured: impl Fn(&ServiceId) -> bool,
+        now: Timestamp,
+    ) {
+        let next = |(service, known): (&ServiceId, &Readings)| {
+            let (pods, earlier) = (known.pods?, self.0.get(service).copied());
+            let all = pods.current.merge(pods.old);
+            let mut quiet = match all.crashed_at {
+                Some(at) => QuietPeriod {
+                    since: earlier.map_or(at, |earlier| earlier.since.max(at)),
+                    needed_ms: all.quiet_needed_ms().unwrap_or(0),
+                },
+                None => earlier?,
+            };
+            if pods.is_rolling_out || pods.lacking() > 0 {
+                quiet.since = now;
+            }
+            let needed_ms = quiet.needed_ms.clamp(CRASH_HOLD_MS, UNMEASURED_HOLD_MS_MAX);
+            let lasts = now.since_ms(quiet.since) < needed_ms && !is_measured(service);
+            lasts.then(|| (service.clone(), quiet))
+        };
+        self.0 = readings.iter().filter_map(next).collect();
+    }
+
+    /// Returns true for a crash that may not be over.
+    pub fn covers(&self, anomaly: &Anomaly) -> bool {
+        let crashes = [Symptom::OomKilled, Symptom::Restarts, Symptom::CrashLoop];
+        crashes.contains(&anomaly.symptom) && self.0.contains_key(&anomaly.service)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use picket_core::pods::{PodGroup, WorkloadPods};
+
+    #[test]
+    fn new_pods_prove_a_recovery_only_by_running_twice_as_long() {
+        let service = ServiceId::new("east", "shop", "cart");
+        let crashed = PodGroup {
+            total: 1,
+            crashed_at: Some(Timestamp(0)),
+            ran_ms: Some(100_000),
+            ..PodGroup::default()
+        };
+        let ready = PodGroup {
+            total: 1,
+            ready: 1,
+            ..PodGroup::default()
+        };
+        let (mut unproven, none) = (UnprovenRecoveries::default(), PodGroup::default());
+        for (now_s, current, old, lasts) in [
+            (5, crashed, none, true),
+            (900, none, crashed, true),
+            (905, ready, none, true),
+            (1099, ready, none, true),
+            (1100, ready, none, false),
+        ] {
+            let pods = Some(WorkloadPods {
+                current,
+                old,
+                ..WorkloadPods::default()
+            });
+            let known = Readings {
+                pods,
+                ..Readings::default()
+            };
+            let readings = [(service.clone(), known)].into();
+            unproven.update(&readings, |_| false, Timestamp(now_s * 1000));
+            assert_eq!(unproven.0.contains_key(&service), lasts, "at {now_s} s");
+        }
+    }
 
     #[test]
     fn reports_recent_crashes_of_current_pods() {

@@ -9,7 +9,7 @@ use picket_loadtest::truth::FaultEndedBy;
 
 /// Runs one seed with the `api-only` setup, which is the fastest: about 20 seconds on one core.
 #[tokio::test]
-async fn detects_container_crashes_without_telemetry() {
+async fn repairs_container_crashes_without_telemetry() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
         .unwrap()
@@ -40,6 +40,20 @@ async fn detects_container_crashes_without_telemetry() {
         ],
         "{trace}"
     );
+    for truth in &truths {
+        let is_own = |service: &_| *service == truth.service;
+        let mut entries = seen.ledger.iter();
+        let grade = entries.rfind(|entry| is_own(&entry.work.action().service));
+        let grade = grade.map(|entry| entry.helped());
+        match truth.kind {
+            FaultKind::OomKill | FaultKind::CrashLoop => {
+                assert_eq!(truth.remedied_by, Some(FaultEndedBy::Picket), "{trace}");
+                assert_eq!(grade, Some(Some(true)), "{trace}");
+            }
+            FaultKind::MemoryLeak => assert_ne!(grade, Some(Some(true)), "{trace}"),
+            _ => {}
+        }
+    }
     assert_eq!(score.false_positives, 0, "{trace}");
     assert!(
         score.violations.values().all(|count| *count == 0),

@@ -1,12 +1,13 @@
 //! Simulates the on-call engineer, who receives pages and answers approval requests.
 
 use super::{SharedSimCluster, SimulatedWorld, lock_cluster};
-use picket_core::coordination::Command;
+use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::ids::ClusterName;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::ports::{Coordinator as _, Notifier, PortResult};
 use picket_core::time::Timestamp;
+use picket_loadtest::store::ObjectKey;
 use std::collections::BTreeMap;
 
 /// Time until the on-call person answers a request.
@@ -64,13 +65,11 @@ impl SimulatedWorld {
             self.set_all_agents_to_assist().await?;
         }
         let stop_epoch = self.operator.status().await?.stop.epoch;
-        for entry in self
-            .operator
-            .entries(0)
-            .await?
-            .into_iter()
-            .filter(|e| e.state == EntryState::AwaitingApproval)
-        {
+        for entry in self.operator.entries(0).await? {
+            if entry.state != EntryState::AwaitingApproval {
+                self.delete_blocking_pod(&entry);
+                continue;
+            }
             let since = *self.pending_since.entry(entry.id.clone()).or_insert(now);
             if now.since_ms(since) < APPROVAL_DELAY_MS {
                 continue;
@@ -102,5 +101,21 @@ impl SimulatedWorld {
             self.operator.submit(request_id, command).await?;
         }
         Ok(())
+    }
+
+    /// Runs the `kubectl delete pod` that an approved proposal asks for, once its change is made.
+    fn delete_blocking_pod(&mut self, entry: &LedgerEntry) {
+        if entry.state != EntryState::Observing || self.pending_since.remove(&entry.id).is_none() {
+            return;
+        }
+        let workload = &entry.work.action().service;
+        let command = format!("(kubectl -n {} delete pod ", workload.namespace);
+        let rest = entry.proposal.sentence.split_once(&command);
+        if let Some((pod, _)) = rest.and_then(|(_, rest)| rest.split_once(')'))
+            && let Some(sim) = self.clusters.get(&workload.cluster)
+        {
+            let key = ObjectKey::new("v1", "Pod", &workload.namespace, pod);
+            _ = lock_cluster(sim).store.delete(&key, None);
+        }
     }
 }

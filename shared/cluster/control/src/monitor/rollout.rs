@@ -137,10 +137,9 @@ impl WatchedAction {
         window_ms: i64,
     ) -> Option<Option<Outcome>> {
         let is_blind = self.after.last().unwrap_or(&self.before).is_blind;
-        let before = self.pods_before().filter(|_| is_blind && !self.undo)?;
-        let before = before.current.merge(before.old);
-        let (Rollout::Complete { at, .. }, Some(_), true) =
-            (rollout, before.crashed_at, self.were_pods_broken())
+        let crashes = [Symptom::OomKilled, Symptom::CrashLoop, Symptom::Restarts];
+        let has_crashed = crashes.iter().any(|crash| self.symptoms.contains(crash));
+        let (Rollout::Complete { at, .. }, true) = (rollout, is_blind && has_crashed && !self.undo)
         else {
             return None;
         };
@@ -149,9 +148,8 @@ impl WatchedAction {
         let broken_at = self.pod_readings().rfind(is_broken).map(|(at, _)| at);
         let since = broken_at.max(pods.current.crashed_at).unwrap_or(at).max(at);
         let quiet_s = read_at.since_ms(since).max(0) / 1000;
-        let needed_s = before
-            .quiet_needed_ms()
-            .map(|ms| ms.max(QUIET_MS_MIN) / 1000);
+        let needed_ms = self.before.quiet_needed_ms;
+        let needed_s = needed_ms.map(|ms| ms.max(QUIET_MS_MIN) / 1000);
         if needed_s.is_some_and(|needed_s| quiet_s >= needed_s) {
             let why = format!("the pods are ready and have not restarted for {quiet_s} s");
             return Some(Some(Outcome::Recovered { why }));

@@ -45,6 +45,8 @@ pub struct HealthSample {
     pub request_rate: Option<f64>,
     /// Whether no telemetry shows the target's requests or memory.
     pub is_blind: bool,
+    /// Before the action: how long pods must run to outlast the target's last crash.
+    pub quiet_needed_ms: Option<i64>,
 }
 
 /// Latency is normal up to this multiple of its baseline.

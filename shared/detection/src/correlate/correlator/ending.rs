@@ -24,6 +24,14 @@ impl Correlator {
         }
     }
 
+    /// Also holds the incidents with an anomaly for which `lasts` is true. Call this after
+    /// [`Self::check_recoveries`].
+    pub fn hold_open(&mut self, lasts: impl Fn(&Anomaly) -> bool) {
+        for open in &mut self.open {
+            open.awaits_recovery |= open.members.values().any(&lasts);
+        }
+    }
+
     /// Resolves the open incident with this fingerprint, because a person has accepted its levels.
     /// It opens again if an anomaly remains.
     pub fn accept(&mut self, fingerprint: &str, now: Timestamp) -> Option<IncidentEvent> {

@@ -198,18 +198,15 @@ fn scale_up_is_undone_only_if_the_load_does_not_explain_the_harm() {
 
 #[test]
 fn without_telemetry_pods_must_outlast_twice_their_earlier_run() {
-    let grade = |ran_ms| {
+    let grade = |ran_ms: Option<i64>| {
         timed(
             RemediationKind::SetMemoryLimit,
             Symptom::OomKilled,
             |at_s| {
-                let mut pods = rolling(at_s, true);
-                if at_s == 0 {
-                    (pods.current.crashed_at, pods.current.ran_ms) = (Some(Timestamp(0)), ran_ms);
-                }
-                let at = Timestamp(at_s * 1000);
+                let (pods, at) = (rolling(at_s, true), Timestamp(at_s * 1000));
                 HealthSample {
                     is_blind: true,
+                    quiet_needed_ms: ran_ms.map(|ms| 2 * ms),
                     ..sample(
                         ServiceHealth {
                             at,
