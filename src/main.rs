@@ -2,14 +2,14 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    act, audit, backup, cluster, config, db, doctor, incident, kb, lease, member, model, openapi,
-    phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
+    act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease, member,
+    model, openapi, phase, pki, policy, reference, replay, savings, shadow, support_bundle, top,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
 use picket::roles::gateway::GatewayOptions;
 use picket::startup::{self, GlobalOptions, LOG_LEVEL};
-use picket::{roles, up};
+use picket::{roles, scan, up};
 use picket_core::ids::AgentKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -39,8 +39,10 @@ enum Command {
         #[arg(long)]
         cluster: String,
     },
-    /// Run the agents, which detect and diagnose incidents and propose actions.
+    /// Run the agents, which detect and diagnose incidents and propose actions, or register others.
     Agent {
+        #[command(subcommand)]
+        command: Option<agent::AgentCommand>,
         /// Run only this agent. By default, all three run and share one detector.
         #[arg(long, value_parser = ["sre", "finops", "secops"])]
         kind: Option<String>,
@@ -85,6 +87,8 @@ enum Command {
     },
     /// Show the problems in your current kubectl cluster, in the terminal and on a dashboard.
     Up(up::UpOptions),
+    /// Check a cluster or manifests for waste, security risks and fragile workloads.
+    Scan(scan::ScanOptions),
     /// Validate a configuration file, or print its schema.
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -115,6 +119,9 @@ enum Command {
     /// List, inspect, silence and adjudicate incidents.
     #[command(subcommand)]
     Incident(incident::IncidentCommand),
+    /// List, inspect and accept findings: states that last and page nobody, such as waste.
+    #[command(subcommand)]
+    Finding(finding::FindingCommand),
     #[command(flatten)]
     Act(act::ActCommand),
     /// Create certificates and keys.
@@ -169,7 +176,7 @@ impl Command {
         Some(match self {
             Self::Gateway(_) => "gateway",
             Self::Observer { .. } => "observer",
-            Self::Agent { .. } => "agent",
+            Self::Agent { command: None, .. } => "agent",
             Self::Coordinator { .. } => "coordinator",
             Self::Actuator { .. } => "actuator",
             Self::Dashboard { .. } => "dashboard",
@@ -183,6 +190,7 @@ impl Command {
     const fn prints_and_exits(&self) -> bool {
         match self {
             Self::Config(_)
+            | Self::Scan(_)
             | Self::Doctor(_)
             | Self::Top(_)
             | Self::Savings { .. }
@@ -194,6 +202,7 @@ impl Command {
             | Self::Completion { .. }
             | Self::Reference
             | Self::Incident(_)
+            | Self::Finding(_)
             | Self::Act(_)
             | Self::Pki(_)
             | Self::Policy(_)
@@ -203,6 +212,7 @@ impl Command {
             | Self::Db(_)
             | Self::Shadow(_)
             | Self::Kb(_) => true,
+            Self::Agent { command, .. } => command.is_some(),
             Self::Up(options) => options.once,
             _ => false,
         }
@@ -234,7 +244,18 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
     match command {
         Command::Gateway(options) => roles::gateway::run(&wiring()?, &options).await?,
         Command::Observer { cluster } => roles::observer::run(&wiring()?, &cluster).await?,
-        Command::Agent { kind, replay } => {
+        Command::Agent {
+            command: Some(command),
+            kind,
+            replay,
+        } => {
+            anyhow::ensure!(
+                kind.is_none() && !replay,
+                "--kind and --replay run the agents; leave them out to register or list agents"
+            );
+            agent::run(&wiring()?, &command).await?;
+        }
+        Command::Agent { kind, replay, .. } => {
             let is_selected =
                 |agent: &AgentKind| kind.as_ref().is_none_or(|kind| kind == agent.as_str());
             let kinds: Vec<_> = AgentKind::ALL.into_iter().filter(is_selected).collect();
@@ -249,6 +270,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Dashboard { person } => roles::dashboard::run(&wiring()?, &person).await?,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,
         Command::Up(options) => up::run(&options).await?,
+        Command::Scan(options) => return scan::run(&options).await,
         Command::Config(command) => return config::run(&command),
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Top(options) => top::run(&wiring()?, &options).await?,
@@ -258,6 +280,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Lease(command) => lease::run(&wiring()?, &command).await?,
         Command::Openapi { .. } => openapi::run()?,
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,
+        Command::Finding(command) => finding::run(&wiring()?, &command).await?,
         Command::Act(command) => act::run(&wiring()?, &command).await?,
         Command::Pki(command) => pki::run(&command)?,
         Command::Policy(command) => policy::run(wiring, &command).await?,

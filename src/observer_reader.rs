@@ -3,6 +3,7 @@
 
 use crate::side_files;
 use crate::wiring::{Wiring, build_cluster_reader};
+use picket_built_in_agents::problem_finders;
 use picket_clouds::CloudReader;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::config::Cluster;
@@ -13,8 +14,10 @@ use picket_core::ports::{ClusterReader, PortResult, Readings};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
+use picket_inventory::published::ObjectSource;
 use picket_kubernetes::{KubernetesReader, WatchingReader};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long the observer waits for a configured Prometheus at startup, in real time. Its history
@@ -58,13 +61,35 @@ impl ObserverReader {
         let cluster = if wiring.clock.speed() > 1.0 {
             ClusterApiReader::Listed(Box::new(lists))
         } else {
-            ClusterApiReader::Followed(Box::new(WatchingReader::new(lists)))
+            let reader = WatchingReader::new(lists).with_problem_finders(problem_finders());
+            ClusterApiReader::Followed(Box::new(reader))
         };
         Ok(Self {
             cluster,
             clouds,
             usage_from,
         })
+    }
+
+    /// Returns the source of the objects that checks read. They come from watches on a faster clock
+    /// too, because they may be older than facts.
+    #[must_use]
+    pub fn object_source(&self) -> Arc<dyn ObjectSource> {
+        match &self.cluster {
+            ClusterApiReader::Followed(reader) => reader.object_source(),
+            ClusterApiReader::Listed(reader) => reader.object_source(),
+        }
+    }
+}
+
+impl ClusterApiReader {
+    /// Returns the source of the objects that checks read; `None` without watches.
+    #[must_use]
+    pub fn object_source(&self) -> Option<Arc<dyn ObjectSource>> {
+        match self {
+            Self::Followed(reader) => Some(reader.object_source()),
+            Self::Listed(_) => None,
+        }
     }
 }
 

@@ -10,25 +10,26 @@ use picket_core::config::Span;
 use picket_core::coordination::Command;
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::IncidentId;
-use picket_core::incident::IncidentStatus;
+use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
 use picket_detection::Acceptance;
 use picket_store::{GRADE_TOPIC_PREFIX, StoreRequest, StoreResponse, incident_matches_search};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Maximum length of the reason for accepting an incident.
 const REASON_CHARS_MAX: usize = 500;
 /// How often, and at what interval, `accept` checks whether the agent has ended the incident.
-const ACCEPT_CHECKS_MAX: u32 = 30;
-const ACCEPT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+pub(super) const ACCEPT_CHECKS_MAX: u32 = 30;
+pub(super) const ACCEPT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Inspect incidents.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum IncidentCommand {
-    /// List incidents, newest first.
+    /// List incidents, newest first. The JSON also has the episodes of findings.
     Ls {
         /// List stored incidents from this period, such as `30d`. By default, lists those on the
         /// bus, which keeps them for a week.
@@ -85,7 +86,7 @@ pub enum IncidentCommand {
         #[arg(long)]
         incorrect: bool,
         /// The actual cause, if the diagnosis was wrong.
-        #[arg(long, value_parser = parse_cause)]
+        #[arg(long)]
         cause: Option<Cause>,
         /// Print JSON.
         #[arg(long)]
@@ -93,15 +94,30 @@ pub enum IncidentCommand {
     },
 }
 
-fn parse_cause(text: &str) -> Result<Cause, String> {
-    let known = || Cause::ALL.map(Cause::as_str).join(", ");
-    Cause::ALL
-        .into_iter()
-        .find(|c| c.as_str() == text)
-        .ok_or_else(|| format!("unknown cause `{text}`; expected one of: {}", known()))
+/// Refuses a misspelt cause. Asks the coordinator only about a name that is not built in.
+async fn check_cause(wiring: &Wiring, cause: Cause) -> anyhow::Result<()> {
+    if cause.is_built_in() {
+        return Ok(());
+    }
+    let manifests = async { anyhow::Ok(super::user_client(wiring)?.agents().await?) };
+    let manifests = manifests.await.with_context(|| {
+        format!(
+            "unknown cause `{cause}`: it is not built in, and the coordinator cannot be asked \
+             whether an agent has it"
+        )
+    })?;
+    let listed = manifests.iter().flat_map(|one| one.causes.keys().copied());
+    let known: BTreeSet<_> = listed.chain(Cause::ALL).collect();
+    let names: Vec<_> = known.iter().map(Cause::as_str).collect();
+    anyhow::ensure!(
+        known.contains(&cause),
+        "unknown cause `{cause}`; expected one of: {}",
+        names.join(", ")
+    );
+    Ok(())
 }
 
-fn parse_reason(text: &str) -> Result<String, String> {
+pub(super) fn parse_reason(text: &str) -> Result<String, String> {
     let text = text.trim();
     let is_valid =
         (1..=REASON_CHARS_MAX).contains(&text.chars().count()) && !text.contains(char::is_control);
@@ -212,6 +228,11 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             if *json {
                 return super::print_json(&records);
             }
+            let is_open = |r: &IncidentRecord| r.incident.status == IncidentStatus::Open;
+            let has_episodes = records
+                .iter()
+                .any(|r| r.incident.is_episode() && is_open(r));
+            records.retain(|record| !record.incident.is_episode());
             let row = |r: &IncidentRecord| {
                 let state = state_label(r);
                 [
@@ -235,6 +256,9 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
                     "no incident so far"
                 },
             );
+            if has_episodes {
+                println!("\n`picket finding ls` lists waste and other findings");
+            }
             Ok(())
         }
         IncidentCommand::Show { id, json: true } => {
@@ -260,6 +284,9 @@ pub async fn run(wiring: &Wiring, command: &IncidentCommand) -> anyhow::Result<(
             json,
             ..
         } => {
+            if let Some(cause) = cause {
+                check_cause(wiring, *cause).await?;
+            }
             let record = find_incident(wiring, id).await?;
             let cause = cause.map_or_else(|| cause_label(&record), |cause| cause.to_string());
             let adjudication = Adjudication {
@@ -307,6 +334,11 @@ async fn accept(wiring: &Wiring, id: &str, why: &str) -> anyhow::Result<Incident
     anyhow::ensure!(
         !record.is_from_api(),
         "{id} has no level to accept: it ends when the cluster's API no longer shows the problem"
+    );
+    anyhow::ensure!(
+        !id.starts_with(Incident::EPISODE_ID_PREFIX),
+        "{id} is the episode of a finding: run `picket finding accept {}`",
+        incident.fingerprint
     );
     let acceptance = Acceptance::new(incident, super::current_user().to_string(), why.to_owned());
     let prefix = Acceptance::topic_prefix(&incident.service.cluster);

@@ -1,12 +1,14 @@
 //! The CLI commands that read or change the mesh's state. Each has its own module.
 
 pub mod act;
+pub mod agent;
 pub mod audit;
 pub mod backup;
 pub mod cluster;
 pub mod config;
 pub mod db;
 pub mod doctor;
+pub mod finding;
 pub mod incident;
 pub mod kb;
 pub mod lease;

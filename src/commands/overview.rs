@@ -13,7 +13,7 @@ use picket_nats::JetStreamBus;
 pub struct MeshOverview {
     pub status: CoordinatorStatus,
     pub policy: Policy,
-    /// The open incidents, the most severe first.
+    /// The open incidents and episodes, the most severe first.
     pub incidents: Vec<IncidentRecord>,
     pub actions: Vec<LedgerEntry>,
 }
@@ -42,7 +42,7 @@ impl OverviewReader {
     }
 }
 
-/// Returns the open incidents, the most severe first.
+/// Returns the open incidents and episodes, the most severe first.
 pub async fn fetch_open_incidents(bus: &JetStreamBus) -> anyhow::Result<Vec<IncidentRecord>> {
     let values = bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await?;
     let mut records: Vec<_> = values

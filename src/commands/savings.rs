@@ -46,11 +46,11 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
             finding.decision.unwrap_or_default(),
         ]
     });
-    let header = ["INCIDENT", "SERVICE", "USD/MONTH", "ACTION", "DECISION"];
+    let header = ["EPISODE", "SERVICE", "USD/MONTH", "ACTION", "DECISION"];
     table::print(
         header,
         &Vec::from_iter(rows),
-        "the FinOps agent has no open findings",
+        "the FinOps agent measures no waste; `picket finding ls` lists all findings",
     );
     if let Some(total) = total {
         println!("\nthe known estimates add up to {total:.2} USD a month");

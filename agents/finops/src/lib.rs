@@ -1,18 +1,26 @@
 //! The FinOps agent, which reduces waste. It looks at resource use over long periods, while the
 //! other agents look for deviations from a baseline.
 
+mod causes;
+mod checks;
 mod price;
-mod waste;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
+use picket_core::manifest::PriorityClass;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
-        kind: AgentKind::FinOps,
-        findings: Some(waste::find_waste),
+        checks: checks::ALL,
+        usage_checks: checks::usage::ALL,
         monthly_saving_usd: price::monthly_saving_usd,
-        patient: true,
+        causes: causes::ALL,
+        runbooks: RUNBOOKS,
+        rules: include_str!("../rules.cedar"),
+        ..AgentProfile::new(AgentKind::FinOps, PriorityClass::Savings)
     }
 }
+
+const RUNBOOKS: &[picket_agent_runtime::Runbook] =
+    picket_agent_runtime::runbooks!["idle-service", "over-requested",];

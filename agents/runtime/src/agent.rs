@@ -7,6 +7,7 @@ use crate::case::NextStep;
 use crate::cluster::ClusterView;
 use crate::denials::DenialHistory;
 use crate::experience::PostMortemStore;
+use crate::findings::is_episode_of_check;
 use crate::ledger_symptoms::retain_symptoms_known_to_old_nodes;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::{Action, RemediationKind};
@@ -16,6 +17,7 @@ use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::{LimitRule, Violation};
+use picket_core::phase::Phase;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
@@ -63,11 +65,26 @@ impl StepInputs<'_> {
         })
     }
 
+    /// Returns true if the check of an episode sees its symptom now.
+    fn confirms(self, episode: &IncidentCase) -> bool {
+        let view = self.clusters.get(&episode.incident.service.cluster);
+        view.is_some_and(|view| view.findings.confirms(&episode.incident, self.now))
+    }
+
     /// Returns the evidence time for refreshing an approved proposal. It advances only while
     /// telemetry is current, because an incident also stays open when no telemetry arrives.
-    fn refreshed_evidence_time(self, proposal: &Proposal) -> Timestamp {
+    fn refreshed_evidence_time(
+        self,
+        proposal: &Proposal,
+        case: Option<&IncidentCase>,
+    ) -> Timestamp {
         let view = self.clusters.get(&proposal.action.service.cluster);
-        if view.is_some_and(|view| view.is_telemetry_current(self.now)) {
+        let is_current = if is_episode_of_check(&proposal.incident) {
+            case.is_some_and(|case| self.confirms(case))
+        } else {
+            view.is_some_and(|view| view.is_telemetry_current(self.now))
+        };
+        if is_current {
             self.evidence_time(&proposal.action)
         } else {
             proposal.evidence_echo
@@ -87,6 +104,8 @@ pub(crate) struct Agent<B, C, D, P, N> {
     pub experience: PostMortemStore,
     /// The remedies that operators have denied, for any agent.
     denials: DenialHistory,
+    /// The agent's autonomy phase when the coordinator's status was last read.
+    phase: Phase,
     nonce: u64,
 }
 
@@ -110,6 +129,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             acts: Vec::new(),
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
+            phase: Phase::Observe,
             nonce,
         }
     }
@@ -163,6 +183,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         round: StepInputs<'_>,
     ) -> PortResult<()> {
         self.follow_ledger(entries, round).await?;
+        let phase = round.status.phases.get(&self.profile.kind);
+        let phase = phase.map_or(Phase::Observe, |view| view.state.phase);
+        if std::mem::replace(&mut self.phase, phase) < phase {
+            let cases = self.cases.values_mut();
+            for case in cases.filter(|case| case.waits_for_promotion()) {
+                case.reopen(round.now, round.now);
+            }
+        }
         for id in self.incidents_due_for_diagnosis(round.now) {
             self.process_case(&id, round).await?;
         }
@@ -224,6 +252,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut diagnosis = self.ports.engine.diagnose(incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
+        view.add_api_evidence(&incident.service, &mut diagnosis);
         Ok(Some(diagnosis))
     }
 
@@ -242,7 +271,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         case.next_at = now.plus_ms(self.settings.again_ms);
         let view = round.clusters.get(&case.incident.service.cluster);
         // Each new diagnosis may find another cause and therefore another remedy.
-        let step = match denied.map_or_else(|| case.next_step(&diagnosis), NextStep::Abstain) {
+        let next_step = || case.next_step(&diagnosis, self.profile.causes);
+        let step = match denied.map_or_else(next_step, NextStep::Abstain) {
             NextStep::Propose(action)
                 if case.has_taken(action.kind()) && !round.shows_fault_for(&action) =>
             {
@@ -282,13 +312,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         denied.then(|| format!("an operator denied this remedy: {}", action.sentence()))
     }
 
-    /// Returns why an agent with non-urgent findings (`AgentProfile::patient`) must not act now.
+    /// Returns why an episode, or an agent with non-urgent findings (`AgentProfile::patient`), must
+    /// not act now.
     fn reason_to_wait(
         &self,
         id: &IncidentId,
         action: &Action,
         round: StepInputs<'_>,
     ) -> Option<String> {
+        if is_episode_of_check(id) && !self.cases.get(id).is_some_and(|case| round.confirms(case)) {
+            return Some("waiting until the result of the check is known again".to_owned());
+        }
         if !self.profile.patient {
             return None;
         }
@@ -330,7 +364,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let saving = readings.and_then(|r| (self.profile.monthly_saving_usd)(&action, r));
         let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
             || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
-        let mut severity = proposal_severity(case.proposal_severity(cause), &action, readings);
+        let known = self.profile.causes.iter().find(|own| own.cause == cause);
+        let severity = known.map_or(case.incident.severity, |known| {
+            (known.proposal_severity)(&case.incident)
+        });
+        let mut severity = proposal_severity(severity, &action, readings);
         if is_offer {
             // The coordinator requires approval for severity 2 in every phase (I7).
             severity = severity.more_severe(Severity::Two);
@@ -344,7 +382,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             confidence: diagnosis.confidence,
             services_degraded: case.degraded_service_count(),
             evidence_echo: round.evidence_time(&action),
-            symptoms: retain_symptoms_known_to_old_nodes(case.incident.symptoms()),
+            symptoms: retain_symptoms_known_to_old_nodes(cause, case.incident.symptoms()),
             action,
             replay: self.settings.replay,
             monthly_saving_usd: saving,
@@ -375,6 +413,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             Answer::Decided { entry, decision } => {
                 case.proposals += 1;
                 case.is_offer = is_offer;
+                case.monthly_saving_usd = saving;
                 // A denied proposal does not count as an attempt.
                 case.attempts += u32::from(!matches!(decision, Decision::Denied { .. }));
                 case.entry = Some(entry);

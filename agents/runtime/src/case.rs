@@ -2,10 +2,10 @@
 
 mod paging;
 
+use super::causes::CauseProfile;
 use super::denials::is_denied;
 use picket_core::action::{Action, Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
-use picket_core::cause::Cause;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -16,7 +16,7 @@ use picket_core::limits::LimitRule;
 use picket_core::outcome::Outcome;
 use picket_core::ports::Readings;
 use picket_core::proposal::Proposal;
-use picket_core::severity::{Severity, has_impact};
+use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -92,6 +92,8 @@ pub struct IncidentCase {
     pub(super) is_posted: bool,
     /// Whether the latest proposal is one that the agent leaves to a person in every phase.
     pub(super) is_offer: bool,
+    /// The saving that the latest proposal states.
+    pub(super) monthly_saving_usd: Option<f64>,
     /// The state of `entry` when it last changed.
     entry_state: Option<EntryState>,
     /// The last diagnosis with a cause and its decision, while an abstention is shown instead.
@@ -136,6 +138,7 @@ impl IncidentCase {
             paged: false,
             is_posted: false,
             is_offer: false,
+            monthly_saving_usd: None,
             entry_state: None,
             found: None,
             update: None,
@@ -163,6 +166,18 @@ impl IncidentCase {
         }
         self.since = now;
         (self.needs_person_since, self.paged, self.is_posted) = (None, false, false);
+    }
+
+    /// Returns true for a finding whose proposal was only recorded, or was cancelled, as by STOP or
+    /// a demotion. Unlike an incident, it was not handed to a person, and it lasts.
+    pub(super) fn waits_for_promotion(&self) -> bool {
+        self.is_open()
+            && self.stage == CaseStage::Done
+            && matches!(
+                self.entry_state,
+                Some(EntryState::Shadowed | EntryState::Cancelled)
+            )
+            && self.incident.is_episode()
     }
 
     /// Ends the incident. It keeps the cause that was found, although its evidence has faded.
@@ -314,19 +329,6 @@ impl IncidentCase {
         self.is_open() || now.since_ms(self.incident.updated_at) < kept_ms
     }
 
-    /// Returns the severity of a proposal. A release whose only harm is unavailable pods may just
-    /// start slowly, so its rollback gets severity 2, which always needs approval (I7).
-    pub(super) fn proposal_severity(&self, cause: Cause) -> Severity {
-        let anomalies = self.incident.anomalies.iter();
-        let mut harm = anomalies.filter(|a| has_impact(a.symptom));
-        if cause == Cause::BadDeployment && harm.all(|a| a.symptom == Symptom::ReplicasUnavailable)
-        {
-            self.incident.severity.more_severe(Severity::Two)
-        } else {
-            self.incident.severity
-        }
-    }
-
     pub(super) fn is_diagnosis_due(&self, now: Timestamp) -> bool {
         self.is_open() && self.stage == CaseStage::Diagnose && now >= self.next_at
     }
@@ -343,19 +345,27 @@ impl IncidentCase {
         u32::try_from(hit.len().max(1)).unwrap_or(u32::MAX)
     }
 
-    pub(super) fn next_step(&self, diagnosis: &Diagnosis) -> NextStep {
+    /// `causes` are those that the agent handles.
+    pub(super) fn next_step(&self, diagnosis: &Diagnosis, causes: &[CauseProfile]) -> NextStep {
+        let own = |cause| causes.iter().find(|own| own.cause == cause);
         let did_not_help = |kind| NextStep::Exhausted(format!("{kind} was tried and did not help"));
         let Some((cause, action)) = diagnosis.verdict.remedy() else {
             return match &diagnosis.verdict {
                 Verdict::Abstained { why } => NextStep::Abstain(describe_abstention(why)),
-                Verdict::Cause { cause, .. } => match cause.remedies() {
-                    [only] if self.tried.contains(only) => did_not_help(*only),
-                    _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
-                },
+                Verdict::Cause { cause, .. } => {
+                    match own(*cause).map_or(cause.remedies(), |own| own.remedies) {
+                        [only] if self.tried.contains(only) => did_not_help(*only),
+                        _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
+                    }
+                }
             };
         };
-        if cause.agent() != self.incident.agent {
-            return NextStep::Abstain(format!("{cause} is handled by the {} agent", cause.agent()));
+        if own(cause).is_none() {
+            return NextStep::Abstain(if cause.is_built_in() {
+                format!("{cause} is handled by the {} agent", cause.agent())
+            } else {
+                format!("{cause} is handled by another agent")
+            });
         }
         if self.tried.contains(&action.kind()) {
             return did_not_help(action.kind());

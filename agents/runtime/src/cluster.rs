@@ -2,17 +2,18 @@
 
 mod context;
 
-use super::crashes::crash_anomalies;
+use super::crashes::{UnprovenRecoveries, crash_anomalies};
 use super::facts_cache::ClusterStateCache;
+use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
 use super::worsening::Worsenings;
-use super::{AgentProfile, AgentSettings};
-use context::merge_telemetry_and_api_readings;
+use super::{AgentProfile, AgentSettings, WorkloadUsage};
+use context::readings_of_all_services;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::{GraphSnapshot, ServiceGraph};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
-use picket_core::incident::Incident;
+use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ports::{Bus, PortResult, Readings};
 use picket_core::severity::has_impact;
 use picket_core::signal::Signal;
@@ -35,6 +36,7 @@ pub(super) struct ClusterView {
     cluster: ClusterName,
     intake: TelemetryConsumer,
     pub detector: Detector,
+    pub findings: ClusterFindings,
     /// One correlator per agent, so that hundreds of FinOps findings cannot crowd out the incidents
     /// of the other agents.
     correlators: Vec<(AgentProfile, Correlator)>,
@@ -42,9 +44,12 @@ pub(super) struct ClusterView {
     facts_cache: ClusterStateCache,
     degraded: BTreeMap<ServiceId, Timestamp>,
     worsenings: Worsenings,
+    unproven: UnprovenRecoveries,
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
+    /// When the cluster's API was last checked for crashes while there was no telemetry at all.
+    last_blind_look: Option<Timestamp>,
     /// How long the telemetry has been current since this process started, without outages.
     live_ms: i64,
     /// The time of the previous step, if the telemetry was current then.
@@ -83,14 +88,17 @@ impl ClusterView {
             cluster: cluster.clone(),
             intake: TelemetryConsumer::new(&name, cluster, settings.replay),
             detector: Detector::new(settings.detection.clone()),
+            findings: ClusterFindings::new(cluster, profiles),
             correlators: correlators.collect(),
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
             degraded: BTreeMap::new(),
             worsenings: Worsenings::default(),
+            unproven: UnprovenRecoveries::default(),
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
+            last_blind_look: None,
             live_ms: 0,
             last_live_step: None,
             took_over: false,
@@ -115,8 +123,12 @@ impl ClusterView {
         self.took_over = true;
     }
 
-    /// Returns whether the telemetry is current, allowing for the usual report interval.
+    /// Returns whether the telemetry is current, allowing for the usual report interval. In a
+    /// cluster without any, none is missing.
     pub(super) fn is_telemetry_current(&self, now: Timestamp) -> bool {
+        if self.last_blind_look.is_some() && self.intake.is_without_measurements() {
+            return true;
+        }
         self.intake.is_caught_up(
             now,
             LIVE_TELEMETRY_AGE_MAX_MS.max(
@@ -126,6 +138,11 @@ impl ClusterView {
                     / 2,
             ),
         )
+    }
+
+    /// Like [`Self::is_telemetry_current`], but false in a cluster without any.
+    pub(super) fn has_current_telemetry(&self, now: Timestamp) -> bool {
+        self.last_tick.is_some() && self.is_telemetry_current(now)
     }
 
     /// Returns an open incident with an impact that belongs to another agent.
@@ -156,6 +173,9 @@ impl ClusterView {
             .flat_map(|(_, correlator)| correlator.open_incidents())
             .find(|open| open.agent == reported.agent && open.fingerprint == reported.fingerprint);
         let mut anomalies = open.unwrap_or(reported).anomalies.clone();
+        if let (Some(seen), [anomaly]) = (self.findings.anomaly_of(reported), &mut anomalies[..]) {
+            anomaly.last_seen = seen.last_seen;
+        }
         for anomaly in &mut anomalies {
             let changes = || self.changes_since(&reported.services, reported.onset);
             self.worsenings.redate(anomaly, changes);
@@ -203,8 +223,15 @@ impl ClusterView {
         self.facts_cache.refresh(bus, &self.cluster).await
     }
 
-    /// Resolves an incident whose levels a person has accepted.
+    /// Resolves an incident whose levels a person has accepted, or the episode of a finding.
     pub(super) fn accept(&mut self, incident: &Incident, now: Timestamp) -> Option<IncidentEvent> {
+        if is_episode_of_check(&incident.id) {
+            return Some(IncidentEvent::Resolved(Incident {
+                status: IncidentStatus::Resolved,
+                updated_at: now,
+                ..incident.clone()
+            }));
+        }
         let mut correlators = self.correlators.iter_mut();
         let (_, correlator) = correlators.find(|(profile, _)| profile.kind == incident.agent)?;
         correlator.accept(&incident.fingerprint, now)
@@ -244,15 +271,15 @@ impl ClusterView {
             self.live_ms += now.since_ms(before);
         }
         self.last_live_step = live_step;
+        let Some(newest) = self.intake.newest_event_time() else {
+            return Ok(self.look_without_telemetry(settings, now));
+        };
         // The API shows the present, so it says nothing about old or recorded telemetry.
         if let (Some(facts), Some(_), false) = (&self.facts_cache.facts, live_step, settings.replay)
         {
             let readings = |service: &ServiceId| self.facts_cache.readings.get(service);
             self.detector.observe_workloads(facts, readings, now);
         }
-        let Some(newest) = self.intake.newest_event_time() else {
-            return Ok(Vec::new());
-        };
         // While the agent works through a backlog, use the telemetry's timestamps as the current
         // time.
         let data_now = if self.is_telemetry_current(now) {
@@ -277,29 +304,51 @@ impl ClusterView {
             at: data_now,
             newest,
         });
-        Ok(self.update_baselines_and_correlate(settings, data_now))
+        declare_limits(&mut self.detector, &self.facts_cache);
+        let deviations = self.detector.tick(data_now);
+        Ok(self.correlate(deviations, settings, data_now))
     }
 
-    fn update_baselines_and_correlate(
+    /// Finds incidents by the cluster's API alone. The detector's time stands still, because
+    /// telemetry about the past may yet arrive.
+    fn look_without_telemetry(
         &mut self,
         settings: &AgentSettings,
         now: Timestamp,
     ) -> Vec<IncidentEvent> {
-        declare_limits(&mut self.detector, &self.facts_cache);
-        let mut deviations = self.detector.tick(now);
+        let last = self.last_blind_look;
+        if settings.replay || last.is_some_and(|at| now.since_ms(at) < settings.tick_ms) {
+            return Vec::new();
+        }
+        self.last_blind_look = Some(now);
+        self.correlate(Vec::new(), settings, now)
+    }
+
+    fn correlate(
+        &mut self,
+        mut deviations: Vec<Anomaly>,
+        settings: &AgentSettings,
+        now: Timestamp,
+    ) -> Vec<IncidentEvent> {
         let seen = self.detector.metrics_complete_until(now);
         self.degraded = degraded_services(&deviations, seen);
         self.worsenings.observe(&deviations, seen);
         // Telemetry that shows the same symptom also names the pod and the container.
         let known = self.facts_cache.readings.iter();
         let mut crashes: Vec<_> = known
-            .flat_map(|(service, known)| crash_anomalies(service, known, now))
+            .flat_map(|(service, known)| {
+                let is_measured = || self.measured(service, now).is_measured();
+                crash_anomalies(service, known, is_measured, now)
+            })
             .collect();
         crashes.retain(|crash| {
             let is_same = |a: &Anomaly| a.symptom == crash.symptom && a.service == crash.service;
             !deviations.iter().any(is_same)
         });
         deviations.append(&mut crashes);
+        let is_measured = |service: &_| self.detector.readings(service, now).is_measured();
+        self.unproven
+            .update(&self.facts_cache.readings, is_measured, now);
         let deviating: Vec<_> = deviations.iter().map(|a| a.service.clone()).collect();
         let changes = self.changes_since(
             &deviating,
@@ -312,22 +361,27 @@ impl ClusterView {
         let mut events = Vec::new();
         for (profile, correlator) in &mut self.correlators {
             let mut anomalies = deviations.clone();
-            if let Some(findings) = profile.findings {
-                let services: Vec<_> = self.detector.services().cloned().collect();
-                for service in services {
-                    let readings = merge_telemetry_and_api_readings(
-                        &self.detector,
-                        &self.facts_cache,
-                        &service,
-                        now,
-                    );
-                    anomalies.extend(findings(&mut self.detector, &service, &readings, seen));
-                }
+            if !profile.usage_checks.is_empty() && self.last_tick.is_some() {
+                let cache = &self.facts_cache;
+                let round = UsageRound {
+                    facts: cache.facts.as_deref(),
+                    is_current: self.last_live_step.is_some(),
+                    may_end: self.took_over,
+                    seen,
+                    now,
+                };
+                let readings = readings_of_all_services(&self.detector, cache, now);
+                let measure = |(service, readings)| {
+                    WorkloadUsage::measure(&mut self.detector, service, readings, seen)
+                };
+                let usage: Vec<_> = readings.iter().map(measure).collect();
+                anomalies.extend(self.findings.run_usage_checks(profile.kind, &usage, round));
             }
             correlator.record_rollouts(&changes, seen);
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
             correlator.check_recoveries(&self.detector, now);
+            correlator.hold_open(|anomaly| self.unproven.covers(anomaly));
             let before = correlator.suppressed_incident_count();
             events.extend(correlator.ingest(
                 &anomalies,
@@ -411,141 +465,4 @@ fn is_baseline_update_due(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use picket_adapters::in_memory::InMemoryBus;
-    use picket_core::action::Digest;
-    use picket_core::signal::{MetricPoint, MetricValue, Resource, SignalBatch, SignalKind};
-    use picket_core::workload_names::WorkloadNames;
-
-    #[test]
-    fn baseline_update_is_due_as_soon_as_report_arrives() {
-        let last = BaselineUpdateTime {
-            at: Timestamp(10_600),
-            newest: Timestamp(10_000),
-        };
-        let due = |at: i64, newest: i64, all_in: bool| {
-            is_baseline_update_due(
-                last,
-                BaselineUpdateTime {
-                    at: Timestamp(at),
-                    newest: Timestamp(newest),
-                },
-                all_in,
-                5_000,
-            )
-        };
-        assert!(
-            !due(15_300, 15_000, false),
-            "an update must wait for the rest of a report"
-        );
-        assert!(due(15_300, 15_000, true));
-        assert!(
-            !due(12_000, 15_000, true),
-            "two reports in quick succession must cause only one update"
-        );
-        assert!(
-            due(15_600, 15_000, false),
-            "continuous telemetry must still cause updates"
-        );
-        assert!(
-            !due(16_000, 10_000, true) && due(18_100, 10_000, true),
-            "a missing report must delay the update, not prevent it"
-        );
-    }
-
-    #[tokio::test]
-    async fn attributes_telemetry_by_published_names() {
-        let cluster = ClusterName::from("east");
-        let settings = AgentSettings::for_tests(&cluster);
-        let mut view = ClusterView::new(&cluster, &[], &settings);
-        let (bus, workload) = (
-            InMemoryBus::default(),
-            ServiceId::new("east", "shop", "accounts"),
-        );
-        let sent = Resource {
-            service: ServiceId::new("east", "shop", "account-service"),
-            ..Resource::default()
-        };
-        assert_eq!(
-            view.detector.resolve_workload(&sent),
-            Ok(sent.service.clone())
-        );
-        let mut names = WorkloadNames {
-            workload: workload.clone(),
-            ..WorkloadNames::default()
-        };
-        names.aliases.insert("account-service".to_owned());
-        bus.put(
-            &topics::workload_names_topic(&workload),
-            serde_json::to_vec(&names).unwrap(),
-        )
-        .await
-        .unwrap();
-        bus.put(
-            &topics::workload_names_topic(&sent.service),
-            b"no names".to_vec(),
-        )
-        .await
-        .unwrap();
-        view.refresh(&bus).await.unwrap();
-        assert_eq!(view.detector.resolve_workload(&sent), Ok(workload));
-    }
-
-    #[tokio::test]
-    async fn backlog_updates_baselines_once_per_interval() {
-        let (cluster, bus) = (ClusterName::from("east"), InMemoryBus::default());
-        let settings = AgentSettings::for_tests(&cluster);
-        let start = Timestamp(1_797_988_380_000);
-        let workload = ServiceId::new("east", "shop", "cart");
-        let resource = Resource {
-            service: workload.clone(),
-            pod: Some("cart-1".to_owned()),
-            ..Resource::default()
-        };
-        for interval in 0..60_i64 {
-            let at = start.plus_ms(interval * 30_000);
-            let point = |name: &str, value| {
-                let (unit, value) = ("By".to_owned(), MetricValue::Gauge { value });
-                let attributes = Default::default();
-                Signal::Metric(MetricPoint {
-                    resource: resource.clone(),
-                    name: name.to_owned(),
-                    unit,
-                    attributes,
-                    at,
-                    value,
-                })
-            };
-            let signals = vec![
-                point("container.memory.working_set", 50.0),
-                point("k8s.container.memory_limit", 100.0),
-            ];
-            let batch = SignalBatch {
-                cluster: cluster.clone(),
-                namespace: "shop".into(),
-                kind: SignalKind::Metrics,
-                replay: false,
-                signals,
-            };
-            bus.publish(&batch, &Digest::of(&interval.to_be_bytes()))
-                .await
-                .unwrap();
-        }
-        let mut view = ClusterView::new(&cluster, &[], &settings);
-        view.detect_incidents(&bus, &settings, start.plus_ms(60 * 30_000))
-            .await
-            .unwrap();
-        let memory = view
-            .detector
-            .series_of(&workload)
-            .into_iter()
-            .find(|series| series.name.contains("memory"))
-            .unwrap();
-        assert!(
-            memory.points.len() >= 58 && memory.sigma.is_some(),
-            "{} points",
-            memory.points.len()
-        );
-    }
-}
+mod tests;

@@ -1,5 +1,7 @@
 //! Runs several agents on one detector per cluster.
 
+mod findings;
+
 use crate::agent::{Agent, StepInputs};
 use crate::cluster::ClusterView;
 use crate::left_open::InheritedIncidents;
@@ -18,6 +20,7 @@ use std::collections::BTreeMap;
 /// Number of finished ledger entries to fetch when the agent has fallen too far behind to watch for
 /// changes.
 const ENDED_ENTRIES_MAX: usize = 100;
+const PHASE_CHECK_INTERVAL_MS: i64 = 15_000;
 
 /// The agents of one process. They read telemetry and the ledger once, through the ports of the
 /// first agent. Each proposes under its own identity.
@@ -29,6 +32,7 @@ pub struct AgentGroup<B, C, D, P, N> {
     accepted_revisions: BTreeMap<ClusterName, u64>,
     agents: Vec<Agent<B, C, D, P, N>>,
     ledger_revision: u64,
+    next_phase_check: Timestamp,
 }
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
@@ -66,6 +70,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             accepted_revisions: BTreeMap::new(),
             agents,
             ledger_revision: 0,
+            next_phase_check: Timestamp::default(),
         }
     }
 
@@ -125,7 +130,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok(())
     }
 
-    /// Reads the ledger and the telemetry, and lets each agent diagnose and propose.
+    /// Reads the ledger and the telemetry, and lets each agent diagnose, propose and check.
     ///
     /// # Errors
     /// Returns the first error of a port. One agent's error does not stop the others. The caller
@@ -133,6 +138,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         let (entries, revision) = self.changed_entries().await?;
         let has_work = !entries.is_empty()
+            || self.is_phase_check_due(now)
             || self
                 .agents
                 .iter()
@@ -164,7 +170,21 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             }
             agent.remove_expired_cases(now);
         }
+        if !self.settings.replay {
+            result = result.and(self.update_findings(now).await);
+        }
         result
+    }
+
+    /// Returns true now and then while a finding's proposal waits for a promotion, which changes no
+    /// ledger entry.
+    fn is_phase_check_due(&mut self, now: Timestamp) -> bool {
+        let is_due = now >= self.next_phase_check
+            && self.cases().any(|(_, case)| case.waits_for_promotion());
+        if is_due {
+            self.next_phase_check = now.plus_ms(PHASE_CHECK_INTERVAL_MS);
+        }
+        is_due
     }
 
     /// Returns the entries that changed since the last step, and the ledger's revision after them.
@@ -190,6 +210,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         for (cluster, view) in &mut self.clusters {
             let inherited = self.inherited.entry(cluster.clone()).or_default();
             let bus = &self.agents[0].ports.bus;
+            if !self.settings.replay {
+                view.findings.load(bus, now).await?;
+            }
             view.refresh(bus).await?;
             let mut events = view.detect_incidents(bus, &self.settings, now).await?;
             let is_current = view.is_telemetry_current(now);

@@ -5,20 +5,33 @@
 
 mod agent;
 mod case;
+pub mod causes;
+mod check;
 mod cluster;
 mod crashes;
 mod denials;
 mod early_policy;
 mod experience;
 mod facts_cache;
+mod findings;
 mod group;
+mod knowledge;
 mod ledger_symptoms;
 mod left_open;
+mod objects_mirror;
 mod rollouts;
 mod settings;
+mod symptom;
+mod usage_check;
 mod worsening;
 
 pub use case::IncidentCase;
+pub use check::{Check, CheckInputs, Found, WORKLOAD_KIND_COUNT, with_workloads};
 pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
-pub use settings::{AgentPorts, AgentProfile, AgentSettings, FindAnomalies};
+pub use knowledge::{Runbook, catalogue_of, documents_of};
+pub use objects_mirror::ObjectsMirror;
+pub use picket_diagnosis::{EngineSettings, EvidenceEngine};
+pub use settings::{AgentPorts, AgentProfile, AgentSettings};
+pub use symptom::FoundSymptom;
+pub use usage_check::{UsageCheck, UsageResult, WorkloadUsage};

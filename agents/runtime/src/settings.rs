@@ -1,23 +1,58 @@
 //! The profile, the settings and the ports of an agent.
 
+use crate::causes::CauseProfile;
+use crate::knowledge::Runbook;
+use crate::{Check, UsageCheck};
 use picket_core::action::Action;
-use picket_core::anomaly::Anomaly;
-use picket_core::ids::{AgentKind, ClusterName, ServiceId};
+use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::manifest::PriorityClass;
 use picket_core::ports::Readings;
-use picket_core::time::Timestamp;
-use picket_detection::{CorrelationSettings, DetectionSettings, Detector};
+use picket_detection::{CorrelationSettings, DetectionSettings};
+use picket_inventory::FindProblems;
 use std::sync::Arc;
 
 /// The behaviour that distinguishes the SRE, FinOps and SecOps agents.
 #[derive(Clone)]
 pub struct AgentProfile {
     pub kind: AgentKind,
-    pub findings: Option<FindAnomalies>,
+    pub checks: &'static [Check],
+    /// Finds what the cluster's API shows to be broken now. The observer runs these functions, so
+    /// only those of built-in agents count.
+    pub problems: &'static [FindProblems],
+    pub usage_checks: &'static [UsageCheck],
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
     /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
+    /// Decides which action goes first when two need the same namespace.
+    pub priority: PriorityClass,
+    /// The causes that the agent handles.
+    pub causes: &'static [CauseProfile],
+    /// The agent proposes only remedies that a runbook supports.
+    pub runbooks: &'static [Runbook],
+    /// Cedar rules for the agent, as a starting point for the user's own.
+    pub rules: &'static str,
+}
+
+impl AgentProfile {
+    /// Returns an agent that knows nothing. Fill a profile up with `..AgentProfile::new(…)`, so that
+    /// it still compiles when a release adds a field.
+    #[must_use]
+    pub const fn new(kind: AgentKind, priority: PriorityClass) -> Self {
+        Self {
+            kind,
+            checks: &[],
+            problems: &[],
+            usage_checks: &[],
+            monthly_saving_usd: |_, _| None,
+            patient: matches!(priority, PriorityClass::Savings),
+            priority,
+            causes: &[],
+            runbooks: &[],
+            rules: "",
+        }
+    }
 }
 
 /// The settings of an agent.
@@ -63,10 +98,6 @@ pub struct AgentPorts<B, C, D, P, N> {
     /// Pages the on-call engineer.
     pub notifier: N,
 }
-
-/// Finds long-term problems that are not deviations from a baseline, such as wasted resources.
-/// Called for each service at every baseline update.
-pub type FindAnomalies = fn(&mut Detector, &ServiceId, &Readings, Timestamp) -> Vec<Anomaly>;
 
 #[cfg(test)]
 impl AgentSettings {

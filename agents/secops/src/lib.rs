@@ -1,15 +1,32 @@
 //! The SecOps agent, which handles security problems. It uses the security findings and certificate
 //! warnings of the common detection and adds none.
 
+mod causes;
+mod certificate;
+mod checks;
+
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
+use picket_core::manifest::PriorityClass;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
-        kind: AgentKind::SecOps,
-        findings: None,
-        monthly_saving_usd: |_, _| None,
-        patient: false,
+        checks: checks::ALL,
+        problems: &[|inventory, now| {
+            certificate::find_certificate_problems(inventory, now).collect()
+        }],
+        causes: causes::ALL,
+        runbooks: RUNBOOKS,
+        rules: include_str!("../rules.cedar"),
+        ..AgentProfile::new(AgentKind::SecOps, PriorityClass::Containment)
     }
 }
+
+const RUNBOOKS: &[picket_agent_runtime::Runbook] = picket_agent_runtime::runbooks![
+    "certificate-expiring",
+    "pm-gateway-certificate",
+    "pm-miner",
+    "shared-secret-certificate-rotation",
+    "suspicious-workload",
+];

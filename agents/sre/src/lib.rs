@@ -1,15 +1,53 @@
 //! The SRE agent, which repairs broken services. It uses the findings of the common
 //! detection and adds none.
 
+mod causes;
+mod checks;
+mod problem;
+
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
+use picket_core::manifest::PriorityClass;
 
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
-        kind: AgentKind::Sre,
-        findings: None,
-        monthly_saving_usd: |_, _| None,
-        patient: false,
+        checks: checks::ALL,
+        problems: &[problem::find_all_problems],
+        causes: causes::ALL,
+        runbooks: RUNBOOKS,
+        rules: include_str!("../rules.cedar"),
+        ..AgentProfile::new(AgentKind::Sre, PriorityClass::Repair)
     }
 }
+
+const RUNBOOKS: &[picket_agent_runtime::Runbook] = picket_agent_runtime::runbooks![
+    "bad-deployment",
+    "connection-pool-exhausted",
+    "crash-loop",
+    "crash-loop-without-rollout",
+    "deployment-settling",
+    "disk-filling",
+    "dns-failure",
+    "feature-flag-or-clock",
+    "load-ebb",
+    "load-surge",
+    "memory-leak",
+    "memory-limit-sizing",
+    "memory-limit-too-low",
+    "network-packet-loss",
+    "node-pressure",
+    "pm-auth-crashloop",
+    "pm-checkout-oom",
+    "pm-flash-sale",
+    "pm-inventory-db",
+    "pm-ledger-disk",
+    "pm-orders-deadlock",
+    "pm-pricing-rollout",
+    "pm-search-leak",
+    "rollback-safely",
+    "scaled-to-zero",
+    "slow-dependency",
+    "stuck-process",
+    "third-party-outage",
+];

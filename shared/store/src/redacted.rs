@@ -1,6 +1,6 @@
 //! Removes secrets from records before they are stored.
 
-use picket_diagnosis::redact::redact;
+use picket_knowledge::redact::redact;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -47,6 +47,9 @@ const UNREDACTED_KEYS: &[&str] = &[
     "outcome",
     "episode",
     "digest",
+    "check",
+    "controls",
+    "subject",
 ];
 
 /// Returns the record without secrets. Returns `None` if the redacted record cannot be

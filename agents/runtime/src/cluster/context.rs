@@ -4,12 +4,15 @@ use super::ClusterView;
 use crate::facts_cache::ClusterStateCache;
 use crate::rollouts::unreported_rollout;
 use picket_core::calibration::Reliability;
+use picket_core::diagnosis::Diagnosis;
+use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::post_mortem::PostMortem;
 use picket_core::time::Timestamp;
 use picket_detection::Detector;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Changes count as possible causes if they happened at most this many milliseconds, or this many
@@ -33,6 +36,21 @@ impl ClusterView {
             changes.extend(rollout.filter(|rollout| rollout.at >= since));
         }
         changes
+    }
+
+    /// Adds what the cluster's API says about the service, for the reader of the incident. The text
+    /// may quote logs, so it has no weight and reaches no model.
+    pub(crate) fn add_api_evidence(&self, service: &ServiceId, diagnosis: &mut Diagnosis) {
+        let texts = self.readings(service).map(|known| &known.api_evidence);
+        for (number, text) in (1..).zip(texts.into_iter().flatten()) {
+            diagnosis.evidence.push(Evidence {
+                id: format!("k{number}"),
+                source: EvidenceSource::Facts,
+                text: text.clone(),
+                weight: 0.0,
+                at: diagnosis.at,
+            });
+        }
     }
 
     /// Returns the context of an incident at the time up to which the metrics are complete. Later
@@ -87,8 +105,18 @@ impl ClusterView {
     }
 }
 
+pub(super) fn readings_of_all_services(
+    detector: &Detector,
+    facts_cache: &ClusterStateCache,
+    now: Timestamp,
+) -> BTreeMap<ServiceId, Readings> {
+    let readings = |service| merge_telemetry_and_api_readings(detector, facts_cache, service, now);
+    let services = detector.services();
+    services.map(|id| (id.clone(), readings(id))).collect()
+}
+
 /// Returns a service's metrics from telemetry, completed with values from the cluster's API.
-pub(super) fn merge_telemetry_and_api_readings(
+fn merge_telemetry_and_api_readings(
     detector: &Detector,
     facts_cache: &ClusterStateCache,
     service: &ServiceId,

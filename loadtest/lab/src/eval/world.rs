@@ -16,6 +16,7 @@ use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLoc
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
+use picket_built_in_agents::built_in_catalogue;
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::Digest;
@@ -243,12 +244,14 @@ impl SimulatedWorld {
             let lists = KubernetesReader::new(name.clone(), api("read"));
             let reader = if emitter.is_some() {
                 let (reader, changes) = WatchingReader::without_watches(lists);
+                let reader = reader.with_problem_finders(picket_built_in_agents::problem_finders());
                 change_feeds.insert(name.clone(), ChangeFeed::new(changes));
                 ClusterApiReader::Followed(Box::new(reader))
             } else {
                 ClusterApiReader::Listed(Box::new(lists))
             };
-            observers.push(Observer::new(
+            let objects = reader.object_source();
+            let observer = Observer::new(
                 ObserverSettings {
                     cluster: name.clone(),
                     name: "observer".into(),
@@ -261,7 +264,8 @@ impl SimulatedWorld {
                 bus.clone(),
                 coordinator.handle_for(Principal::Observer(name.clone())),
                 reader,
-            ));
+            );
+            observers.push(observer.with_objects(objects));
             let settings = ActuatorSettings {
                 cluster: name.clone(),
                 key: key.verifying_key(),
@@ -289,6 +293,7 @@ impl SimulatedWorld {
                 bus: bus.clone(),
                 coordinator: coordinator.handle_for(Principal::Agent(kind)),
                 engine: EvidenceEngine::new(
+                    built_in_catalogue(),
                     retriever.clone(),
                     EngineSettings {
                         top_k: 5,

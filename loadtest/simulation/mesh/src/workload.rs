@@ -3,12 +3,13 @@
 use crate::roles::{RoleContext, supervise};
 use crate::site::SimClusterEnvironment;
 use crate::{checks, foreign, rogue, telemetry};
+use picket_built_in_agents::built_in_documents;
 use picket_coordinator_simulation::actors::{leaseholder, operator};
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::history::History;
 use picket_coordinator_simulation::{FindingKind, SimEvent, Workload, World};
 use picket_core::ids::{AgentKind, Principal};
-use picket_diagnosis::{Retriever, built_in_documents};
+use picket_diagnosis::Retriever;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// Machines that run an actuator. The second actuator is a configuration error
@@ -70,11 +71,11 @@ impl Workload for MeshWorkload {
         // fabricates its diagnoses.
         let fabricates =
             move |kind: AgentKind| seed % 3 == 1 || (seed % 3 == 2 && kind != AgentKind::Sre);
-        for kind in AgentKind::ALL {
+        for (number, kind) in (0_u64..).zip(AgentKind::ALL) {
             let context = context.clone();
             world.spawn_caller(supervise(
                 world.clone(),
-                seed ^ (kind as u64),
+                seed ^ number,
                 move |incarnation| {
                     context
                         .clone()

@@ -1,6 +1,7 @@
 //! Handles the store queries that other processes send over the bus.
 
 use super::StoreService;
+use crate::findings::list_findings;
 use crate::question::{StoreRequest, StoreResponse, truncate_to_page};
 use crate::seen_before::find_earlier_incidents;
 use crate::{
@@ -13,7 +14,7 @@ use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
-use picket_diagnosis::team::TeamPassage;
+use picket_knowledge::team::TeamPassage;
 
 /// Maximum number of records per answer.
 const RECORDS_PER_PAGE_MAX: u32 = 200;
@@ -113,6 +114,12 @@ impl<S: Store> StoreService<S> {
             StoreRequest::Passages { query, embedding } => StoreResponse::Passages {
                 passages: store.find_passages(query, embedding.as_ref()).await?,
             },
+            StoreRequest::Findings { query } => {
+                let all = list_findings(store, query, RECORDS_PER_PAGE_MAX).await?;
+                let (records, next) =
+                    truncate_to_page(all, RECORDS_PER_PAGE_MAX, |one| one.finding.id.clone());
+                StoreResponse::Findings { records, next }
+            }
         })
     }
 

@@ -6,6 +6,7 @@ use picket::roles::agent::agent_profile;
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::{AgentGroup, AgentPolicyCheck, AgentPorts, AgentSettings};
+use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::Digest;
@@ -18,7 +19,7 @@ use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _, Notifier, PortResult};
 use picket_core::time::Timestamp;
-use picket_diagnosis::{EvidenceEngine, Retriever, built_in_documents};
+use picket_diagnosis::{EvidenceEngine, Retriever};
 use picket_kubernetes::{
     ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
 };
@@ -85,14 +86,17 @@ impl TestMesh {
         let cluster = Arc::new(Mutex::new(cluster));
         let lists = KubernetesReader::new(CLUSTER.into(), api_client(&cluster, "read"));
         let (reader, changes) = WatchingReader::without_watches(lists);
+        let reader = reader.with_problem_finders(picket_built_in_agents::problem_finders());
         let (bus, pager) = (InMemoryBus::default(), RecordingPager::default());
         let journal = tempfile::tempdir().unwrap();
         let observer = coordinator.handle_for(Principal::Observer(CLUSTER.into()));
+        let object_source = Some(reader.object_source());
         let mesh = Self {
             step_s: 5,
             agents: Some(build_agents(&config, &coordinator, &bus, &pager)),
             actuator: Some(build_actuator(&config, &coordinator, &cluster, &journal)),
-            observer: Observer::new(observer_settings(&config), bus.clone(), observer, reader),
+            observer: Observer::new(observer_settings(&config), bus.clone(), observer, reader)
+                .with_objects(object_source),
             coordinator,
             changes: ChangeFeed::new(changes),
             cluster,
@@ -345,7 +349,11 @@ fn build_agents(
         let ports = AgentPorts {
             bus: bus.clone(),
             coordinator: coordinator.handle_for(Principal::Agent(kind)),
-            engine: EvidenceEngine::new(retriever.clone(), Default::default()),
+            engine: EvidenceEngine::new(
+                built_in_catalogue(),
+                retriever.clone(),
+                Default::default(),
+            ),
             policy: AgentPolicyCheck { rules },
             notifier: pager.clone(),
         };

@@ -92,6 +92,9 @@ impl WatchedAction {
             Rollout::Complete { at, .. } if verdicts.len() < 2 * SAMPLES_MIN => at,
             _ => self.applied_at,
         };
+        if let Some(grade) = self.grade_by_pods_alone(rollout, now, window_ms) {
+            return grade;
+        }
         let bound = if self.is_cost_saving() {
             COST_SAVING_TEST_THRESHOLD
         } else if self.kind == RemediationKind::ExpandVolume {
@@ -277,11 +280,11 @@ impl WatchedAction {
     }
 
     /// Returns whether the action only saves costs. Nothing was wrong before it, so "healthy" means
-    /// "no harm".
+    /// "no harm". The same is assumed if the observer cannot measure any of the symptoms.
     fn is_cost_saving(&self) -> bool {
-        self.symptoms
-            .iter()
-            .any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
+        let mut symptoms = self.symptoms.iter();
+        symptoms.any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
+            || (!self.symptoms.is_empty() && !self.symptoms.iter().any(Symptom::is_built_in))
     }
 }
 

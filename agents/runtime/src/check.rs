@@ -1,0 +1,178 @@
+//! Checks: pure functions from what is known about a cluster to findings.
+
+use crate::FoundSymptom;
+use picket_core::finding::{Finding, FindingSeverity};
+use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::time::Timestamp;
+use picket_inventory::{ClusterObjects, Kind, ProblemSubject};
+use serde_json::Value;
+
+/// One question that an agent asks about a cluster or about manifests.
+#[derive(Copy, Clone, Debug)]
+pub struct Check {
+    /// Lower-case words joined by hyphens. It is part of the ids of findings, so it never changes.
+    pub name: &'static str,
+    /// The controls of published standards that the check tests.
+    pub controls: &'static [&'static str],
+    /// The kinds that the check reads. If one cannot be read, the check's result is unknown.
+    pub kinds: &'static [Kind],
+    pub run: fn(&CheckInputs<'_>) -> Vec<Found>,
+}
+
+/// What a check may read.
+#[derive(Copy, Clone, Debug)]
+#[non_exhaustive]
+pub struct CheckInputs<'a> {
+    /// `None` in a scan.
+    pub cluster: Option<&'a ClusterName>,
+    pub objects: &'a ClusterObjects,
+    pub now: Timestamp,
+}
+
+impl<'a> CheckInputs<'a> {
+    #[must_use]
+    pub fn new(
+        cluster: Option<&'a ClusterName>,
+        objects: &'a ClusterObjects,
+        now: Timestamp,
+    ) -> Self {
+        Self {
+            cluster,
+            objects,
+            now,
+        }
+    }
+}
+
+/// What a check says about one object. [`Check::evaluate`] turns it into a finding.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Found {
+    pub subject: ProblemSubject,
+    pub container: Option<String>,
+    pub severity: FindingSeverity,
+    pub summary: String,
+    pub fix: Option<String>,
+    pub evidence: Vec<String>,
+    pub monthly_saving_usd: Option<f64>,
+    /// See [`Found::with_symptom`].
+    pub symptom: Option<(ProblemSubject, FoundSymptom)>,
+}
+
+impl Found {
+    #[must_use]
+    pub fn new(subject: ProblemSubject, severity: FindingSeverity, summary: String) -> Self {
+        Self {
+            subject,
+            container: None,
+            severity,
+            summary,
+            fix: None,
+            evidence: Vec::new(),
+            monthly_saving_usd: None,
+            symptom: None,
+        }
+    }
+
+    #[must_use]
+    pub fn in_container(mut self, name: &str) -> Self {
+        self.container = Some(name.to_owned());
+        self
+    }
+
+    #[must_use]
+    pub fn with_fix(mut self, fix: impl Into<String>) -> Self {
+        self.fix = Some(fix.into());
+        self
+    }
+}
+
+/// Declares an agent's checks, with one line `mod NAME;` for each, and lists them as `ALL`. Each
+/// module has a constant `CHECK`.
+#[macro_export]
+macro_rules! checks {
+    ($(mod $name:ident;)*) => {
+        $(mod $name;)*
+        pub const ALL: &[$crate::Check] = &[$($name::CHECK),*];
+    };
+}
+
+/// Lists the kinds of a check that reads all workloads and these kinds.
+#[macro_export]
+macro_rules! workloads_and {
+    ($($kind:expr),+) => {
+        &$crate::with_workloads::<{ $crate::WORKLOAD_KIND_COUNT + [$($kind),+].len() }>(&[$($kind),+])
+    };
+}
+
+#[doc(hidden)]
+pub const WORKLOAD_KIND_COUNT: usize = Kind::WORKLOADS.len();
+
+#[doc(hidden)]
+#[must_use]
+pub const fn with_workloads<const N: usize>(others: &[Kind]) -> [Kind; N] {
+    let mut all = [Kind::Pod; N];
+    let (first, rest) = all.split_at_mut(WORKLOAD_KIND_COUNT);
+    first.copy_from_slice(&Kind::WORKLOADS);
+    rest.copy_from_slice(others);
+    all
+}
+
+impl Check {
+    /// Runs the check on manifests, as its tests do. The check sees only the kinds that it lists.
+    #[must_use]
+    pub fn find_in(&self, manifests: &[Value]) -> Vec<Found> {
+        let is_read = |value: &&Value| self.kinds.iter().any(|kind| value["kind"] == kind.as_str());
+        let manifests: Vec<_> = manifests.iter().filter(is_read).cloned().collect();
+        let objects = ClusterObjects::of_manifests(&manifests);
+        (self.run)(&CheckInputs::new(None, &objects, Timestamp::default()))
+    }
+
+    /// Runs the check.
+    ///
+    /// # Errors
+    /// Returns why the result is unknown, if a kind that the check needs was not read.
+    pub fn evaluate(
+        &self,
+        agent: AgentKind,
+        inputs: &CheckInputs<'_>,
+    ) -> Result<Vec<Finding>, String> {
+        let found = self.run_on(inputs)?.into_iter();
+        Ok(found
+            .map(|found| found.into_finding(inputs.cluster, agent, self.name, self.controls))
+            .collect())
+    }
+
+    pub(crate) fn run_on(&self, inputs: &CheckInputs<'_>) -> Result<Vec<Found>, String> {
+        let mut kinds = self.kinds.iter();
+        match kinds.find_map(|kind| inputs.objects.why_unknown(*kind)) {
+            Some(why) => Err(why),
+            None => Ok((self.run)(inputs)),
+        }
+    }
+}
+
+impl Found {
+    pub(crate) fn into_finding(
+        self,
+        cluster: Option<&ClusterName>,
+        agent: AgentKind,
+        check: &str,
+        controls: &[&str],
+    ) -> Finding {
+        let (subject, container) = (self.subject.to_string(), self.container);
+        Finding {
+            id: Finding::id_of(cluster, agent, check, &subject, container.as_deref()),
+            agent,
+            check: check.to_owned(),
+            controls: controls.iter().map(ToString::to_string).collect(),
+            subject,
+            container,
+            severity: self.severity,
+            summary: self.summary,
+            fix: self.fix,
+            evidence: self.evidence,
+            monthly_saving_usd: self.monthly_saving_usd,
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! Tests with complete clusters, as the API server presents them.
+
+mod blocked;
+mod causes;
+mod cluster;
+mod config;
+mod jobs;
+mod listing;
+mod merged;
+mod openshift;
+mod pods;
+mod random;
