@@ -99,8 +99,6 @@ pub struct Observer<B, C, R> {
     settled: BTreeSet<EntryId>,
     /// The pods of each action's target when the action was permitted.
     pods_at_permit: BTreeMap<EntryId, (Timestamp, WorkloadPods)>,
-    /// For each open action, how long new pods must run to outlast its target's last crash.
-    quiet_needed_ms: BTreeMap<EntryId, i64>,
     /// When the last successful read of the cluster began.
     pods_read_at: Timestamp,
     /// Actions that the last round found in the ledger and that are not watched yet.
@@ -155,7 +153,6 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             watches: BTreeMap::new(),
             settled: BTreeSet::new(),
             pods_at_permit: BTreeMap::new(),
-            quiet_needed_ms: BTreeMap::new(),
             pods_read_at: Timestamp::default(),
             pending_watches: Vec::new(),
             grades: Vec::new(),

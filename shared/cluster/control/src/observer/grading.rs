@@ -150,17 +150,6 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Ok(())
     }
 
-    /// The pods that crashed may be gone by the time that the observer learns of the permit.
-    fn note_last_crash(&mut self, entry: &LedgerEntry) {
-        if entry.state.is_terminal() {
-            self.quiet_needed_ms.remove(&entry.id);
-        } else if let Some((_, pods)) = self.pods_of(&entry.work.action().service)
-            && let Some(ms) = pods.current.merge(pods.old).quiet_needed_ms()
-        {
-            self.quiet_needed_ms.insert(entry.id.clone(), ms);
-        }
-    }
-
     fn apply_entry(&mut self, entry: LedgerEntry) {
         if entry.work.action().service.cluster != self.settings.cluster {
             return;
@@ -170,7 +159,6 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let is_settled = entry.state == EntryState::Settled
             && entry.child.is_none()
             && !matches!(entry.outcome, Some(Outcome::Regressed { .. }));
-        self.note_last_crash(&entry);
         match entry.state {
             EntryState::Observing => self.pending_watches.push(entry),
             EntryState::Permitted => {
@@ -218,7 +206,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 pods: self.pods_at_permit.remove(&entry.id),
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
-                quiet_needed_ms: self.quiet_needed_ms.remove(&entry.id),
+                quiet_needed_ms: self.published.quiet_needed_ms(service),
             };
             let watch = WatchedAction {
                 kind: entry.work.action().kind(),

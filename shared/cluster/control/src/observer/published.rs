@@ -22,6 +22,8 @@ pub(super) struct ServicePublisher {
     /// Whether the previous observer's values have been read from the bus.
     has_read: bool,
     graph: Option<(Timestamp, Vec<u8>)>,
+    /// Outlives the pods that crashed, which a repair may delete before the observer learns of it.
+    quiet_needed_ms: BTreeMap<ServiceId, i64>,
 }
 
 impl ServicePublisher {
@@ -48,6 +50,11 @@ impl ServicePublisher {
         self.services.get(service).map(|(_, last)| &last.readings)
     }
 
+    /// Returns how long pods must run to outlast the service's last crash.
+    pub fn quiet_needed_ms(&self, service: &ServiceId) -> Option<i64> {
+        self.quiet_needed_ms.get(service).copied()
+    }
+
     /// Publishes the added, changed and removed services.
     pub async fn update<B: Bus>(
         &mut self,
@@ -66,13 +73,18 @@ impl ServicePublisher {
             });
             futures::future::try_join_all(puts).await?;
             for service in together {
-                match &service.facts {
-                    Some(_) => drop(
-                        self.services
-                            .insert(service.service.clone(), (facts.echo, service.clone())),
-                    ),
-                    None => drop(self.services.remove(&service.service)),
+                let id = &service.service;
+                if service.facts.is_none() {
+                    self.services.remove(id);
+                    self.quiet_needed_ms.remove(id);
+                    continue;
                 }
+                let pods = service.readings.pods.unwrap_or_default();
+                if let Some(ms) = pods.current.merge(pods.old).quiet_needed_ms() {
+                    self.quiet_needed_ms.insert(id.clone(), ms);
+                }
+                self.services
+                    .insert(id.clone(), (facts.echo, service.clone()));
             }
         }
         Ok(())
