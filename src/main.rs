@@ -119,7 +119,7 @@ enum Command {
     /// List, inspect, silence and adjudicate incidents.
     #[command(subcommand)]
     Incident(incident::IncidentCommand),
-    /// List, inspect and accept findings: states that last and page nobody, such as waste.
+    /// List, inspect and accept findings: lasting problems, such as waste.
     #[command(subcommand)]
     Finding(finding::FindingCommand),
     #[command(flatten)]

@@ -21,7 +21,7 @@ fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
 fn find(deployment: &Object) -> Option<Found> {
     let is_important = deployment.fields["metadata"]["labels"]["picket.dev/tier"] == "1";
     let replicas = u32_at(&deployment.fields, "/spec/replicas").unwrap_or(1);
-    // Whoever has set zero has switched the workload off.
+    // Zero replicas mean that a user switched the workload off.
     if !is_important || !(1..REPLICAS_MIN).contains(&replicas) {
         return None;
     }

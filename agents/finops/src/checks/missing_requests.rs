@@ -1,4 +1,4 @@
-//! Without requests, the scheduler cannot size nodes, and nobody can tell what a container costs.
+//! Without requests, the scheduler cannot size nodes, and cost reports cannot price a container.
 
 use picket_agent_runtime::{Check, CheckInputs, Found};
 use picket_core::finding::FindingSeverity;

@@ -43,7 +43,7 @@ fn is_privileged(container: &ContainerSpec<'_>) -> bool {
 }
 
 fn describe(workload: &Object, container: ContainerSpec<'_>) -> Found {
-    let summary = format!("{container} is privileged, so whoever controls it controls its node");
+    let summary = format!("{container} is privileged, so an attacker in it can control its node");
     let fix = if container.role == ContainerRole::Ephemeral {
         "Delete the pod when the debugging is over; an ephemeral container cannot be removed"
     } else {
