@@ -350,10 +350,16 @@ impl<'a> InvariantChecker<'a> {
                     .and_then(|f| f.services.get(service));
                 let is_rolled_out = entry.state == EntryState::Observing
                     && known.is_some_and(|known| known.rolled_out.as_ref() == Some(&entry.id));
-                if entry.holds_budget() && !is_rolled_out {
+                // After a jump of the clock, one command can end the grading and begin an undo.
+                let is_graded = !entry.waits_for_fence()
+                    && entry.history.ends_with(&[
+                        (state.now(), EntryState::Inconclusive),
+                        (state.now(), EntryState::Undoing),
+                    ]);
+                if entry.holds_budget() && !is_rolled_out && !is_graded {
                     let why = format!(
-                        "{} returned its share before its rollout was complete",
-                        entry.id
+                        "{} returned its share before its rollout was complete: {:?}",
+                        entry.id, entry.history
                     );
                     broken.push((Invariant::I4, why));
                 }
