@@ -4,7 +4,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
     account, act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease,
     login, member, model, openapi, phase, pki, policy, reference, replay, role, savings, shadow,
-    support_bundle, top,
+    support_bundle, top, uninstall,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
@@ -96,6 +96,11 @@ enum Command {
     Up(up::UpOptions),
     /// Check a cluster or manifests for waste, security risks and fragile workloads.
     Scan(scan::ScanOptions),
+    /// List what Picket's actions have left in your current kubectl cluster, and revert it.
+    ///
+    /// The list has quarantines, workloads at zero replicas and annotations. At a terminal, the
+    /// command asks whether to revert them. Run `helm uninstall` first.
+    Uninstall(uninstall::UninstallOptions),
     /// Validate a configuration file, or print its schema.
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -326,6 +331,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::SignIn => roles::sign_in::run(&wiring()?).await?,
         Command::Up(options) => up::run(&options).await?,
         Command::Scan(options) => return scan::run(&options).await,
+        Command::Uninstall(options) => uninstall::run(&options).await?,
         Command::Config(command) => return config::run(&command),
         Command::Login(options) => login::login(&options).await?,
         Command::Logout { json } => login::logout(json).await?,

@@ -33,6 +33,7 @@ mod silence;
 pub mod support_bundle;
 mod table;
 pub mod top;
+pub mod uninstall;
 
 use crate::local_mesh::DEFAULT_USER;
 use crate::login::Login;

@@ -77,7 +77,7 @@ fn parse_agent(name: &str) -> Result<AgentKind, String> {
 }
 
 /// Refuses a path after `--namespace`, with which Picket would scan the cluster instead.
-fn parse_namespace(name: &str) -> Result<String, &'static str> {
+pub(crate) fn parse_namespace(name: &str) -> Result<String, &'static str> {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if name.is_empty() || name.starts_with('-') || !name.chars().all(is_allowed) {
         return Err("this is not the name of a namespace; write paths before --namespace");

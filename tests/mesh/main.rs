@@ -32,6 +32,7 @@ mod signed_in_run;
 mod silence;
 mod store;
 mod support_bundle;
+mod uninstall;
 mod up;
 mod up_run;
 mod upgrade;

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Serves a simulated cluster with additional objects. Returns the cluster and a kubeconfig.
-async fn serve_simulated_cluster(objects: Vec<Value>) -> (Arc<Mutex<SimCluster>>, String) {
+pub async fn serve_simulated_cluster(objects: Vec<Value>) -> (Arc<Mutex<SimCluster>>, String) {
     let mut cluster = SimCluster::new(
         "east",
         1,

@@ -14,7 +14,7 @@ use picket_core::{quantity, quarantine};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-const RENEW_REQUESTED_ANNOTATION: &str = "picket.dev/renew-requested";
+pub(super) const RENEW_REQUESTED_ANNOTATION: &str = "picket.dev/renew-requested";
 /// Argo Rollouts restarts the pods that are older than this time, without a new release.
 const RESTART_AT_POINTER: &str = "/spec/restartAt";
 
