@@ -90,8 +90,12 @@ async fn uninstall_lists_and_reverts_only_on_request() {
         .store
         .delete(&actuator, None)
         .unwrap();
-    run_successfully(&mut uninstall(&["--revert", "--namespace", "lab"]));
-    assert_eq!(list(), Vec::<String>::new());
+    // The simulated server always has the admission policy that protects a namespace's token.
+    assert_fails(
+        &mut uninstall(&["--revert", "--namespace", "lab"]),
+        "1 object could not be reverted",
+    );
+    assert_eq!(list(), ["lab annotations"]);
     let cart = read("apps/v1", "Deployment", "cart").unwrap();
     assert_eq!(cart["spec"]["replicas"], 3);
     assert_eq!(cart["metadata"]["annotations"], json!({"team": "shop"}));
