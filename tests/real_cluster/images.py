@@ -12,6 +12,7 @@ import tarfile
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
+from typing import IO
 
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 # Large parts of Python's standard library that no service imports.
@@ -38,8 +39,22 @@ def load(socket: Path, name: str, layer: Path, entrypoint: Sequence[str] = ()) -
                 archive.addfile(member, io.BytesIO(data))
             archive.add(layer, "layer.tar")
         file.seek(0)
-        command = ["ctr", "--address", str(socket), "--namespace", "k8s.io", "images", "import", "-"]
-        subprocess.run(command, stdin=file, capture_output=True, text=True, check=True, timeout=300)
+        load_archive(socket, file)
+
+
+def load_archive(socket: Path, file: IO[bytes]) -> None:
+    command = ["ctr", "--address", str(socket), "--namespace", "k8s.io", "images", "import", "-"]
+    subprocess.run(command, stdin=file, capture_output=True, text=True, check=True, timeout=300)
+
+
+def load_program(socket: Path, name: str, program: Path) -> None:
+    """Loads an image that has nothing but a program and its libraries."""
+    with tempfile.NamedTemporaryFile(dir=socket.parent) as layer:
+        with tarfile.open(layer.name, "w", dereference=True) as archive:
+            archive.add(program, f"bin/{program.name}")
+            for library in libraries_of([program]):
+                archive.add(library)
+        load(socket, name, Path(layer.name), [f"/bin/{program.name}"])
 
 
 def load_busybox(socket: Path) -> None:

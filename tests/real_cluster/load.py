@@ -31,14 +31,15 @@ class Load:
     def __init__(self, address: str, requests_per_s: float, requests: list[Request]) -> None:
         self.address, self.requests_per_s, self.requests = address, requests_per_s, requests
         self.changed = (Traffic(), 0.0)
-        threading.Thread(target=lambda: asyncio.run(self.send_forever()), daemon=True).start()
+        self.has_ended = False
+        threading.Thread(target=lambda: asyncio.run(self.send_until_ended()), daemon=True).start()
 
     def change(self, traffic: Traffic) -> None:
         self.changed = (traffic, time.time() + traffic.lasts_s)
 
-    async def send_forever(self) -> None:
+    async def send_until_ended(self) -> None:
         async with asyncio.TaskGroup() as under_way:
-            while True:
+            while not self.has_ended:
                 traffic, until = self.changed
                 if time.time() > until:
                     traffic = Traffic()

@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import ctypes
 import fcntl
+import http.client
 import json
 import os
 import platform
@@ -17,7 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import IO
+from typing import IO, TypeVar
 
 import images
 
@@ -52,6 +53,10 @@ CPU_SHARES = 16 * 1024
 
 class Failure(Exception):
     """An error whose text is meant for the user."""
+
+
+ERRORS = (Failure, OSError, subprocess.SubprocessError, http.client.HTTPException)
+T = TypeVar("T")
 
 
 def run(command: Sequence[str | Path], stdin: str = "", timeout_s: float = 120) -> str:
@@ -91,6 +96,18 @@ def install_once(folder: Path, version: str, command: Sequence[str | Path]) -> N
         shutil.rmtree(folder, ignore_errors=True)
         subprocess.run(command, capture_output=True, text=True, check=True, timeout=1800)
         stamp.write_text(version)
+
+
+def install_from_conda(folder: Path, packages: Sequence[str]) -> None:
+    create = ["micromamba", "create", "--yes", "--override-channels", "--channel", "conda-forge"]
+    install_once(folder, " ".join(packages), [*create, "--prefix", str(folder), *packages])
+
+
+def install_sdk() -> Path:
+    folder, requirements = CACHE / "sdk", HERE / "requirements.txt"
+    command: list[str | Path] = [sys.executable, "-m", "pip", "install", "--target", folder, "-r", requirements]
+    install_once(folder, sys.version + requirements.read_text(), command)
+    return folder
 
 
 def require_programs(packages: dict[str, str]) -> None:
@@ -170,8 +187,7 @@ class Node:
         """Runs the node until the block or this process ends. Writing to the stream keeps it running."""
         self.check()
         require_programs(DEBIAN_PACKAGES)
-        create = ["micromamba", "create", "--yes", "--override-channels", "--channel", "conda-forge"]
-        install_once(PROGRAMS, " ".join(CONDA_PACKAGES), [*create, "--prefix", str(PROGRAMS), *CONDA_PACKAGES])
+        install_from_conda(PROGRAMS, CONDA_PACKAGES)
         # In a session of its own, the supervisor outlives a signal to this process group and can clean up.
         supervisor = subprocess.Popen(
             [sys.executable, __file__, "supervise", "--number", str(self.number)],
@@ -304,6 +320,21 @@ def wait_until(is_done: Callable[[], object], timeout_s: float, what: str) -> No
         if time.monotonic() > deadline:
             raise Failure(f"waited {timeout_s:.0f} s for {what}")
         time.sleep(0.5)
+
+
+def eventually(attempt: Callable[[], T | None], timeout_s: float, what: str) -> T:
+    """Returns the first true result of an attempt that may fail while a part of Picket restarts."""
+    deadline = time.monotonic() + timeout_s
+    while True:
+        try:
+            if result := attempt():
+                return result
+            why = ""
+        except (OSError, subprocess.SubprocessError, http.client.HTTPException) as error:
+            why = f": {describe(error)}"
+        if time.monotonic() > deadline:
+            raise Failure(f"waited {timeout_s:.0f} s for {what}{why}")
+        time.sleep(1)
 
 
 def add_number_option(parser: argparse.ArgumentParser) -> None:

@@ -2,20 +2,30 @@
 
 import argparse
 import contextlib
-import http.client
 import json
 import os
 import shutil
 import signal
-import subprocess
 import sys
 import time
 from pathlib import Path
 
 import images
+import installation
 import workloads
 from mesh import START_TIMEOUT_S, Mesh
-from node import CACHE, HERE, Failure, Node, add_number_option, describe, install_once, require_programs, try_lock
+from node import (
+    CACHE,
+    ERRORS,
+    HERE,
+    Failure,
+    Node,
+    add_number_option,
+    describe,
+    install_sdk,
+    require_programs,
+    try_lock,
+)
 from report import report
 from scenarios import SCENARIOS, Scenario
 from trial import Kubernetes, Trial
@@ -29,7 +39,6 @@ WARM_UP_S = 810
 SHORT_WARM_UP_S = 45
 STAGGER_S = 20
 UNREADABLE_S_MAX = 60
-ERRORS = (Failure, OSError, subprocess.SubprocessError, http.client.HTTPException)
 
 
 class Run:
@@ -119,13 +128,7 @@ class Run:
         (self.folder / "incidents.json").write_text(json.dumps(list(self.incidents.values()), indent=2))
         for trial in self.trials:
             (self.folder / f"requests-{trial.name}.csv").write_text(trial.requests_csv())
-        for source, copy in (("logs", "node"), ("var-log/pods", "pods")):
-            # The kubelet may delete a log while it is copied.
-            with contextlib.suppress(OSError):
-                shutil.copytree(self.mesh.node.folder / source, self.folder / copy)
-        for kind in ("pods", "events"):
-            with contextlib.suppress(*ERRORS):
-                (self.folder / f"{kind}.txt").write_text(self.kubernetes.kubectl("get", kind, "-A", "-o", "wide"))
+        self.kubernetes.save_state(self.folder)
 
     def run(self) -> bool:
         try:
@@ -141,33 +144,31 @@ class Run:
         return report([trial.result() for trial in self.trials], self.folder / "results.json")
 
 
-def install_sdk() -> Path:
-    folder, requirements = CACHE / "sdk", HERE / "requirements.txt"
-    command: list[str | Path] = [sys.executable, "-m", "pip", "install", "--target", folder, "-r", requirements]
-    install_once(folder, sys.version + requirements.read_text(), command)
-    return folder
-
-
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
-    names = [scenario.name for scenario in SCENARIOS]
+    names = [*installation.TESTS, *(scenario.name for scenario in SCENARIOS)]
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"scenarios to run (default: all): {', '.join(names)}")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {', '.join(names)}")
     add_number_option(parser)
     parser.add_argument("--output", type=Path, help="new folder for logs and results (default: one in the cache)")
     parser.add_argument("--warm-up", type=float, default=WARM_UP_S, metavar="SECONDS", help="time before the faults")
     parser.add_argument("--stagger", type=float, default=STAGGER_S, metavar="SECONDS", help="time between two faults")
     parser.add_argument("--check", action="store_true", help="only check the arguments and the machine")
+    parser.add_argument("--pause", action="store_true", help="keep a failed installation running until Ctrl-C")
+    parser.add_argument("--needs-image", action="store_true", help="only exit with 0 if a test needs PICKET_IMAGE")
     options = parser.parse_intermixed_args()
     for name in set(options.names) - set(names):
-        parser.error(f"there is no scenario {name}; choose from {', '.join(names)}")
+        parser.error(f"there is no test {name}; choose from {', '.join(names)}")
     options.output = (options.output or CACHE / "runs" / time.strftime(f"%Y%m%d-%H%M%S-{options.number}")).resolve()
     if options.output.exists():
         parser.error(f"{options.output} exists; name a new folder")
+    options.installations = [name for name in installation.TESTS if name in (options.names or names)]
     return [scenario for scenario in SCENARIOS if scenario.name in (options.names or names)], options
 
 
 def main() -> bool:
     scenarios, options = parse_options()
+    if options.needs_image:
+        return bool(options.installations)
     node = Node(options.number)
     node.check()
     if options.check:
@@ -184,11 +185,14 @@ def main() -> bool:
         signal.signal(number, signal.default_int_handler)
     options.output.mkdir(parents=True)
     print(f"the logs of this run are in {options.output}", flush=True)
-    was_running = node.is_running()
     with lock, contextlib.ExitStack() as cleanup:
         # With a copy, a build during the run cannot change the program under test.
         copy = Path(shutil.copy(binary, options.output / "picket"))
         cleanup.callback(copy.unlink)
+        has_passed = not options.installations or installation.run_tests(options, copy, sdk)
+        if not scenarios:
+            return has_passed
+        was_running = node.is_running()
         if not was_running:
             cleanup.enter_context(node.started())
         images.load_python(node.socket, workloads.IMAGE, HERE / "service.py", sdk)
@@ -199,7 +203,7 @@ def main() -> bool:
         run = Run(node, copy, scenarios, options)
         if was_running:
             cleanup.callback(run.delete_namespaces)
-        return run.run()
+        return run.run() and has_passed
 
 
 if __name__ == "__main__":

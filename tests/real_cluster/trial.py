@@ -1,19 +1,22 @@
 """Runs one scenario: starts its load and its fault, and records what Picket does in its namespace."""
 
+import contextlib
 import dataclasses
 import json
+import shutil
 import ssl
 import subprocess
 import time
 import urllib.request
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import verdict
 import workloads
 from load import Load
 from mesh import CLUSTER, Mesh, get_json
-from node import Node, describe, run
+from node import ERRORS, Node, describe, run
 from scenarios import Expect, InProcess, NewDeployments, Release, ScaleToZero, Scenario, Traffic
 from workloads import Json
 
@@ -27,6 +30,7 @@ class Kubernetes:
         self.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
     def get(self, path: str) -> Any:
+        self.node.enter_network()
         return get_json(f"https://{self.node.address}:6443{path}", self.tls, "admin")
 
     def kubectl(self, *arguments: str) -> str:
@@ -34,7 +38,16 @@ class Kubernetes:
 
     def apply(self, objects: list[Json]) -> None:
         manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        run([*self.node.kubectl, "apply", "--validate=false", "-f", "-"], manifest)
+        run([*self.node.kubectl, "apply", "--validate=false", "-f", "-"], manifest, timeout_s=600)
+
+    def save_state(self, folder: Path) -> None:
+        for source, copy in (("logs", "node"), ("var-log/pods", "pods")):
+            # The kubelet may delete a log while it is copied.
+            with contextlib.suppress(OSError):
+                shutil.copytree(self.node.folder / source, folder / copy)
+        for kind in ("pods", "events"):
+            with contextlib.suppress(*ERRORS):
+                (folder / f"{kind}.txt").write_text(self.kubectl("get", kind, "-A", "-o", "wide"))
 
 
 def action_of(entry: Json, undo_began_at: float | None) -> verdict.Action:

@@ -90,6 +90,34 @@ def broken_deployments() -> list[Json]:
     ]
 
 
+def short_of_memory(name: str) -> list[Json]:
+    """Returns a namespace whose `api` sends no telemetry, and fills a buffer that exceeds its limit."""
+    script = "sleep 3; mkfifo /tmp/full; exec 3<>/tmp/full; exec dd if=/dev/zero of=/tmp/full bs=36M"
+    resources = {"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "32Mi"}}
+    container = {"image": "busybox:local", "command": ["sh", "-c", script], "resources": resources}
+    return [namespace(name), deployment(name, "api", 1, container)]
+
+
+def important_and_down(name: str) -> list[Json]:
+    """Returns a namespace whose `api` must page, because no action can repair it."""
+    down = deployment(name, "api", 1, {"image": "missing:local"})
+    down["metadata"]["labels"] = {"picket.dev/tier": "1"}
+    return [namespace(name), down]
+
+
+def local_volume(claim: Json, folder: str, node: str) -> Json:
+    on_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}]}
+    spec = {
+        "claimRef": {key: claim["metadata"][key] for key in ("namespace", "name", "uid")},
+        "accessModes": claim["spec"]["accessModes"],
+        "capacity": claim["spec"]["resources"]["requests"],
+        "local": {"path": folder},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [on_node]}},
+    }
+    metadata = {"name": f"local-{claim['metadata']['uid']}"}
+    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
+
+
 def is_rolled_out(deployment: Json) -> bool:
     wanted, status = deployment["spec"]["replicas"], deployment["status"]
     counts = [status.get(key, 0) for key in ("replicas", "updatedReplicas", "readyReplicas")]

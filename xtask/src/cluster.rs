@@ -2,7 +2,7 @@
 //! `tests/real_cluster` do the work; this file installs their Debian packages and builds Picket.
 
 use crate::cargo::workspace;
-use crate::{dashboard, demo, model, packages};
+use crate::{dashboard, demo, image, model, packages};
 use anyhow::{Context as _, Result, ensure};
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
@@ -10,6 +10,9 @@ use std::process::Command;
 
 /// Names a `picket` program that the scenarios use instead of building one.
 const BINARY_VARIABLE: &str = "PICKET_BINARY";
+/// Names the file of an image with the tag below, which the tests use instead of building one.
+const IMAGE_VARIABLE: &str = "PICKET_IMAGE";
+const IMAGE_TAG: &str = "picket:local";
 
 #[derive(clap::Subcommand)]
 pub enum ClusterCommand {
@@ -56,6 +59,16 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
         eprintln!("{error:#}; the agents search runbooks by keywords only");
     }
     let mut run = script("run.py");
+    let asked = script("run.py")
+        .args(arguments)
+        .arg("--needs-image")
+        .status();
+    if asked.context("cannot run python3")?.success() {
+        packages::ensure(&[packages::POSTGRES])?;
+        if std::env::var_os(IMAGE_VARIABLE).is_none() {
+            run.env(IMAGE_VARIABLE, image::write(&binary, IMAGE_TAG)?);
+        }
+    }
     run.args(arguments).env(BINARY_VARIABLE, binary);
     hand_over(run)
 }

@@ -1,0 +1,90 @@
+"""The first admin of a hub, who reaches it as docs/getting-started.md describes: by a forwarded port and a login."""
+
+import http.client
+import json
+import secrets
+import subprocess
+import urllib.parse
+from pathlib import Path
+from typing import Any
+
+from mesh import get_json
+from node import ENDS_WITH_PARENT, ENVIRONMENT, Failure, eventually, run, wait_until
+from release import NAME, READY_TIMEOUT_S, Release, in_network
+from workloads import Json
+
+PORT = 8080
+URL = f"http://localhost:{PORT}"
+
+
+class Session:
+    def __init__(self, hub: Release, binary: Path) -> None:
+        self.hub, self.binary = hub, binary
+        self.forwarder: subprocess.Popen[bytes] | None = None
+        self.token = ""
+
+    def connect(self) -> None:
+        """`kubectl port-forward` ends with the pod that it has chosen, so it may need another start."""
+        self.hub.node.enter_network()
+        if self.forwarder and self.forwarder.poll() is None:
+            return
+        self.close()
+        forward = ["--namespace", NAME, "port-forward", f"service/{NAME}-dashboard", f"{PORT}:http"]
+        log = self.hub.folder / "port-forward.log"
+        with log.open("w") as output:
+            command = [*ENDS_WITH_PARENT, *self.hub.node.kubectl, *forward]
+            self.forwarder = started = subprocess.Popen(command, env=ENVIRONMENT, stdout=output, stderr=output)
+        wait_until(lambda: started.poll() is not None or "Forwarding" in log.read_text(), 90, "the forwarded port")
+
+    def close(self) -> None:
+        if self.forwarder:
+            self.forwarder.kill()
+            self.forwarder.wait()
+
+    def picket(self, *arguments: str, stdin: str = "") -> Any:
+        self.connect()
+        return json.loads(run(in_network(self.hub.node, self.binary, *arguments, "--json"), stdin))
+
+    def get(self, path: str) -> Any:
+        self.connect()
+        return get_json(f"{URL}/api/{path}", token=self.token)
+
+    def choose_password(self, password: str) -> bool:
+        file = "/var/lib/picket/sign_in/first-admin-link"
+        link = self.hub.kubectl("exec", f"statefulset/{NAME}-sign-in", "--", "cat", file)
+        form = {"code": link.strip().partition("#")[2], "password": password, "repeated": password}
+        self.connect()
+        connection = http.client.HTTPConnection("localhost", PORT, timeout=60)
+        try:
+            connection.request("POST", "/auth/set-password", urllib.parse.urlencode(form), {"Origin": URL})
+            answer = connection.getresponse()
+            if answer.status >= 400:
+                raise http.client.HTTPException(f"status {answer.status}: {answer.read().decode()}")
+        finally:
+            connection.close()
+        return True
+
+    def sign_in(self) -> None:
+        password = secrets.token_hex(16)
+        eventually(lambda: self.choose_password(password), READY_TIMEOUT_S, "the first admin's link to work")
+        eventually(lambda: self.picket("login", URL, "--user", "admin", stdin=password), 60, "the login")
+        self.token = json.loads((self.hub.node.folder / "home/.config/picket/login.json").read_text())["token"]
+        if self.status()["demonstration"]:
+            raise Failure("the hub has a demonstration CA")
+
+    def status(self) -> Json:
+        return dict(eventually(lambda: self.get("cli/v1/status"), 60, "the coordinator's status"))
+
+    def is_current(self, cluster: str) -> bool:
+        """Returns whether the coordinator would act on the facts that it has."""
+        return bool(self.get("cli/v1/status")["facts_age_ms"].get(cluster, float("inf")) < 10_000)
+
+    def entries(self, prefix: str = "") -> list[Json]:
+        """Returns the SRE agent's actions on the workloads whose identifier begins so."""
+        entries = self.get("cli/v1/entries?settled_max=10000")
+        own = (entry for entry in entries if entry["proposal"]["agent"] == "sre")
+        return [entry for entry in own if entry["work"]["action"]["service"].startswith(prefix)]
+
+    def incidents(self, prefix: str) -> list[Json]:
+        incidents = (record["incident"] for record in self.picket("incident", "ls"))
+        return [incident for incident in incidents if incident["service"].startswith(prefix)]
