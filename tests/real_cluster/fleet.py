@@ -191,7 +191,10 @@ class Fleet:
                 self.check(False, message)
 
     def save(self) -> None:
-        reads = {"ledger": self.admin.entries, "incidents": lambda: self.admin.picket("incident", "ls")}
+        reads: dict[str, Callable[[], object]] = {
+            "ledger": self.admin.entries,
+            "incidents": lambda: self.admin.picket("incident", "ls"),
+        }
         for name, read in reads.items() if self.admin.token else ():
             try:
                 (self.folder / f"{name}.json").write_text(json.dumps(read(), indent=2))
