@@ -25,7 +25,8 @@ pub struct GlobalOptions {
     /// Increase log verbosity. Use -vv to include debug logs of libraries.
     #[arg(short, global = true, action = clap::ArgAction::Count)]
     verbose: u8,
-    /// Serve Prometheus metrics of this process at http://ADDR/metrics, without authentication.
+    /// Serve Prometheus metrics of this process at http://ADDR/metrics, and the probes /healthz and
+    /// /readyz, without authentication.
     #[arg(
         long,
         global = true,

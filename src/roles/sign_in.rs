@@ -42,6 +42,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let coordinator = wiring.coordinator_client(&Principal::SignIn)?;
     let service = Arc::new(SignInService::open(settings, coordinator)?);
     tracing::info!(address, "sign-in is up");
+    crate::metrics_endpoint::set_ready(true);
     let identify: Identify = |certificate| principal_of(certificate).ok();
     tokio::select! {
         () = super::shutdown_signal() => Ok(()),
