@@ -7,6 +7,7 @@ pub mod commands;
 pub mod config_file;
 pub mod counted;
 pub mod election;
+pub mod in_cluster;
 pub mod lab;
 pub mod local_mesh;
 pub mod log_limit;

@@ -15,6 +15,9 @@ const QUERY_TIMEOUT_MS: u64 = 15_000;
 /// Maximum length of a line in the `remote_write` configuration.
 const CONFIG_LINE_CHARS_MAX: usize = 110;
 
+/// The value of `prometheus_url` with which the observer searches its own cluster.
+pub const AUTOMATIC_URL: &str = "auto";
+
 /// The connection to a Prometheus server.
 pub enum PrometheusConnection {
     /// Connects to the server's URL.
@@ -29,6 +32,9 @@ impl PrometheusConnection {
     /// # Errors
     /// Returns an error if the address, a token file or the cluster's credentials cannot be used.
     pub async fn new(cluster: &Cluster) -> PortResult<Self> {
+        if cluster.prometheus_url == AUTOMATIC_URL {
+            return Self::search_from_inside(cluster).await;
+        }
         match ServiceAddress::parse(&cluster.prometheus_url) {
             None => Ok(Self::Address(HttpTransport::new(cluster)?)),
             Some(at) => {
@@ -39,6 +45,27 @@ impl PrometheusConnection {
                 Ok(Self::Service(Box::new(objects), at))
             }
         }
+    }
+
+    async fn search_from_inside(cluster: &Cluster) -> PortResult<Self> {
+        let failed = |why: String| PortError::refused("prometheus_url: auto", why);
+        let objects = wiring::read_only_api_client(cluster, QUERY_TIMEOUT_MS).await;
+        let objects = objects.map_err(|error| failed(format!("{error:#}")))?;
+        let found = crate::up::prometheus::search(&objects, &cluster.namespaces, Self::to_service);
+        let at = found.await.map_err(failed)?;
+        let at = at.ok_or_else(|| failed("no Service looks like a Prometheus".to_owned()))?;
+        tracing::info!(url = %at.url_in_cluster(), "found the cluster's Prometheus");
+        Self::to_service(&at)
+    }
+
+    /// Connects directly, because the permission for the API server's proxy would open every
+    /// Service to the observer. It sends no token, because nobody has named this server.
+    fn to_service(at: &ServiceAddress) -> PortResult<Self> {
+        let server = Cluster {
+            prometheus_url: at.url_in_cluster(),
+            ..Cluster::default()
+        };
+        Ok(Self::Address(HttpTransport::new(&server)?))
     }
 }
 

@@ -34,8 +34,11 @@ impl Wiring {
     /// # Errors
     /// Returns an error if either is invalid.
     pub fn load(path: &Path) -> anyhow::Result<Self> {
+        let mut config = crate::config_file::load(path)?;
+        let clusters = config.mesh.clusters.iter_mut();
+        clusters.for_each(crate::in_cluster::fill_defaults);
         Ok(Self {
-            config: crate::config_file::load(path)?,
+            config,
             clock: RunClock::from_env(CLOCK_VARIABLE)?,
         })
     }

@@ -16,6 +16,7 @@ use picket_core::ids::AgentKind;
 use picket_core::manifest::AgentManifest;
 use picket_core::policy::{Policy, PolicyProblem};
 use picket_core::ports::Coordinator as _;
+use picket_core::time::Timestamp;
 use std::path::{Path, PathBuf};
 
 /// Manage safety limits, approval requirements, limits on agents' autonomy, change freezes and
@@ -51,6 +52,10 @@ pub enum PolicyCommand {
         /// Let users change the policy in the dashboard.
         #[arg(long)]
         editable: bool,
+        /// Ignore the file's `version`, for tools that apply a file again and again. One-time
+        /// freezes that have not ended stay, and an equal policy makes no new version.
+        #[arg(long)]
+        force: bool,
         /// Print the resulting policy as JSON.
         #[arg(long)]
         json: bool,
@@ -348,6 +353,7 @@ pub async fn run(
             file,
             comment,
             editable,
+            force,
             json,
         } => {
             let mut policy = read_for_coordinator(coordinator, file).await?;
@@ -356,6 +362,17 @@ pub async fn run(
                 .unwrap_or(file.as_os_str())
                 .to_string_lossy();
             policy.file = (!editable).then(|| name.into_owned());
+            if *force {
+                let in_force = coordinator()?.policy().await?;
+                policy = rebase(policy, &in_force, wall_clock());
+                if policy.file == in_force.file && policy.differences_from(&in_force).is_empty() {
+                    if *json {
+                        return super::print_json(&in_force);
+                    }
+                    println!("policy version {} is the same", in_force.version);
+                    return Ok(());
+                }
+            }
             let comment = comment.as_deref().unwrap_or_default();
             let version = submit_policy(&wiring()?, policy, comment, *json).await?;
             if !json {
@@ -471,6 +488,19 @@ pub async fn run(
     }
 }
 
+/// Makes `policy` the successor of `in_force`. A freeze that someone declared during an incident
+/// must outlast a deployment.
+fn rebase(mut policy: Policy, in_force: &Policy, now: Timestamp) -> Policy {
+    policy.version = in_force.version;
+    for freeze in &in_force.freezes {
+        let is_one_time = matches!(freeze.when, FreezeTime::Between { .. });
+        if is_one_time && !freeze.has_ended(now) && !policy.freezes.contains(freeze) {
+            policy.freezes.push(freeze.clone());
+        }
+    }
+    policy
+}
+
 /// Reads a policy file, and checks it against the manifests that the coordinator has.
 async fn read_for_coordinator(
     coordinator: impl Fn() -> anyhow::Result<CoordinatorClient>,
@@ -519,4 +549,32 @@ async fn submit_policy(
         super::print_json(&super::user_client(wiring)?.policy().await?)?;
     }
     Ok(version)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forced_policy_keeps_only_the_freezes_that_have_not_ended() {
+        let freeze = |until| Freeze {
+            agent: None,
+            cluster: None,
+            namespace: None,
+            when: FreezeTime::Between {
+                from: Timestamp(0),
+                until: Timestamp(until),
+            },
+            except: Vec::new(),
+            why: "an incident".to_owned(),
+        };
+        let in_force = Policy {
+            version: 7,
+            freezes: vec![freeze(10), freeze(30)],
+            ..Policy::default()
+        };
+        let once = rebase(Policy::default(), &in_force, Timestamp(20));
+        let twice = rebase(once, &in_force, Timestamp(20));
+        assert_eq!((twice.version, twice.freezes), (7, vec![freeze(30)]));
+    }
 }

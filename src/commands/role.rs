@@ -9,6 +9,8 @@ use picket_core::access::{
 };
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, ClusterName};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 /// Show and change who may do what.
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -46,6 +48,14 @@ pub enum RoleCommand {
         subject: Subject,
         #[command(flatten)]
         scope: ScopeOptions,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Replace the bindings with those in a file. Certificates that it does not name keep theirs.
+    Set {
+        /// YAML file with a list `bindings`. Each has `subject`, `role` and, optionally, `scope`.
+        file: PathBuf,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -149,6 +159,15 @@ pub async fn run(wiring: &Wiring, command: &RoleCommand) -> anyhow::Result<()> {
             let named = scope.binding(subject, *role);
             (revocations(named, &client.roles().await?), json)
         }
+        RoleCommand::Set { file, json } => {
+            let written: BindingsFile = crate::config_file::parse_referenced_file(file)?;
+            let wanted = BTreeSet::from_iter(written.bindings);
+            let agents = wanted.iter().flat_map(|one| &one.scope.agents);
+            let agents: Vec<AgentKind> = agents.copied().collect();
+            super::agent::check_registered(|| Ok(client.clone()), agents).await?;
+            let in_force = BTreeSet::from_iter(client.roles().await?.bindings.all);
+            (changes_between(&in_force, &wanted), json)
+        }
         RoleCommand::SecondAdmin { changes, json } => {
             let has = |name: &str| changes.iter().any(|change| change == name);
             ensure!(
@@ -188,6 +207,26 @@ pub async fn run(wiring: &Wiring, command: &RoleCommand) -> anyhow::Result<()> {
         return print_json(&serde_json::json!({ "done": changes }));
     }
     Ok(())
+}
+
+#[derive(serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+struct BindingsFile {
+    bindings: Vec<Binding>,
+}
+
+/// Grants come first, so that nobody is without a role in between.
+fn changes_between(in_force: &BTreeSet<Binding>, wanted: &BTreeSet<Binding>) -> Vec<AccessChange> {
+    let is_managed = |one: &&Binding| {
+        !matches!(one.subject, Subject::Certificate(_))
+            || wanted.iter().any(|other| other.subject == one.subject)
+    };
+    let grants = wanted.difference(in_force).cloned();
+    let revoked = in_force.difference(wanted).filter(is_managed).cloned();
+    grants
+        .map(|binding| AccessChange::GrantRole { binding })
+        .chain(revoked.map(|binding| AccessChange::RevokeRole { binding }))
+        .collect()
 }
 
 /// Without a scope, `named` stands for all bindings of that role. If there are none, the
@@ -330,4 +369,27 @@ async fn list_activity(client: &CoordinatorClient, json: bool) -> anyhow::Result
 /// Another user wrote the text, and must not control the reader's terminal with it.
 pub(super) fn on_one_line(text: &str) -> String {
     text.replace(char::is_control, " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_replaces_bindings_except_those_of_other_certificates() {
+        let bind = |subject: &str, role| Binding::everywhere(subject.parse().unwrap(), role);
+        let kept = bind("group:sre", Role::Approver);
+        let (old, new) = (
+            bind("user:kim", Role::Admin),
+            bind("user:kim", Role::Viewer),
+        );
+        let in_force = [kept.clone(), old.clone(), bind("human:lee", Role::Viewer)];
+        assert_eq!(
+            changes_between(&in_force.into(), &[kept, new.clone()].into()),
+            [
+                AccessChange::GrantRole { binding: new },
+                AccessChange::RevokeRole { binding: old }
+            ]
+        );
+    }
 }

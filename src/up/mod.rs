@@ -4,7 +4,7 @@
 mod account;
 mod cluster;
 mod mesh;
-mod prometheus;
+pub(crate) mod prometheus;
 mod report;
 #[cfg(test)]
 mod tests;

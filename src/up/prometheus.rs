@@ -2,6 +2,7 @@
 //! Service.
 
 use crate::prometheus::PrometheusConnection;
+use picket_core::ports::PortResult;
 use picket_kubernetes::{ApiObjects, Kind, ServiceAddress, VersionedStore};
 use picket_prometheus::Prometheus;
 use serde_json::Value;
@@ -42,19 +43,39 @@ pub struct SearchResult {
 
 /// Searches for a server that answers. Returns a `SearchResult` without a URL if the search fails.
 pub async fn find(objects: ApiObjects, namespaces: &[String]) -> SearchResult {
-    tokio::time::timeout(SEARCH_TIMEOUT, probe_candidates(objects, namespaces))
-        .await
-        .unwrap_or_else(|_| SearchResult {
+    let connect = |at: &ServiceAddress| {
+        let objects = Box::new(objects.clone());
+        Ok(PrometheusConnection::Service(objects, at.clone()))
+    };
+    match search(&objects, namespaces, connect).await {
+        Ok(at) => at.as_ref().map(search_result_for).unwrap_or_default(),
+        Err(why) => SearchResult {
             url: None,
-            message: format!(
-                "The search for a Prometheus timed out after {} s; name it with \
-                 --prometheus URL.",
-                SEARCH_TIMEOUT.as_secs()
-            ),
-        })
+            message: format!("{why}; name a server with --prometheus URL."),
+        },
+    }
 }
 
-async fn probe_candidates(objects: ApiObjects, namespaces: &[String]) -> SearchResult {
+/// Returns the best Service that answers over a connection from `connect`.
+///
+/// # Errors
+/// Says why if the search times out, or if it finds only servers that cannot be read.
+pub async fn search(
+    objects: &ApiObjects,
+    namespaces: &[String],
+    connect: impl Fn(&ServiceAddress) -> PortResult<PrometheusConnection>,
+) -> Result<Option<ServiceAddress>, String> {
+    let seconds = SEARCH_TIMEOUT.as_secs();
+    let found = probe_candidates(objects, namespaces, connect);
+    let found = tokio::time::timeout(SEARCH_TIMEOUT, found).await;
+    found.map_err(|_| format!("The search for a Prometheus timed out after {seconds} s"))?
+}
+
+async fn probe_candidates(
+    objects: &ApiObjects,
+    namespaces: &[String],
+    connect: impl Fn(&ServiceAddress) -> PortResult<PrometheusConnection>,
+) -> Result<Option<ServiceAddress>, String> {
     let mut services = Vec::new();
     let everywhere: Vec<Option<&str>> = if namespaces.is_empty() {
         vec![None]
@@ -76,10 +97,7 @@ async fn probe_candidates(objects: ApiObjects, namespaces: &[String]) -> SearchR
     let mut without_state = None;
     let mut refused = None;
     for at in candidate_services(&services) {
-        let server = Prometheus::new(PrometheusConnection::Service(
-            Box::new(objects.clone()),
-            at.clone(),
-        ));
+        let server = Prometheus::new(connect(&at).map_err(|error| error.to_string())?);
         match server.query_instant(PROBE_QUERY, None).await {
             Ok(series)
                 if series.iter().any(|one| {
@@ -88,7 +106,7 @@ async fn probe_candidates(objects: ApiObjects, namespaces: &[String]) -> SearchR
                         .is_some_and(|name| name == "kube_node_info")
                 }) =>
             {
-                return search_result_for(&at);
+                return Ok(Some(at));
             }
             Ok(series) if !series.is_empty() => _ = without_state.get_or_insert(at),
             Ok(_) => {}
@@ -96,15 +114,10 @@ async fn probe_candidates(objects: ApiObjects, namespaces: &[String]) -> SearchR
         }
     }
     match (without_state, refused) {
-        (Some(at), _) => search_result_for(&at),
-        (None, Some((at, error))) => SearchResult {
-            url: None,
-            message: format!(
-                "{at} looks like a Prometheus server but cannot be read ({error}); specify one \
-                 with --prometheus URL."
-            ),
-        },
-        (None, None) => SearchResult::default(),
+        (None, Some((at, error))) => Err(format!(
+            "{at} looks like a Prometheus server but cannot be read ({error})"
+        )),
+        (found, _) => Ok(found),
     }
 }
 
@@ -230,6 +243,10 @@ mod tests {
         assert_eq!(
             found,
             expected.map(|service| format!("kubernetes://monitoring/{service}"))
+        );
+        assert_eq!(
+            candidate_services(&sample_services())[0].url_in_cluster(),
+            "http://prometheus-operated.monitoring.svc:9090"
         );
     }
 

@@ -39,6 +39,7 @@ mod quota;
 mod reader;
 mod revisions;
 mod rollout;
+mod secret_files;
 mod service_proxy;
 mod stamp;
 mod stateful;
@@ -69,6 +70,7 @@ pub use inspection::{FenceEnforcement, PermissionReport};
 pub use last_lines::LastLogLines;
 pub use objects::{Kind, VersionedStore, WriteMode};
 pub use reader::{KubernetesReader, ObjectReader};
+pub use secret_files::{SecretFiles, StoredFiles};
 pub use service_proxy::ServiceAddress;
 pub use stamp::{ACTION_ID, FENCING_TOKEN, REPLICAS_BEFORE_ZERO, STAMPED_GENERATION};
 

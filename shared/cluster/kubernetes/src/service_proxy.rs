@@ -34,6 +34,15 @@ impl fmt::Display for ServiceAddress {
 }
 
 impl ServiceAddress {
+    /// Returns the URL at which pods of the same cluster reach a Service with a numbered port.
+    #[must_use]
+    pub fn url_in_cluster(&self) -> String {
+        format!(
+            "http://{}.{}.svc:{}{}",
+            self.name, self.namespace, self.port, self.path
+        )
+    }
+
     /// Creates an address.
     ///
     /// # Errors

@@ -115,6 +115,10 @@ impl Config {
 pub struct Cluster {
     /// Name of the cluster in bus subjects, scopes and certificates.
     pub name: String,
+    /// True for the cluster whose pods run Picket. `api_url`, `api_ca_file` and `read_token_file`
+    /// then default to those of the pod's service account.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub in_cluster: bool,
     /// URL of the Kubernetes API server.
     pub api_url: String,
     /// PEM file of the API server's CA; empty to use the system trust store.
@@ -132,8 +136,8 @@ pub struct Cluster {
     pub write_token_file: String,
     /// File with the token that authenticates this cluster's telemetry.
     pub ingest_token_file: String,
-    /// URL of a Prometheus-compatible server that the observer queries (docs/prometheus.md); empty
-    /// for none.
+    /// URL of a Prometheus-compatible server that the observer queries (docs/prometheus.md); `auto`
+    /// to search the cluster's Services from inside it; empty for none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_url: String,
     /// File with the bearer token for Prometheus; empty for none.
