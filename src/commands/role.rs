@@ -165,7 +165,7 @@ pub async fn run(wiring: &Wiring, command: &RoleCommand) -> anyhow::Result<()> {
             let agents = wanted.iter().flat_map(|one| &one.scope.agents);
             let agents: Vec<AgentKind> = agents.copied().collect();
             super::agent::check_registered(|| Ok(client.clone()), agents).await?;
-            let in_force = BTreeSet::from_iter(client.roles().await?.bindings.all);
+            let in_force = client.roles().await?.bindings.all;
             (changes_between(&in_force, &wanted), json)
         }
         RoleCommand::SecondAdmin { changes, json } => {
