@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
-const RBAC_YAML: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
+const RBAC_YAML: &str = include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml");
 
 /// Panics if the embedded file is invalid, which every test would reveal.
 static USER_RULES: LazyLock<Vec<UserRule>> =

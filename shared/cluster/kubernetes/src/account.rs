@@ -7,7 +7,7 @@ use picket_core::ports::{PortError, PortResult};
 use picket_inventory::Kind;
 use serde_json::{Value, json};
 
-const RBAC_MANIFEST: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
+const RBAC_MANIFEST: &str = include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml");
 /// The namespace of the shipped roles.
 const DEFAULT_NAMESPACE: &str = "picket";
 const SERVICE_ACCOUNT_NAME: &str = "observer";

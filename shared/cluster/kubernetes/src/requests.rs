@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 const API_DOCUMENTATION: &str = include_str!("../../../../docs/kubernetes-api.md");
-const RBAC_MANIFEST: &str = include_str!("../../../../deploy/kubernetes/rbac.yaml");
+const RBAC_MANIFEST: &str = include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml");
 
 /// The suffix for the paths of watches.
 const WATCH_QUERY: &str = "?watch=true";

@@ -10,7 +10,8 @@ use policy::Policy;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
-const ADMISSION_YAML: &str = include_str!("../../../../../deploy/kubernetes/admission.yaml");
+const ADMISSION_YAML: &str =
+    include_str!("../../../../../deploy/helm/picket/manifests/admission.yaml");
 
 /// Panics if the embedded file is invalid, which every test would reveal.
 static POLICIES: LazyLock<Vec<Policy>> = LazyLock::new(|| {

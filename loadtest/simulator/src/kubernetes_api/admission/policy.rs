@@ -200,7 +200,7 @@ mod tests {
         // This CEL interpreter lacks the types for the mutation, so only the match conditions are
         // compiled.
         let keep: Vec<Value> = serde_saphyr::from_multiple(include_str!(
-            "../../../../../deploy/kubernetes/keep-token.yaml"
+            "../../../../../deploy/helm/picket/manifests/keep-token.yaml"
         ))
         .unwrap();
         for condition in keep[0]["spec"]["matchConditions"].as_array().unwrap() {

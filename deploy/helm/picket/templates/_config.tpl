@@ -1,0 +1,105 @@
+{{/* picket.yaml, before the value `config` overrides it. All pods share it. */}}
+{{- define "picket.baseConfig" -}}
+{{- $full := include "picket.fullname" . -}}
+mesh:
+  pki_dir: /etc/picket/pki
+  data_dir: /var/lib/picket
+  otlp_grpc_listen: 0.0.0.0:4317
+  otlp_http_listen: 0.0.0.0:4318
+  page_url: {{ quote .Values.pageUrl }}
+  {{- $cluster := dict "name" .Values.cluster.name "in_cluster" true "namespaces" .Values.cluster.namespaces }}
+  {{- $_ := set $cluster "prometheus_url" .Values.cluster.prometheusUrl }}
+  {{- $_ := set $cluster "ingest_token_file" "/etc/picket/pki/ingest.token" }}
+  {{- if .Values.writes.enabled }}
+  {{- $_ := set $cluster "write_token_file" "/etc/picket/actuator/token" }}
+  {{- end }}
+  clusters: [{{ mergeOverwrite $cluster .Values.cluster.config | toJson }}]
+{{- if .Values.join.hub }}
+hub:
+  join: {{ quote .Values.join.hub }}
+{{- else }}
+  dashboard_listen: 0.0.0.0:8080
+  separate_roles: [notifier, recorder]
+  coordinators:
+    {{- range $number, $host := include "picket.hosts" (list . "coordinator") | splitList "," }}
+    "{{ add1 $number }}": {{ $host }}:7000
+    {{- end }}
+  {{- with .Values.nats.url }}
+  nats_url: {{ quote . }}
+  {{- else }}
+  nats_url: nats://{{ include "picket.hosts" (list . "nats") | replace "," ":4222,nats://" }}:4222
+  nats:
+    user: ${PICKET_NATS_USER}
+    password_file: /etc/picket/pki/nats-${PICKET_NATS_USER}.password
+    replicas: {{ .Values.nats.replicas }}
+  {{- end }}
+sign_in:
+  enabled: true
+  listen: 0.0.0.0:7010
+  address: {{ $full }}-sign-in.{{ include "picket.namespace" . }}.svc:7010
+  dashboard_url: {{ quote .Values.dashboard.url }}
+{{- with .Values.hub.address }}
+hub:
+  listen: 0.0.0.0:7443
+  address: {{ quote . }}
+  helm_arguments:
+    {{- range $key, $value := pick $.Values.image "repository" "tag" "digest" }}
+    {{- if $value }}
+    - --set
+    - "image.{{ $key }}={{ toJson $value | trimAll "\"" }}"
+    {{- end }}
+    {{- end }}
+{{- end }}
+{{- if or .Values.store.url .Values.store.required }}
+store:
+  url: {{ required "set store.url to an existing PostgreSQL: postgresql://USER@HOST/DATABASE" .Values.store.url | quote }}
+  {{- if .Values.store.existingSecret }}
+  password_file: /etc/picket/store/password
+  {{- end }}
+{{- end }}
+{{- if .Values.notifier.channels }}
+orchestration: { chatops: { channels_file: /etc/picket/config/channels.yaml } }
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The files whose change restarts the pods. */}}
+{{- define "picket.configFiles" -}}
+{{- $base := include "picket.baseConfig" . | fromYaml -}}
+{{- with $base.Error }}{{ fail . }}{{ end -}}
+{{- $files := dict "picket.yaml" (mergeOverwrite $base (deepCopy .Values.config) | toYaml) -}}
+{{- with .Values.notifier.channels }}{{ $_ := set $files "channels.yaml" (toYaml .) }}{{ end -}}
+{{- merge $files .Values.files | toYaml -}}
+{{- end }}
+
+{{- define "picket.natsConfig" -}}
+server_name: $POD_NAME
+port: 4222
+http_port: 8222
+max_payload: 4MB
+jetstream { store_dir: /data, max_file_store: {{ .Values.nats.maxFileStore }}, max_memory_store: 64MB }
+authorization {
+  users: [
+    { user: picket, password: $PICKET_PASSWORD }
+    # An agent must not write the evidence that its actions are graded by.
+    { user: agent, password: $AGENT_PASSWORD, permissions: { publish: { deny: [
+      "telemetry.>", "replay.>",
+      "topics.inventory.>", "topics.facts.>", "topics.service.>", "topics.names.>", "topics.graph.>",
+      "$JS.API.STREAM.UPDATE.>", "$JS.API.STREAM.DELETE.>", "$JS.API.STREAM.PURGE.>", "$JS.API.STREAM.MSG.DELETE.>"
+    ] } } }
+  ]
+}
+{{- if gt (int .Values.nats.replicas) 1 }}
+cluster {
+  name: picket
+  port: 6222
+  no_advertise: true
+  authorization { user: route, password: $ROUTE_PASSWORD }
+  routes: [
+    {{- range until (int .Values.nats.replicas) }}
+    $ROUTE_{{ . }}
+    {{- end }}
+  ]
+}
+{{- end }}
+{{- end }}

@@ -1,0 +1,59 @@
+{{- $full := include "picket.fullname" . }}
+{{- $global := include "picket.globalName" . }}
+{{- $namespace := include "picket.namespace" . }}
+{{- $components := include "picket.components" . | fromYaml }}
+{{- if .Values.rbac.create }}
+{{- /* `picket up` and the simulated clusters use the same file. */}}
+{{- range .Files.Get "manifests/rbac.yaml" | splitList "\n---\n" }}
+{{- $role := fromYaml . }}
+{{- $account := regexFind "observer|actuator" $role.metadata.name }}
+{{- if and (eq $role.kind "ClusterRole") (hasKey $components $account) }}
+{{- $name := printf "%s-%s" $global (trimPrefix "picket-" $role.metadata.name) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+  labels: {{- include "picket.labels" (list $ $account) | nindent 4 }}
+rules: {{- toYaml $role.rules | nindent 2 }}
+{{- range $.Values.cluster.namespaces | default (list "") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ if not . }}Cluster{{ end }}RoleBinding
+metadata:
+  name: {{ $name }}
+  {{- with . }}
+  namespace: {{ quote . }}
+  {{- end }}
+  labels: {{- include "picket.labels" (list $ $account) | nindent 4 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }} }
+subjects: [{ kind: ServiceAccount, name: {{ $full }}-{{ $account }}, namespace: {{ quote $namespace }} }]
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if $components.coordinator }}
+---
+# A Lease records that the group exists, so that a node with an empty volume founds no second one.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+{{ include "picket.metadata" (list . "coordinator") }}
+rules: [{ apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create] }]
+{{- end }}
+{{- range $name, $_ := pick $components "keys" "coordinator" }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+{{ include "picket.metadata" (list $ $name) }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $full }}-{{ $name }} }
+subjects: [{ kind: ServiceAccount, name: {{ $full }}-{{ $name }}, namespace: {{ quote $namespace }} }]
+{{- end }}
+{{- end }}
+{{- if $components.actuator }}
+{{- $policies := .Files.Get "manifests/admission.yaml" }}
+{{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" }}
+{{- $policies = printf "%s---\n%s" $policies (.Files.Get "manifests/keep-token.yaml") }}
+{{- end }}
+{{- $policies = regexReplaceAll "(?m)^(  (name|policyName): )picket-" $policies (printf "${1}%s-" $global) }}
+---
+{{ $policies | replace "system:serviceaccount:picket:actuator" (printf "system:serviceaccount:%s:%s-actuator" $namespace $full) }}
+{{- end }}

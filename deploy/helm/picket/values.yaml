@@ -1,0 +1,203 @@
+# docs/helm.md explains these values.
+
+image:
+  # Required. No image is published: `cargo xtask image` builds one.
+  repository: ""
+  # Defaults to the chart's appVersion.
+  tag: ""
+  digest: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+nameOverride: ""
+fullnameOverride: ""
+namespaceOverride: ""
+
+cluster:
+  # The name of this cluster in Picket. It cannot be changed later.
+  name: main
+  # The namespaces that Picket may see; empty for all.
+  namespaces: []
+  # `auto` searches the cluster's Services; empty for none.
+  prometheusUrl: auto
+  # Further keys of this cluster's entry in mesh.clusters, such as gitops_file.
+  config: {}
+
+writes:
+  # Adds the actuator, its role and the admission policies. Without it, Picket can change nothing.
+  enabled: false
+
+# `picket cluster add` prints these. With them, the release is a joined cluster and not a hub.
+join:
+  hub: ""
+  token: ""
+  # A Secret with the key `token`, instead of the value above.
+  existingSecret: ""
+
+# The URL that receives pages by HTTP POST.
+pageUrl: ""
+# Keys of picket.yaml (docs/configuration-reference.md). They override those that the chart sets.
+config: {}
+# Further files, by name. Every pod of Picket has them in /etc/picket/config.
+files: {}
+# A policy (docs/policy.md), without `version`. The dashboard then shows it read-only.
+policy: {}
+# All role bindings (docs/roles.md), such as {subject: "group:sre", role: approver, scope: {clusters: [main]}}.
+# If there are any, each upgrade revokes the others.
+roleBindings: []
+
+store:
+  # postgresql://USER@HOST/DATABASE; empty for SQLite on the recorder's volume.
+  url: ""
+  # If true, an empty url is an error.
+  required: false
+  # A Secret with the key `password`.
+  existingSecret: ""
+
+persistence:
+  # Empty for the cluster's default class, "-" for none.
+  storageClass: ""
+  # If false, `helm uninstall` deletes the volumes and the keys.
+  keep: true
+
+restore:
+  # A file in /backups, or s3://BUCKET/KEY (docs/operations.md).
+  from: ""
+  # Raise it for each further restore.
+  epoch: 1
+
+rbac:
+  create: true
+serviceAccounts:
+  create: true
+
+networkPolicy:
+  enabled: true
+  # The peers that may reach each port; empty for all.
+  from: { dashboard: [], gateway: [], hub: [], notifier: [], metrics: [] }
+
+# Both serve the host of dashboard.url.
+ingress:
+  enabled: false
+  className: ""
+  annotations: {}
+  tlsSecret: ""
+httpRoute:
+  enabled: false
+  parentRefs: []
+  annotations: {}
+
+# Both need the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# Further objects. They may use templates.
+extraManifests: []
+
+# Settings of all pods. Each section below takes the same keys, and a key there replaces this one.
+pods:
+  replicas: 1
+  resources: { requests: { cpu: 10m, memory: 32Mi } }
+  labels: {}
+  annotations: {}
+  serviceAccountAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  # By default, replicas prefer different nodes and zones.
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  # For roles with several replicas.
+  disruptionBudget: true
+  # On OpenShift, set the three ids to null.
+  podSecurityContext:
+    runAsNonRoot: true
+    runAsUser: 10001
+    runAsGroup: 10001
+    fsGroup: 10001
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: { type: RuntimeDefault }
+  securityContext:
+    allowPrivilegeEscalation: false
+    readOnlyRootFilesystem: true
+    capabilities: { drop: [ALL] }
+  startupProbe: { httpGet: { path: /healthz, port: metrics }, periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 60 }
+  livenessProbe: { httpGet: { path: /healthz, port: metrics }, periodSeconds: 20, timeoutSeconds: 10, failureThreshold: 3 }
+  readinessProbe: { httpGet: { path: /readyz, port: metrics }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }
+  # A Secret whose files appear in /etc/picket/secrets. Set it for the role that needs it.
+  existingSecret: ""
+  env: []
+  envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  extraContainers: []
+
+# In every cluster.
+gateway:
+  service: { type: ClusterIP }
+observer:
+  resources: { requests: { cpu: 20m, memory: 64Mi } }
+actuator:
+  storage: 1Gi
+keys:
+  # When the certificates are checked and renewed.
+  schedule: "41 3 * * *"
+
+# In the hub only.
+coordinator:
+  # 1, 3 or 5.
+  replicas: 1
+  storage: 4Gi
+agent:
+  resources: { requests: { cpu: 20m, memory: 192Mi } }
+dashboard:
+  # The address in the browser. It must begin with https://, except for `kubectl port-forward`.
+  url: http://localhost:8080
+  service: { type: ClusterIP }
+signIn:
+  storage: 1Gi
+recorder:
+  storage: 8Gi
+notifier:
+  # The channels file (docs/chatops.md). For Slack's buttons, set slack.listen to 0.0.0.0:8088.
+  channels: {}
+  service: { type: ClusterIP }
+hub:
+  # HOST:PORT at which other clusters reach this Service. Without it, none can join.
+  address: ""
+  # Any fields of a Service's spec, and also `port`, `nodePort` and `annotations`.
+  service: { type: LoadBalancer }
+admin:
+  # A pod with an admin's certificate, for `kubectl exec`.
+  enabled: true
+  resources: { requests: { cpu: 1m, memory: 8Mi } }
+backup:
+  # Backups are made once existingClaim or s3.url is set.
+  schedule: "17 */6 * * *"
+  # The number of backups that the volume keeps.
+  keep: 48
+  existingClaim: ""
+  s3:
+    # s3://BUCKET/PREFIX
+    url: ""
+    # A Secret with variables such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
+    existingSecret: ""
+nats:
+  # An existing server with JetStream; empty to run one.
+  url: ""
+  # A Secret for that server, whose files appear in /etc/picket/nats. Name them in config.mesh.nats.
+  credentialsSecret: ""
+  image: { repository: docker.io/library/nats, tag: 2.11.8, digest: "", pullPolicy: IfNotPresent }
+  # 1, 3 or 5. Streams keep the number of replicas that they were created with.
+  replicas: 1
+  storage: 4Gi
+  # At least the sum of the sizes of the streams.
+  maxFileStore: 3GB
+  resources: { requests: { cpu: 20m, memory: 64Mi } }
+  # The first probe waits until the server's streams have caught up, which paces an upgrade.
+  startupProbe: { httpGet: { path: /healthz, port: monitor }, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 300 }
+  livenessProbe: { httpGet: { path: /varz, port: monitor }, periodSeconds: 20, timeoutSeconds: 10, failureThreshold: 3 }
+  readinessProbe: { httpGet: { path: /varz, port: monitor }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }
