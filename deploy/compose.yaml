@@ -11,6 +11,7 @@ x-role: &role
   build: { context: .., dockerfile: deploy/Containerfile }
   restart: unless-stopped
   read_only: true
+  tmpfs: [/tmp]
   volumes: ["./picket.yaml:/etc/picket/picket.yaml:ro", "./pki:/etc/picket/pki:ro", "./secrets:/etc/picket/secrets:ro", "data:/var/lib/picket"]
   depends_on: [nats]
 

@@ -342,7 +342,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,
         Command::Finding(command) => finding::run(&wiring()?, &command).await?,
         Command::Act(command) => act::run(&wiring()?, &command).await?,
-        Command::Pki(command) => pki::run(&command)?,
+        Command::Pki(command) => pki::run(&command).await?,
         Command::Policy(command) => policy::run(wiring, &command).await?,
         Command::Cluster(command) => cluster::run(&wiring()?, &command).await?,
         Command::Backup(options) => backup::back_up(&wiring()?, &options).await?,

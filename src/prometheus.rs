@@ -51,16 +51,16 @@ impl PrometheusConnection {
         let failed = |why: String| PortError::refused("prometheus_url: auto", why);
         let objects = wiring::read_only_api_client(cluster, QUERY_TIMEOUT_MS).await;
         let objects = objects.map_err(|error| failed(format!("{error:#}")))?;
-        let found = crate::up::prometheus::search(&objects, &cluster.namespaces, Self::to_service);
+        let found = crate::up::prometheus::search(&objects, &cluster.namespaces, Self::direct);
         let at = found.await.map_err(failed)?;
         let at = at.ok_or_else(|| failed("no Service looks like a Prometheus".to_owned()))?;
         tracing::info!(url = %at.url_in_cluster(), "found the cluster's Prometheus");
-        Self::to_service(&at)
+        Self::direct(&at)
     }
 
     /// Connects directly, because the permission for the API server's proxy would open every
     /// Service to the observer. It sends no token, because nobody has named this server.
-    fn to_service(at: &ServiceAddress) -> PortResult<Self> {
+    fn direct(at: &ServiceAddress) -> PortResult<Self> {
         let server = Cluster {
             prometheus_url: at.url_in_cluster(),
             ..Cluster::default()

@@ -20,6 +20,7 @@ pub mod openapi;
 mod overview;
 pub mod phase;
 pub mod pki;
+pub mod pki_secrets;
 pub mod policy;
 mod policy_file;
 mod policy_history;

@@ -48,6 +48,8 @@ pub enum PkiCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Create missing keys and renew certificates in Kubernetes Secrets. It runs in a pod.
+    Secrets(super::pki_secrets::SecretsOptions),
     /// Issue or replace the gateway's TLS server certificate.
     GatewayTls {
         /// Directory created by `picket pki init`. Must contain ca.key.
@@ -65,7 +67,7 @@ pub enum PkiCommand {
 ///
 /// # Errors
 /// Returns an error if the folder already contains certificates or cannot be written.
-pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
+pub async fn run(command: &PkiCommand) -> anyhow::Result<()> {
     let (dir, json, stems, message) = match command {
         PkiCommand::Init {
             dir,
@@ -133,6 +135,7 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
                 message,
             )
         }
+        PkiCommand::Secrets(options) => return super::pki_secrets::run(options).await,
         PkiCommand::GatewayTls { dir, hosts, json } => {
             pki::issue_gateway_tls(dir, hosts)?;
             let message = format!(

@@ -8,6 +8,7 @@ mod dashboard;
 mod demo;
 mod document;
 mod eval;
+mod image;
 mod model;
 mod packages;
 mod python;
@@ -63,6 +64,8 @@ enum Command {
     },
     /// Build the dashboard page (WebAssembly).
     Dashboard,
+    /// Build the container image, without a container daemon.
+    Image(image::ImageOptions),
     /// Measure speed. Needs a release build, which takes many minutes the first time.
     #[command(subcommand)]
     Bench(bench::BenchCommand),
@@ -94,6 +97,7 @@ fn main() -> ExitCode {
         Command::Dashboard => {
             dashboard::build().map(|dist| println!("the page is in {}", dist.display()))
         }
+        Command::Image(options) => image::run(&options),
         Command::Bench(command) => bench::run(&command),
         Command::Eval(options) => eval::run(&options),
         Command::Model => demo::build()

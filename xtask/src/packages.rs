@@ -1,7 +1,9 @@
 //! Installs the system packages that Picket needs, if that is possible without asking the user.
 
+mod helm;
 mod pgvector;
 
+pub use helm::ensure_helm;
 pub use pgvector::ensure_pgvector;
 
 use anyhow::{Context as _, bail};

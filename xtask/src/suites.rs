@@ -187,6 +187,7 @@ pub fn test(thorough: bool) -> Result<()> {
     }
     packages::ensure_venv()?;
     packages::ensure_pgvector()?;
+    let helm = packages::ensure_helm()?;
     stages.end_stage("set-up");
     run("format", FORMAT_CHECK_ARGS, &mut stages)?;
     check_format_of_listed_modules()?;
@@ -213,7 +214,7 @@ pub fn test(thorough: bool) -> Result<()> {
         programs,
         &Options {
             cpu_bound: &cpu_bound,
-            environment: vec![("PICKET_MODEL_DIR", model)],
+            environment: vec![("PICKET_MODEL_DIR", model), ("PICKET_HELM", helm)],
             settings: if thorough {
                 THOROUGH_TEST_SETTINGS
             } else {

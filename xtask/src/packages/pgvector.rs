@@ -87,7 +87,7 @@ fn install_from_wheel(prefix: &Path) -> anyhow::Result<()> {
 }
 
 /// Runs a command and returns what it printed.
-fn stdout_of(command: &mut Command) -> anyhow::Result<String> {
+pub(super) fn stdout_of(command: &mut Command) -> anyhow::Result<String> {
     let output = command.output();
     let output = output.with_context(|| format!("cannot run {command:?}"))?;
     let errors = String::from_utf8_lossy(&output.stderr);

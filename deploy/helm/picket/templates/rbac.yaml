@@ -31,7 +31,20 @@ subjects: [{ kind: ServiceAccount, name: {{ $full }}-{{ $account }}, namespace: 
 {{- end }}
 {{- end }}
 {{- end }}
-{{- if $components.coordinator }}
+{{- if .Values.join.hub }}
+---
+# The hub recognises a cluster by the id of this namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: {{ $global }}-keys }
+rules: [{ apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get] }]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: {{ $global }}-keys }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $global }}-keys }
+subjects: [{ kind: ServiceAccount, name: {{ $full }}-keys, namespace: {{ quote $namespace }} }]
+{{- else }}
 ---
 # A Lease records that the group exists, so that a node with an empty volume founds no second one.
 apiVersion: rbac.authorization.k8s.io/v1
