@@ -106,8 +106,8 @@ pods:
   serviceAccountAnnotations: {}
   nodeSelector: {}
   tolerations: []
+  # By default, replicas prefer different nodes.
   affinity: {}
-  # By default, replicas prefer different nodes and zones.
   topologySpreadConstraints: []
   priorityClassName: ""
   # For roles with several replicas.

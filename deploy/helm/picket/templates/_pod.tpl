@@ -32,15 +32,15 @@ spec:
   {{ $key }}: {{- toYaml $value | nindent 4 }}
   {{- end }}
   {{- end }}
-  {{- if and $isServer (gt (int $own.replicas) 1) (not $own.topologySpreadConstraints) }}
-  topologySpreadConstraints:
-    {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-    - topologyKey: {{ . }}
-      maxSkew: 1
-      whenUnsatisfiable: ScheduleAnyway
-      labelSelector:
-        matchLabels: {{- include "picket.selector" (list $ $name) | nindent 10 }}
-    {{- end }}
+  {{- if and $isServer (gt (int $own.replicas) 1) (not $own.affinity) }}
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - weight: 100
+          podAffinityTerm:
+            topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels: {{- include "picket.selector" (list $ $name) | nindent 16 }}
   {{- end }}
   containers:
     - name: {{ $name }}
