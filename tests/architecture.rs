@@ -143,7 +143,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     // Contains only the connection code and the few constants that clients and nodes share.
-    ("picket-coordinator-transport", &[]),
+    ("picket-coordinator-transport", &["picket-files"]),
     // The model is written from the protocol document and not from the code, so that it does not
     // repeat the code's mistakes.
     ("picket-protocol-model", &[]),

@@ -1,5 +1,11 @@
 //! Creates the certificates of all components, and the keys that sign permits and Picket tokens.
 
+mod issuer;
+mod renew;
+
+pub use issuer::{ClusterIdentity, ClusterIssuer, PublicKeys, cluster_roles, generate_key};
+pub use renew::{CertificateFacts, ensure, list_certificates, renew};
+
 use ed25519_dalek::{SigningKey, VerifyingKey};
 use picket_core::ids::Principal;
 use rcgen::{
@@ -11,11 +17,18 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const DEMO_CA_NAME: &str = "picket demonstration CA";
 const PRODUCTION_CA_NAME: &str = "picket CA";
 /// The only host name in the certificate of the sign-in process.
 pub const SIGN_IN_HOST_NAME: &str = "sign-in.picket";
+/// The only host name in the certificate of the hub's endpoint.
+pub const HUB_HOST_NAME: &str = "hub.picket";
+/// The life of a principal's certificate. The CA does not expire, because it identifies the group.
+const CERTIFICATE_LIFE: Duration = Duration::from_secs(365 * 86_400);
+/// A new certificate is valid from this long ago, because clocks differ.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3_600);
 /// The key that signs Picket tokens. Only the sign-in process may have it.
 pub const TOKEN_SIGNING_KEY_FILE: &str = "token-signing.key";
 /// The key that verifies Picket tokens. Every node needs it.
@@ -60,7 +73,7 @@ pub fn init_demo(dir: &Path, principals: &[Principal], hosts: &[String]) -> Resu
 /// Certificates of nodes are valid for `node-N.picket`, `localhost`, `127.0.0.1`, `::1` and
 /// `hosts`.
 ///
-/// The CA's private key is in `ca.key`. Move it off the machine once all certificates exist.
+/// The CA's private key is in `ca.key`. Only issuing and renewing need it.
 ///
 /// # Errors
 /// `Exists` if the directory already holds a CA.
@@ -82,6 +95,21 @@ fn create_ca_and_certificates(
     if ca_path.exists() {
         return Err(PkiError::Exists(ca_path));
     }
+    let (issuer, ca_certificate) = create_authority(dir, "ca", ca_name)?;
+    for principal in principals {
+        issue_certificate(dir, &issuer, principal, hosts)?;
+    }
+    create_signing_key(dir)?;
+    // Write the CA certificate last, so that its presence means that all other files exist.
+    write_with_mode(&ca_path, ca_certificate.as_bytes(), 0o644)
+}
+
+/// Creates a CA and writes `STEM.key`. Returns it with its certificate in PEM.
+fn create_authority(
+    dir: &Path,
+    stem: &str,
+    ca_name: &str,
+) -> Result<(Issuer<'static, KeyPair>, String), PkiError> {
     let failed = |error| PkiError::Certificate {
         who: ca_name.to_owned(),
         error,
@@ -97,17 +125,11 @@ fn create_ca_and_certificates(
     ];
     let ca_certificate = ca.self_signed(&ca_key).map_err(failed)?;
     write_with_mode(
-        &dir.join("ca.key"),
+        &dir.join(format!("{stem}.key")),
         ca_key.serialize_pem().as_bytes(),
         0o600,
     )?;
-    let issuer = Issuer::new(ca, ca_key);
-    for principal in principals {
-        issue_certificate(dir, &issuer, principal, hosts)?;
-    }
-    create_signing_key(dir)?;
-    // Write the CA certificate last, so that its presence means that all other files exist.
-    write_with_mode(&ca_path, ca_certificate.pem().as_bytes(), 0o644)
+    Ok((Issuer::new(ca, ca_key), ca_certificate.pem()))
 }
 
 /// Creates certificates for more principals with the CA in `dir`, which must contain `ca.key`.
@@ -168,17 +190,22 @@ pub fn issue_gateway_tls(dir: &Path, hosts: &[String]) -> Result<(), PkiError> {
     )
 }
 
+fn read_file(dir: &Path, name: &str) -> Result<String, PkiError> {
+    let path = dir.join(name);
+    picket_files::read_text(&path).map_err(|error| PkiError::Io { path, error })
+}
+
 fn load_ca(dir: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
-    let read = |name: &str| {
-        let path = dir.join(name);
-        picket_files::read_text(&path).map_err(|error| PkiError::Io { path, error })
-    };
+    load_authority(dir, "ca")
+}
+
+fn load_authority(dir: &Path, stem: &str) -> Result<Issuer<'static, KeyPair>, PkiError> {
     let failed = |error| PkiError::Certificate {
         who: "the CA".to_owned(),
         error,
     };
-    let key = KeyPair::from_pem(&read("ca.key")?).map_err(failed)?;
-    Issuer::from_ca_cert_pem(&read("ca.pem")?, key).map_err(failed)
+    let key = KeyPair::from_pem(&read_file(dir, &format!("{stem}.key"))?).map_err(failed)?;
+    Issuer::from_ca_cert_pem(&read_file(dir, &format!("{stem}.pem"))?, key).map_err(failed)
 }
 
 fn issue_certificate(
@@ -187,28 +214,53 @@ fn issue_certificate(
     principal: &Principal,
     hosts: &[String],
 ) -> Result<(), PkiError> {
+    match principal {
+        Principal::SignIn => {
+            create_key_pair(dir, TOKEN_SIGNING_KEY_FILE, TOKEN_VERIFYING_KEY_FILE)?;
+        }
+        Principal::Hub => issuer::ensure_issuer(dir)?,
+        _ => {}
+    }
+    let key = KeyPair::generate().map_err(|error| PkiError::Certificate {
+        who: principal.to_string(),
+        error,
+    })?;
+    write_with_mode(
+        &dir.join(format!("{}.key", principal.file_stem())),
+        key.serialize_pem().as_bytes(),
+        0o600,
+    )?;
+    sign_and_write(dir, issuer, principal, hosts, &key, SystemTime::now())
+}
+
+fn sign_and_write(
+    dir: &Path,
+    issuer: &Issuer<'_, KeyPair>,
+    principal: &Principal,
+    hosts: &[String],
+    key: &KeyPair,
+    now: SystemTime,
+) -> Result<(), PkiError> {
     let failed = |error| PkiError::Certificate {
         who: principal.to_string(),
         error,
     };
-    let key = KeyPair::generate().map_err(failed)?;
-    let certificate = certificate_params(principal, hosts)
-        .and_then(|p| p.signed_by(&key, issuer))
-        .map_err(failed)?;
-    if *principal == Principal::SignIn {
-        create_key_pair(dir, TOKEN_SIGNING_KEY_FILE, TOKEN_VERIFYING_KEY_FILE)?;
-    }
-    let stem = principal.file_stem();
+    let mut params = certificate_params(principal, hosts).map_err(failed)?;
+    set_life(&mut params, now, CERTIFICATE_LIFE);
+    let certificate = params.signed_by(key, issuer).map_err(failed)?;
     write_with_mode(
-        &dir.join(format!("{stem}.key")),
-        key.serialize_pem().as_bytes(),
-        0o600,
-    )?;
-    write_with_mode(
-        &dir.join(format!("{stem}.pem")),
+        &dir.join(format!("{}.pem", principal.file_stem())),
         certificate.pem().as_bytes(),
         0o644,
     )
+}
+
+fn set_life(params: &mut CertificateParams, now: SystemTime, life: Duration) {
+    let since_epoch = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(since_epoch.as_secs());
+    (params.not_before, params.not_after) = (now - CLOCK_SKEW_MAX, now + life);
+    // The default comes from the key, which a renewal keeps.
+    params.serial_number = Some(rcgen::SerialNumber::from(since_epoch.as_nanos() as u64));
 }
 
 /// Creates a new permit-signing key. The old one is kept next to it, with the suffix
@@ -229,7 +281,11 @@ pub fn replace_signing_key(dir: &Path, old_suffix: &str) -> Result<(), PkiError>
 pub fn cluster_id(ca_pem: &str) -> Result<String, PkiError> {
     let (_, pem) = x509_parser::pem::parse_x509_pem(ca_pem.as_bytes())
         .map_err(|e| PkiError::NoCertificate(e.to_string()))?;
-    Ok(hex::encode(&Sha256::digest(&pem.contents)[..16]))
+    Ok(certificate_id(&pem.contents))
+}
+
+pub(crate) fn certificate_id(der: &[u8]) -> String {
+    hex::encode(&Sha256::digest(der)[..16])
 }
 
 fn create_signing_key(dir: &Path) -> Result<(), PkiError> {
@@ -269,11 +325,14 @@ fn certificate_params(
                 "127.0.0.1".to_owned(),
                 "::1".to_owned(),
             ];
-            names.extend(hosts.iter().cloned());
+            let others = hosts.iter().filter(|host| !names.contains(host));
+            let others: Vec<_> = others.cloned().collect();
+            names.extend(others);
             Some(names)
         }
         // With any other name, it could pose as a node.
         Principal::SignIn => Some(vec![SIGN_IN_HOST_NAME.to_owned()]),
+        Principal::Hub => Some(vec![HUB_HOST_NAME.to_owned()]),
         _ => None,
     };
     let mut params = if let Some(names) = server_names {
@@ -301,14 +360,20 @@ pub fn node_host_name(id: u64) -> String {
     format!("node-{id}.picket")
 }
 
-fn write_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), PkiError> {
+/// Replaces a file in one step, because running processes read it.
+///
+/// # Errors
+/// Returns an error if the folder cannot be written.
+pub fn write_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), PkiError> {
+    let partial = path.with_extension(format!("{}.partial", std::process::id()));
     OpenOptions::new()
         .write(true)
         .create(true)
         .truncate(true)
         .mode(mode)
-        .open(path)
+        .open(&partial)
         .and_then(|mut file| file.write_all(bytes))
+        .and_then(|()| fs::rename(&partial, path))
         .map_err(|error| PkiError::Io {
             path: path.to_owned(),
             error,

@@ -4,22 +4,13 @@
 //! A signature is text: the signer's certificates and the signature itself in hexadecimal,
 //! separated by full stops.
 
-use crate::tls::{TlsError, TlsIdentity, principal_of};
+use crate::tls::{TlsError, TlsIdentity, crypto_provider, principal_of, unusable};
 use picket_core::ids::Principal;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
 /// Maximum length of a signature. Chains of certificates are much shorter.
 const SIGNATURE_MAX_BYTES: usize = 64 << 10;
-
-fn crypto_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
-}
-
-fn unusable_certificate_error(why: impl std::fmt::Display) -> TlsError {
-    TlsError::Unusable(why.to_string())
-}
 
 impl TlsIdentity {
     /// Signs a statement. The statement must begin with its purpose, so that the signature cannot
@@ -28,22 +19,18 @@ impl TlsIdentity {
     /// # Errors
     /// Returns an error if the key cannot sign.
     pub fn sign(&self, statement: &[u8]) -> Result<String, TlsError> {
-        let provider = crypto_provider();
-        let key = provider
-            .key_provider
-            .load_private_key(self.private_key().clone_key())
-            .map_err(unusable_certificate_error)?;
-        let signer = key.choose_scheme(
+        let (provider, own) = (crypto_provider(), self.certified_key());
+        let signer = own.key.choose_scheme(
             &provider
                 .signature_verification_algorithms
                 .supported_schemes(),
         );
         let signature = signer
-            .ok_or_else(|| unusable_certificate_error("the key has an unknown type"))?
+            .ok_or_else(|| unusable("the key has an unknown type"))?
             .sign(statement)
-            .map_err(unusable_certificate_error)?;
-        let parts: Vec<_> = self
-            .certificate_chain()
+            .map_err(unusable)?;
+        let parts: Vec<_> = own
+            .cert
             .iter()
             .map(hex::encode)
             .chain([hex::encode(signature)])
@@ -59,17 +46,15 @@ impl TlsIdentity {
     /// statement.
     pub fn signer_of(&self, statement: &[u8], signature: &str) -> Result<Principal, TlsError> {
         if signature.len() > SIGNATURE_MAX_BYTES {
-            return Err(unusable_certificate_error("the signature is too long"));
+            return Err(unusable("the signature is too long"));
         }
         let parts: Vec<Vec<u8>> = signature
             .split('.')
             .map(hex::decode)
             .collect::<Result<_, _>>()
-            .map_err(unusable_certificate_error)?;
+            .map_err(unusable)?;
         let [certificate, others @ .., signature] = parts.as_slice() else {
-            return Err(unusable_certificate_error(
-                "the signature has no certificate",
-            ));
+            return Err(unusable("the signature has no certificate"));
         };
         let certificate = CertificateDer::from(certificate.as_slice());
         let others: Vec<_> = others
@@ -79,23 +64,20 @@ impl TlsIdentity {
         let provider = crypto_provider();
         let algorithms = provider.signature_verification_algorithms;
         let verifier =
-            WebPkiClientVerifier::builder_with_provider(self.root_certificates(), provider.into())
+            WebPkiClientVerifier::builder_with_provider(self.root_certificates(), provider)
                 .build()
-                .map_err(unusable_certificate_error)?;
+                .map_err(unusable)?;
         verifier
             .verify_client_cert(&certificate, &others, UnixTime::now())
-            .map_err(unusable_certificate_error)?;
-        let (_, parsed) = x509_parser::parse_x509_certificate(&certificate)
-            .map_err(unusable_certificate_error)?;
+            .map_err(unusable)?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(&certificate).map_err(unusable)?;
         let key = parsed.public_key().subject_public_key.data.as_ref();
         if !algorithms.all.iter().any(|algorithm| {
             algorithm
                 .verify_signature(key, statement, signature)
                 .is_ok()
         }) {
-            return Err(unusable_certificate_error(
-                "the signature does not match the statement",
-            ));
+            return Err(unusable("the signature does not match the statement"));
         }
         principal_of(&certificate)
     }

@@ -1,12 +1,21 @@
 //! Mutual TLS. Both sides present a certificate of Picket's CA, and its common name identifies the
 //! principal.
 
+mod hub;
+
+pub use hub::joining_client_config;
+
 use crate::raft::wire::ALPN;
-use picket_coordinator_transport::client;
+use picket_coordinator_transport::certificate::{
+    CertificateFileError, CertificateFiles, read_certificates,
+};
+use picket_coordinator_transport::{client, stamp};
 use picket_core::ids::Principal;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::RootCertStore;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::CertificateDer;
 use rustls::server::WebPkiClientVerifier;
+use rustls::sign::CertifiedKey;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -27,107 +36,99 @@ pub enum TlsError {
     NoPrincipal(String),
 }
 
-/// A certificate with its key and CA.
+impl From<CertificateFileError> for TlsError {
+    fn from(CertificateFileError { path, why }: CertificateFileError) -> Self {
+        Self::File { path, why }
+    }
+}
+
+pub(crate) fn unusable(why: impl std::fmt::Display) -> TlsError {
+    TlsError::Unusable(why.to_string())
+}
+
+pub(crate) fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Returns the first CA in a file, and all of them.
+fn read_roots(path: &Path) -> Result<(CertificateDer<'static>, Arc<RootCertStore>), TlsError> {
+    let mut certificates = read_certificates(path)?;
+    let mut roots = RootCertStore::empty();
+    for certificate in &certificates {
+        roots.add(certificate.clone()).map_err(|e| TlsError::File {
+            path: path.to_owned(),
+            why: e.to_string(),
+        })?;
+    }
+    Ok((certificates.swap_remove(0), Arc::new(roots)))
+}
+
+/// A certificate with its key and CA. Each handshake uses the certificate that the files hold then.
 pub struct TlsIdentity {
-    roots: Arc<rustls::RootCertStore>,
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
+    ca: CertificateDer<'static>,
+    roots: Arc<RootCertStore>,
+    files: Arc<CertificateFiles>,
 }
 
 impl TlsIdentity {
     /// Reads `ca.pem` and the principal's certificate and key from `dir`.
     ///
     /// # Errors
-    /// Returns an error if a file is missing or contains no PEM data.
+    /// Returns an error if a file is missing or contains no PEM data, or certificate and key do not
+    /// match.
     pub fn read(dir: &Path, principal: &Principal) -> Result<Self, TlsError> {
-        let bad = |path: &Path, why: String| TlsError::File {
-            path: path.to_owned(),
-            why,
-        };
-        let text =
-            |path: &Path| picket_files::read_text(path).map_err(|e| bad(path, e.to_string()));
-        let certificates = |path: &Path| -> Result<Vec<CertificateDer<'static>>, TlsError> {
-            let found = CertificateDer::pem_slice_iter(text(path)?.as_bytes())
-                .collect::<Result<Vec<_>, _>>()
-                .map_err(|e| bad(path, e.to_string()))?;
-            if found.is_empty() {
-                Err(bad(path, "it holds no certificate".to_owned()))
-            } else {
-                Ok(found)
-            }
-        };
-        let ca = dir.join("ca.pem");
-        let mut roots = rustls::RootCertStore::empty();
-        for certificate in certificates(&ca)? {
-            roots
-                .add(certificate)
-                .map_err(|e| bad(&ca, e.to_string()))?;
-        }
-        let stem = principal.file_stem();
-        let chain = certificates(&dir.join(format!("{stem}.pem")))?;
-        let key_path = dir.join(format!("{stem}.key"));
-        let key = PrivateKeyDer::from_pem_slice(text(&key_path)?.as_bytes())
-            .map_err(|e| bad(&key_path, e.to_string()))?;
-        Ok(Self {
-            roots: Arc::new(roots),
-            chain,
-            key,
-        })
+        let (ca, roots) = read_roots(&dir.join("ca.pem"))?;
+        let files = CertificateFiles::open(dir, &principal.file_stem())?;
+        Ok(Self { ca, roots, files })
     }
 
-    pub(crate) fn root_certificates(&self) -> Arc<rustls::RootCertStore> {
+    pub(crate) fn root_certificates(&self) -> Arc<RootCertStore> {
         self.roots.clone()
     }
 
-    pub(crate) fn certificate_chain(&self) -> &[CertificateDer<'static>] {
-        &self.chain
-    }
-
-    pub(crate) const fn private_key(&self) -> &PrivateKeyDer<'static> {
-        &self.key
+    pub(crate) fn certified_key(&self) -> Arc<CertifiedKey> {
+        self.files.current()
     }
 
     /// Builds the configuration for accepting connections. The handshake fails for peers without a
     /// certificate of this CA.
     ///
     /// # Errors
-    /// Returns an error if certificate and key do not match.
+    /// Returns an error if the CA cannot be used.
     pub fn server_config(&self) -> Result<rustls::ServerConfig, TlsError> {
-        let unusable = |e: &dyn std::fmt::Display| TlsError::Unusable(e.to_string());
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verifier =
-            WebPkiClientVerifier::builder_with_provider(self.roots.clone(), provider.clone())
+            WebPkiClientVerifier::builder_with_provider(self.roots.clone(), crypto_provider())
                 .build()
-                .map_err(|e| unusable(&e))?;
-        let mut config = rustls::ServerConfig::builder_with_provider(provider)
+                .map_err(unusable)?;
+        let mut config = rustls::ServerConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
-            .map_err(|e| unusable(&e))?
+            .map_err(unusable)?
             .with_client_cert_verifier(verifier)
-            .with_single_cert(self.chain.clone(), self.key.clone_key())
-            .map_err(|e| unusable(&e))?;
+            .with_cert_resolver(self.files.clone());
         config.alpn_protocols = vec![
             ALPN.to_vec(),
             client::ALPN.to_vec(),
+            stamp::ALPN.to_vec(),
             b"h2".to_vec(),
             b"http/1.1".to_vec(),
         ];
+        // A resumed session would outlive the certificate with which it began.
+        config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
         Ok(config)
     }
 
     /// Builds the configuration for connecting to a node.
     ///
     /// # Errors
-    /// Returns an error if certificate and key do not match.
+    /// Returns an error if the TLS library supports no safe protocol version.
     pub fn client_config(&self) -> Result<rustls::ClientConfig, TlsError> {
-        let unusable = |e: &dyn std::fmt::Display| TlsError::Unusable(e.to_string());
-        rustls::ClientConfig::builder_with_provider(Arc::new(
-            rustls::crypto::ring::default_provider(),
-        ))
-        .with_safe_default_protocol_versions()
-        .map_err(|e| unusable(&e))?
-        .with_root_certificates(self.roots.clone())
-        .with_client_auth_cert(self.chain.clone(), self.key.clone_key())
-        .map_err(|e| unusable(&e))
+        Ok(
+            rustls::ClientConfig::builder_with_provider(crypto_provider())
+                .with_safe_default_protocol_versions()
+                .map_err(unusable)?
+                .with_root_certificates(self.roots.clone())
+                .with_client_cert_resolver(self.files.clone()),
+        )
     }
 }
 

@@ -2,12 +2,13 @@
 //! under the same request id.
 
 use crate::access::OnBehalfOf;
-use crate::connection::{CallError, DIAL_TIMEOUT, NodeConnection, tls_connector_for_commands};
+use crate::connection::{CallError, NodeConnection, tls_connector_for_commands};
 use crate::errors::FailedAttempt;
 use crate::identity;
 use crate::once::SingleUseIds;
 use crate::route::NodeSelector;
 use bytes::Bytes;
+use picket_coordinator_transport::certificate::CertificateFiles;
 use picket_coordinator_transport::client::{COMMAND_MAX_BYTES, answer, decode_answer};
 use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
@@ -34,6 +35,12 @@ const RETRY_BACKOFF: Backoff = Backoff {
 /// Deadline for one attempt, so that a node that hangs cannot use up the
 /// whole deadline of the call.
 const ATTEMPT_TIMEOUT_MS: u64 = 6_000;
+/// Deadline of a call, unless the caller sets another.
+const CALL_TIMEOUT_MS: u64 = 10_000;
+/// How long a node in the same network may take to accept a connection or answer a ping.
+const NEAR: Duration = Duration::from_secs(2);
+/// The same over the link of a joined cluster, where lost packets are sent again.
+const FAR: Duration = Duration::from_secs(5);
 /// Maximum size of a response.
 pub(crate) const RESPONSE_MAX_BYTES: usize = 64 << 20;
 
@@ -117,13 +124,36 @@ impl CoordinatorClient {
     /// # Errors
     /// `Refused` if a PEM cannot be parsed or there is no endpoint.
     pub fn connect(config: ClientConfig) -> PortResult<Self> {
+        let tls = identity::mutual_tls_config(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
+        let timeout_ms = config.request_timeout_ms;
+        Self::with_tls(tls, &config.endpoints, timeout_ms, NEAR)
+    }
+
+    /// Creates a client in a joined cluster. It calls the hub's endpoint at `address`, which `tls`
+    /// must trust.
+    ///
+    /// # Errors
+    /// `Refused` if the client cannot be built.
+    pub fn through_hub(tls: rustls::ClientConfig, address: &str) -> PortResult<Self> {
+        Self::with_tls(tls, &[address.to_owned()], CALL_TIMEOUT_MS, FAR)
+    }
+
+    /// `patience` is the deadline for connecting, and for the answer to a ping.
+    fn with_tls(
+        mut tls: rustls::ClientConfig,
+        endpoints: &[String],
+        timeout_ms: u64,
+        patience: Duration,
+    ) -> PortResult<Self> {
         let refused = |why: String| PortError::refused("the coordinator's client", why);
-        if config.endpoints.is_empty() {
+        if endpoints.is_empty() {
             return Err(refused(
                 "no endpoint is configured; name at least one `host:port`".to_owned(),
             ));
         }
-        let tls = identity::mutual_tls_config(&config.ca_pem, &config.cert_pem, &config.key_pem)?;
+        // Allow only HTTP/2. Over HTTP/1.1, every concurrent call would need its own
+        // connection and handshake.
+        tls.alpn_protocols = vec![b"h2".to_vec()];
         let connector = tls_connector_for_commands(&tls);
         // Build the HTTP client directly: `picket_http::client` would install a TLS provider for
         // the whole process of every program that links this library.
@@ -135,9 +165,9 @@ impl CoordinatorClient {
             // connection instead of opening one each.
             .http2_prior_knowledge()
             .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(DIAL_TIMEOUT)
+            .connect_timeout(patience)
             .http2_keep_alive_interval(Duration::from_secs(2))
-            .http2_keep_alive_timeout(Duration::from_secs(3))
+            .http2_keep_alive_timeout(patience + Duration::from_secs(1))
             .http2_keep_alive_while_idle(true)
             .build()
             .map_err(|e| refused(e.to_string()))?;
@@ -151,12 +181,12 @@ impl CoordinatorClient {
                 .map_err(|_| refused("the system's random number generator failed".to_owned()))
         };
         let jitter = Mutex::new(rand::rngs::SmallRng::seed_from_u64(random()?));
-        let timeout = Duration::from_millis(config.request_timeout_ms.max(1));
+        let timeout = Duration::from_millis(timeout_ms.max(1));
         let once = SingleUseIds::new(format!("once-{:016x}", random()?));
-        let route = NodeSelector::new(&config.endpoints);
+        let route = NodeSelector::new(endpoints);
         let connections = route
             .addresses()
-            .map(|address| NodeConnection::new(address, connector.clone()))
+            .map(|address| NodeConnection::new(address, connector.clone(), patience))
             .collect();
         Ok(Self {
             inner: Arc::new(SharedClientState {
@@ -204,7 +234,7 @@ impl CoordinatorClient {
     }
 
     /// Creates a client for `principal` from a directory made by `picket`'s PKI command, with a
-    /// timeout of ten seconds per call.
+    /// timeout of ten seconds per call. New connections use a renewed certificate.
     ///
     /// # Errors
     /// `NotFound` if a file cannot be read; otherwise the same as [`Self::connect`].
@@ -220,13 +250,15 @@ impl CoordinatorClient {
             })
         };
         let stem = principal.file_stem();
-        Self::connect(ClientConfig {
-            endpoints,
-            ca_pem: read("ca.pem".to_owned())?,
-            cert_pem: read(format!("{stem}.pem"))?,
-            key_pem: read(format!("{stem}.key"))?,
-            request_timeout_ms: 10_000,
-        })
+        let mut tls = identity::mutual_tls_config(
+            &read("ca.pem".to_owned())?,
+            &read(format!("{stem}.pem"))?,
+            &read(format!("{stem}.key"))?,
+        )?;
+        let files = CertificateFiles::open(dir, &stem)
+            .map_err(|error| PortError::refused("the certificate", error.to_string()))?;
+        tls.client_auth_cert_resolver = files;
+        Self::with_tls(tls, &endpoints, CALL_TIMEOUT_MS, NEAR)
     }
 
     /// Fetches the signed permit of an entry that is currently `Permitted`. Only for actuators.

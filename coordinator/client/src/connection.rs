@@ -13,12 +13,8 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-/// Deadline for connecting, including the handshake.
-pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// While a call waits for its answer, it pings the node at this interval.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
-/// Deadline for the answer to a ping.
-const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a command was not answered.
 #[derive(Debug)]
@@ -34,6 +30,8 @@ pub(crate) struct NodeConnection {
     /// `host:port`.
     address: String,
     tls: TlsConnector,
+    /// Deadline for connecting, including the handshake, and for the answer to a ping.
+    patience: Duration,
     current: Mutex<Option<Arc<Connection>>>,
     /// Allows one attempt to connect at a time. Other calls wait for it.
     dialing: tokio::sync::Mutex<()>,
@@ -42,10 +40,11 @@ pub(crate) struct NodeConnection {
 impl NodeConnection {
     /// Connects to `address` (`host:port`) on first use. `tls` must come from
     /// [`tls_connector_for_commands`].
-    pub(crate) fn new(address: &str, tls: TlsConnector) -> Self {
+    pub(crate) fn new(address: &str, tls: TlsConnector, patience: Duration) -> Self {
         Self {
             address: address.to_owned(),
             tls,
+            patience,
             current: Mutex::default(),
             dialing: tokio::sync::Mutex::default(),
         }
@@ -94,7 +93,7 @@ impl NodeConnection {
     /// responding, this fails before `timeout`.
     pub(crate) async fn submit(&self, text: &Bytes, timeout: Duration) -> Result<Frame, CallError> {
         let begun = Instant::now();
-        let dialed = tokio::time::timeout(DIAL_TIMEOUT.min(timeout), self.get_or_connect()).await;
+        let dialed = tokio::time::timeout(self.patience.min(timeout), self.get_or_connect()).await;
         let connection = dialed
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
             .map_err(CallError::Dial)?;
@@ -108,21 +107,21 @@ impl NodeConnection {
         tokio::select! {
             biased;
             answer = sent.wait_for_answer(timeout.saturating_sub(begun.elapsed())) => answer.map_err(CallError::Failed),
-            never = ping_periodically(&connection) => match never {},
+            never = ping_periodically(&connection, self.patience) => match never {},
         }
     }
 }
 
 /// Pings the node periodically. If a ping gets no answer, the connection is closed, and every
 /// call waiting on it fails.
-async fn ping_periodically(connection: &Arc<Connection>) -> Infallible {
+async fn ping_periodically(connection: &Arc<Connection>, timeout: Duration) -> Infallible {
     loop {
         tokio::time::sleep(PING_INTERVAL).await;
         if let Ok(ping) =
             connection.send(call_kind::PING, |_: &mut Vec<u8>| Ok::<_, Infallible>(()))
         {
             // Ignore the error: the waiting call fails by itself when the connection closes.
-            let _ = ping.wait_for_answer(PING_TIMEOUT).await;
+            let _ = ping.wait_for_answer(timeout).await;
         }
     }
 }

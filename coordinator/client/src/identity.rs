@@ -31,16 +31,10 @@ pub(crate) fn mutual_tls_config(
         .map_err(|e| refusal_error("the certificate file", e))?;
     let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes())
         .map_err(|e| refusal_error("the key file", e))?;
-    let mut config = rustls::ClientConfig::builder_with_provider(Arc::new(
-        rustls::crypto::ring::default_provider(),
-    ))
-    .with_safe_default_protocol_versions()
-    .map_err(|e| refusal_error("TLS", e))?
-    .with_root_certificates(roots)
-    .with_client_auth_cert(chain, key)
-    .map_err(|e| refusal_error("the certificate and key", e))?;
-    // Allow only HTTP/2. Over HTTP/1.1, every concurrent call would need its own
-    // connection and handshake.
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(config)
+    rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|e| refusal_error("TLS", e))?
+        .with_root_certificates(roots)
+        .with_client_auth_cert(chain, key)
+        .map_err(|e| refusal_error("the certificate and key", e))
 }

@@ -10,22 +10,26 @@ use picket_core::ids::Principal;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Semaphore;
 
 /// A connection that is idle for this long is closed. The client reconnects for its next call.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Serves a client until its connection ends.
+/// Serves a client until its connection ends. Commands beyond `commands_max` at once are told to
+/// wait.
 ///
 /// # Errors
 /// Returns why the connection ended, unless the client closed it normally.
 pub(super) async fn serve(
     node: Arc<Node>,
     principal: Principal,
+    commands_max: usize,
     stream: impl AsyncRead + AsyncWrite + Unpin,
 ) -> Result<(), String> {
     let incoming = FrameReader::with_max_frame_bytes(COMMAND_MAX_BYTES + frame::HEADER_BYTES);
+    let slots = Arc::new(Semaphore::new(commands_max));
     serve::run(stream, incoming, Some(IDLE_TIMEOUT), |frame| {
-        start_call(node.clone(), principal.clone(), frame)
+        start_call(node.clone(), principal.clone(), slots.clone(), frame)
     })
     .await
 }
@@ -33,11 +37,17 @@ pub(super) async fn serve(
 fn start_call(
     node: Arc<Node>,
     principal: Principal,
+    slots: Arc<Semaphore>,
     Frame { kind, body, .. }: Frame,
 ) -> AnswerFuture {
     Box::pin(async move {
         match kind {
-            call_kind::SUBMIT => encode_result(handle_submit(&node, principal, body).await),
+            call_kind::SUBMIT => {
+                let Ok(_slot) = slots.try_acquire_owned() else {
+                    return encode_problem(None, &Problem::too_many_calls("submit"));
+                };
+                encode_result(handle_submit(&node, principal, body).await)
+            }
             call_kind::PING => AnswerFrame {
                 kind: answer::DONE,
                 body: encode_answer(None, &[]),

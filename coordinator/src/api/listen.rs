@@ -1,7 +1,7 @@
 //! Accepts connections. The TLS handshake identifies the caller before any request is read.
 
 use super::slots::ConnectionSlots;
-use super::{Caller, Node, client_calls, node_calls};
+use super::{Caller, Node, client_calls, node_calls, reads};
 use crate::raft::wire::ALPN;
 use crate::tls::principal_of;
 use axum::Router;
@@ -10,6 +10,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use picket_coordinator_transport::client;
+use picket_coordinator_transport::stamp::{self, Stamp};
+use picket_core::ids::{ClusterName, Principal};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -24,6 +26,12 @@ use tower::ServiceExt as _;
 const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Commands in progress on one connection, and HTTP requests.
+const CALLS_MAX: (usize, u32) = (1024, 256);
+/// The same for a joined cluster, which must not take all of a node's calls and watches.
+const STAMPED_CALLS_MAX: (usize, u32) = (8, 8);
+/// Time between two checks that a stamped connection may stay open.
+const STAMP_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Accepts connections until `stop` is cancelled, then drops all of them at once: every caller
 /// retries.
@@ -106,8 +114,84 @@ async fn tls_handshake(
 }
 
 async fn serve_connection(
+    mut stream: TlsStream<TcpStream>,
+    Caller(peer): Caller,
+    slots: &ConnectionSlots,
+    router: Router,
+    node: Arc<Node>,
+) -> Result<(), String> {
+    let protocol = stream.get_ref().1.alpn_protocol();
+    let protocol = protocol.unwrap_or_default().to_vec();
+    if protocol != stamp::ALPN {
+        if let Some(cluster) = peer.cluster()
+            && node
+                .machine
+                .read(|state| state.fleet().members.contains_key(cluster))
+        {
+            return Err(format!(
+                "{cluster} may connect only through the hub's endpoint"
+            ));
+        }
+        let caller = Caller(peer);
+        return serve_caller(stream, &protocol, caller, CALLS_MAX, slots, router, node).await;
+    }
+    if peer != Principal::Hub {
+        return Err(format!("{peer} may not stamp a connection"));
+    }
+    let stamp = tokio::time::timeout(HANDSHAKE_TIMEOUT, Stamp::read(&mut stream))
+        .await
+        .map_err(|_| "the stamp timed out".to_owned())?
+        .map_err(|e| e.to_string())?;
+    let stamped: Principal = stamp.principal.parse()?;
+    let Some(cluster) = stamped.cluster().cloned() else {
+        return Err(format!("{stamped} is not a role of a cluster"));
+    };
+    require_joined(&node, &cluster).await?;
+    let (protocol, caller) = (stamp.protocol.as_bytes(), Caller(stamped));
+    let serving = serve_caller(
+        stream,
+        protocol,
+        caller,
+        STAMPED_CALLS_MAX,
+        slots,
+        router,
+        node.clone(),
+    );
+    tokio::select! {
+        ended = serving => ended,
+        why = wait_until_not_joined(&node, &cluster) => Err(why),
+    }
+}
+
+/// Also fails while this node has no quorum. The cluster knows only one address, so it reaches
+/// another node only if this one ends the connection.
+async fn require_joined(node: &Node, cluster: &ClusterName) -> Result<(), String> {
+    if reads::wait_for_read_index(node, "a stamp").await.is_err() {
+        return Err("this node has no quorum".to_owned());
+    }
+    if node
+        .machine
+        .read(|state| state.fleet().keys_of(cluster).is_none())
+    {
+        return Err(format!("{cluster} is not a joined cluster"));
+    }
+    Ok(())
+}
+
+async fn wait_until_not_joined(node: &Node, cluster: &ClusterName) -> String {
+    loop {
+        tokio::time::sleep(STAMP_CHECK_INTERVAL).await;
+        if let Err(why) = require_joined(node, cluster).await {
+            return why;
+        }
+    }
+}
+
+async fn serve_caller(
     stream: TlsStream<TcpStream>,
+    protocol: &[u8],
     caller: Caller,
+    (commands_max, requests_max): (usize, u32),
     slots: &ConnectionSlots,
     router: Router,
     node: Arc<Node>,
@@ -119,9 +203,9 @@ async fn serve_connection(
             caller.0
         ));
     };
-    match stream.get_ref().1.alpn_protocol() {
-        Some(ALPN) => return node_calls::serve(node, &caller.0, stream).await,
-        Some(client::ALPN) => return client_calls::serve(node, caller.0, stream).await,
+    match protocol {
+        ALPN => return node_calls::serve(node, &caller.0, stream).await,
+        client::ALPN => return client_calls::serve(node, caller.0, commands_max, stream).await,
         _ => {}
     }
     let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
@@ -136,7 +220,7 @@ async fn serve_connection(
     builder
         .http2()
         .timer(TokioTimer::new())
-        .max_concurrent_streams(256)
+        .max_concurrent_streams(requests_max)
         .keep_alive_interval(Duration::from_secs(5))
         .keep_alive_timeout(Duration::from_secs(5));
     builder

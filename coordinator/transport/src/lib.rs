@@ -2,7 +2,9 @@
 //! messages; the messages of clients are in [`client`], because both the server and the
 //! client library need them.
 
+pub mod certificate;
 pub mod client;
 pub mod connection;
 pub mod frame;
 pub mod serve;
+pub mod stamp;
