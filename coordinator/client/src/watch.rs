@@ -53,11 +53,11 @@ impl<C: Coordinator> LedgerWatch<C> {
     ///
     /// # Errors
     /// Returns only errors that a retry cannot fix: the coordinator refuses the caller, or the
-    /// revisions have a gap (`Damaged`).
+    /// revisions do not rise (`Damaged`).
     pub async fn next(&mut self) -> PortResult<WatchEvent> {
         loop {
             if let Some(change) = self.pending.pop_front() {
-                if change.revision != self.revision + 1 {
+                if change.revision <= self.revision {
                     let why = format!("revision {} follows {}", change.revision, self.revision);
                     self.pending.clear();
                     return Err(PortError::Damaged {

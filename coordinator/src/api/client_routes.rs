@@ -283,7 +283,7 @@ async fn get_permit(
     Caller(principal): Caller,
     Path(entry): Path<String>,
 ) -> Result<Json<Permit>, Problem> {
-    let Principal::Actuator(cluster) = principal else {
+    let Principal::Actuator(cluster) = &principal else {
         return Err(Problem::forbidden(
             "permit",
             "only the actuator of its cluster may read a permit",
@@ -293,13 +293,13 @@ async fn get_permit(
         .calls
         .try_acquire()
         .map_err(|_| Problem::too_many_calls("permit"))?;
-    reads::wait_for_read_index(&node, "permit").await?;
+    reads::begin_read(&node, &principal, "permit").await?;
     let entry = EntryId(entry);
     let found = node
         .machine
         .read(|state| picket_state_machine::sign_permit_for(state, &entry, &node.signing_key));
     match found {
-        Some(permit) if permit.body.cluster == cluster => Ok(Json(permit)),
+        Some(permit) if permit.body.cluster == *cluster => Ok(Json(permit)),
         Some(_) => Err(Problem::forbidden(
             "permit",
             "only the actuator of its cluster may read a permit",

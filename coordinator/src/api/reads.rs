@@ -78,10 +78,12 @@ pub(super) fn require_role<C: NodeEnvironment>(
     what: &str,
 ) -> Result<Access, Problem> {
     let access = node.machine.read(|state| state.access_of(who));
-    match access.role() {
-        Some(_) => Ok(access),
-        None => Err(Problem::forbidden(what, Wording::Current.no_role(who))),
-    }
+    let why = match (access.role(), who.cluster()) {
+        (Some(_), _) => return Ok(access),
+        (None, Some(cluster)) => Wording::Current.cluster_revoked(cluster),
+        (None, None) => Wording::Current.no_role(who),
+    };
+    Err(Problem::forbidden(what, why))
 }
 
 /// Runs on the leader: a quorum confirms that it still leads (ReadIndex). This does not rely on

@@ -72,5 +72,7 @@ const fn role_label(principal: &Principal) -> &'static str {
         Principal::Notifier => "notifier",
         Principal::Recorder => "recorder",
         Principal::User(_) => "user",
+        Principal::Hub => "hub",
+        Principal::Backup => "backup",
     }
 }

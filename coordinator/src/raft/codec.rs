@@ -268,6 +268,8 @@ mod tests {
             (Principal::Notifier, "08"),
             (Principal::Recorder, "09"),
             (User::new(UserKind::Chat, "kim").into(), "0a02036b696d0000"),
+            (Principal::Hub, "0b"),
+            (Principal::Backup, "0c"),
         ] {
             let proposer = Some(Proposer { node: 1, term: 2 });
             let command = LogCommand::new(

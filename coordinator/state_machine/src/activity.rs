@@ -4,6 +4,7 @@ use crate::reply::Reply;
 use crate::state::State;
 use picket_core::access::{Access, AccessChange, Activity, CertificateUse, Target};
 use picket_core::coordination::{Command, Resolution};
+use picket_core::fleet::FleetChange;
 use picket_core::ids::Principal;
 use picket_core::scope::FencingToken;
 
@@ -86,6 +87,17 @@ pub(crate) fn describe(
             ("register_agent", manifest.name.to_string(), none())
         }
         Command::ChangeAccess { change } => describe_access_change(state, change),
+        Command::ChangeFleet { change } => {
+            let kind = match **change {
+                FleetChange::AddCluster { .. } => "add_cluster",
+                FleetChange::JoinCluster { .. } => "join_cluster",
+                FleetChange::RemoveCluster { .. } => "remove_cluster",
+                FleetChange::CapCluster { .. } => "cap_cluster",
+                FleetChange::LimitClusters { .. } => "limit_clusters",
+            };
+            let cluster = change.cluster().map(ToString::to_string);
+            (kind, cluster.unwrap_or_default(), change.summary())
+        }
         _ => return None,
     };
     // Everyone whom the provider knows can sign in, and must not displace the records of others.

@@ -5,7 +5,10 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
-use crate::{agent_limits, budget, cooldown, facts, guard, history_limits, phase, restore_gate};
+use crate::{
+    agent_limits, budget, confinement, cooldown, facts, first_cluster, guard, history_limits,
+    phase, restore_gate,
+};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{
     LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown, check_target,
@@ -59,14 +62,15 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
 }
 
 /// Returns true if an operator must approve the action: because of the agent's autonomy phase or
-/// the severity, because it reverses an action of the last hour, or because its workload is
-/// protected (I13).
+/// the severity, because it reverses an action of the last hour, because its workload is protected
+/// (I13), or because the same action has no good grade in another cluster.
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     phase::effective_phase(state, entry) < Phase::Autonomous
         || state.settings.needs_approval(entry.view.severity)
         || agent_limits::needs_approval(state, entry)
         || history_limits::oscillation_violation(state, entry).is_some()
         || guard::needs_approval(state, entry)
+        || first_cluster::approval_reason(state, entry).is_some()
 }
 
 /// Returns how many different operators must approve at the current severity.
@@ -203,6 +207,8 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     };
     let too_old = check_age(rules, entry.evidence_echo, facts.echo, now);
     broken.extend(state.worded(too_old));
+    broken.extend(confinement::gap_violation(state, entry));
+    broken.extend(first_cluster::wait_violation(state, entry));
     broken.extend(check_target(
         rules,
         facts,

@@ -6,9 +6,9 @@ use crate::reply::{Reply, Response};
 use crate::state::{State, fault_hooks};
 use crate::token::COUNTER_MAX;
 use crate::{
-    approval, authority, automation, bounds, claim, epochs, expiry, facts, foreign, grade,
-    history_limits, members, obstacles, phase, policy, propose, queue, registry, report, restore,
-    roles, stop, undo, validation, withdraw,
+    approval, authority, automation, bounds, claim, confinement, epochs, expiry, facts, fleet,
+    foreign, grade, history_limits, members, obstacles, phase, policy, propose, queue, registry,
+    report, restore, roles, stop, undo, validation, withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
@@ -76,6 +76,7 @@ pub fn apply(state: &mut State, attributed: &AttributedRequest, at: Timestamp) -
     expiry::expire_overdue(state);
     let checked = roles::check_in_force(state, principal, command)
         .and_then(|()| authority::authorize(state, principal, command))
+        .and_then(|()| confinement::check_sender(state, principal, command))
         .and_then(|()| registry::check_names(state, principal, command))
         .and_then(|()| validation::check_command(command, state.rule_level()));
     let answer = match checked {
@@ -240,9 +241,11 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
         Command::ChangeMembers { change } => members::record_member_change(state, who, change),
         Command::RegisterAgent { manifest } => registry::register(state, who, manifest),
         Command::ChangeAccess { change } => roles::change_access(state, attributed, change),
+        Command::ChangeFleet { change } => fleet::change(state, attributed, change),
         Command::RaiseRules { level } => raise_rule_level(state, *level),
         Command::Tick => {
             expiry::prune_old_records(state);
+            fleet::retire_removed_clusters(state);
             Reply::Done
         }
     }

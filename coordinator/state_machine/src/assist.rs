@@ -3,7 +3,7 @@
 
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, phase};
+use crate::{authority, cluster_cap, phase};
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::limits::LimitRule;
 use picket_core::phase::{AssistGrant, Phase};
@@ -12,7 +12,8 @@ fn agents_meant(state: &State, agent: Option<AgentKind>) -> Vec<AgentKind> {
     agent.map_or_else(|| state.agent_names(), |agent| vec![agent])
 }
 
-/// Grants Assist. Like a promotion, it needs the current stop epoch [M7].
+/// Grants Assist, which also answers the page of the cluster's cap. Like a promotion, it needs the
+/// current stop epoch [M7].
 pub(crate) fn grant(
     state: &mut State,
     who: &Principal,
@@ -30,8 +31,14 @@ pub(crate) fn grant(
     if state.stop.set {
         return Reply::refused(LimitRule::Stopped, wording.stop_is_set(&state.stop.by));
     }
+    if state.is_shut_out(cluster) {
+        return Reply::refused(LimitRule::NotAllowed, wording.cluster_revoked(cluster));
+    }
     if !state.clusters.contains_key(cluster) {
         return Reply::refused(LimitRule::NotAllowed, wording.unknown_cluster(cluster));
+    }
+    if let Some(cap) = state.fleet.caps.get_mut(cluster) {
+        cap.paging = false;
     }
     let grant = AssistGrant {
         by: who.to_string(),
@@ -56,7 +63,7 @@ pub(crate) fn revoke(state: &mut State, cluster: &ClusterName, agent: Option<Age
             continue;
         }
         was_granted = true;
-        if known.phase == Phase::Observe {
+        if cluster_cap::phase_in(state, agent, cluster) == Phase::Observe {
             phase::cancel_unclaimed(state, |e| e.agent() == agent && e.cluster() == cluster);
         }
     }

@@ -7,6 +7,7 @@ use crate::roles;
 use crate::state::State;
 use picket_core::access::AccessChange;
 use picket_core::coordination::Command;
+use picket_core::fleet::FleetChange;
 use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::limits::{LimitRule, Message, Violation};
 use picket_core::scope::Scope;
@@ -70,6 +71,7 @@ pub(crate) fn authorize(
             Principal::Actuator(_) => Ok(()),
             _ => refuse(wording.any_actuator()),
         },
+        Command::BackupTaken { .. } if *who == Principal::Backup => Ok(()),
         Command::Approve { .. }
         | Command::Deny { .. }
         | Command::Undo { .. }
@@ -91,6 +93,12 @@ pub(crate) fn authorize(
         Command::ChangeAccess { change } => match (&**change, who) {
             (AccessChange::GrantFirstAdmin { .. }, Principal::SignIn) => Ok(()),
             (AccessChange::GrantFirstAdmin { .. }, _) => refuse(Principal::SignIn.into()),
+            (_, Principal::Human(_) | Principal::User(_)) => Ok(()),
+            _ => refuse(wording.any_person()),
+        },
+        Command::ChangeFleet { change } => match (&**change, who) {
+            (FleetChange::JoinCluster { .. }, Principal::Hub) => Ok(()),
+            (FleetChange::JoinCluster { .. }, _) => refuse(Principal::Hub.into()),
             (_, Principal::Human(_) | Principal::User(_)) => Ok(()),
             _ => refuse(wording.any_person()),
         },

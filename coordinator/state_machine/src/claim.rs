@@ -104,7 +104,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
     }
 }
 
-fn is_sha256(digest: &Digest) -> bool {
+pub(crate) fn is_sha256(digest: &Digest) -> bool {
     digest.0.len() == 64 && digest.0.bytes().all(|b| b.is_ascii_hexdigit())
 }
 

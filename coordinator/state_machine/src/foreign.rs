@@ -4,13 +4,14 @@
 use crate::phase::{self, DiagnosisVerdict, IncidentCountResult};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, bounds, grade, ledger, sample};
+use crate::{authority, bounds, confinement, grade, ledger, sample};
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::EntryId;
 use picket_core::limits::LimitRule;
 
 /// Records whether an operator's manual change agreed with a proposal. Counts once per entry, and
-/// only if Picket did not carry out the action itself.
+/// only if Picket did not carry out the action itself. A joined cluster's report is only shown,
+/// because the agent's track record decides its phase in all clusters.
 pub(crate) fn record_manual_change_evidence(
     state: &mut State,
     id: &EntryId,
@@ -46,14 +47,16 @@ pub(crate) fn record_manual_change_evidence(
         stated: None,
         correct: evidence.agrees,
     };
-    if matches!(
-        phase::count_judged_incident(state, judged),
-        IncidentCountResult::Full
-    ) {
-        let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
-        return bounds::capacity_refusal(state.wording().too_many_episodes(have, max));
+    if !confinement::is_confined(state, entry.cluster()) {
+        if matches!(
+            phase::count_judged_incident(state, judged),
+            IncidentCountResult::Full
+        ) {
+            let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);
+            return bounds::capacity_refusal(state.wording().too_many_episodes(have, max));
+        }
+        sample::remove_judged_diagnosis(state, &incident);
     }
-    sample::remove_judged_diagnosis(state, &incident);
     let now = state.now();
     if let Some(entry) = state.entries.get_mut(id) {
         entry.view.by_others = Some(Box::new(ForeignEvidence {

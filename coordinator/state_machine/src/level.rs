@@ -5,7 +5,7 @@
 //! Therefore a rule that changes an answer belongs to a level, and a command in the log raises the
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
-use crate::{registry, roles};
+use crate::{confinement, registry, roles};
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::invariants::Invariant;
@@ -46,14 +46,18 @@ impl RuleLevel {
     /// grant Assist, and some changes can need two of them. Replicas elect the active one. Each
     /// agent has limits of its own.
     pub const EIGHTH: Self = Self(8);
+    /// Clusters join with a token, have caps and can be revoked. What a cluster sends affects only
+    /// that cluster. The same action in several clusters runs in one first.
+    pub const NINTH: Self = Self(9);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::EIGHTH;
+    pub const NEWEST: Self = Self::NINTH;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if confinement::is_needed_for(sender, command) => Self::NINTH,
             Command::SetPolicy { policy } if policy.needs_eighth_level() => Self::EIGHTH,
             Command::RegisterAgent { manifest } if !manifest.settings.is_empty() => Self::EIGHTH,
             _ if roles::is_needed_for(sender, command) => Self::EIGHTH,

@@ -8,7 +8,7 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{admission, facts, ledger, queue, undo_budget};
+use crate::{admission, confinement, facts, first_cluster, ledger, queue, undo_budget};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
@@ -32,13 +32,18 @@ pub(crate) fn extended_deadline(state: &State, id: &EntryId) -> Option<Timestamp
             L::FleetBudget | L::ServiceShare | L::OpenActions | L::ColdStart
         )
     });
-    let until = since.plus_ms(
+    let waits_for_grade = entry.violations.iter().any(|v| v.rule == L::OtherCluster);
+    let mut until = since.plus_ms(
         state
             .settings
             .queue_ttl_ms
             .saturating_mul(QUEUE_TTLS_FOR_LIMITS),
     );
-    (waits_for_limit && until > state.now()).then_some(until)
+    if waits_for_grade {
+        // The entry must outlast that wait, to get its turn or go to a person.
+        until = until.plus_ms(first_cluster::wait_ms(state));
+    }
+    ((waits_for_limit || waits_for_grade) && until > state.now()).then_some(until)
 }
 
 /// Returns true if there are violations, and waiting can end all of them. Old evidence passes only
@@ -176,7 +181,10 @@ fn reason_in_queue(state: &State, entry: &Entry) -> Violation {
 /// every `refresh_ttl_ms`, which repeats the request to an agent that missed it.
 fn request_for_evidence(state: &State, entry: &Entry) -> Option<Violation> {
     let settings = &state.settings;
-    let due_ms = settings.limits.evidence_ttl_ms - settings.permit_ttl_ms;
+    let due_ms = match confinement::gap_violation(state, entry) {
+        Some(_) => 0,
+        None => settings.limits.evidence_ttl_ms - settings.permit_ttl_ms,
+    };
     let overdue_ms = state.now().since_ms(entry.evidence_echo) - due_ms;
     (overdue_ms > 0 && !entry.is_undo()).then(|| {
         let age_s = (due_ms + overdue_ms - overdue_ms % settings.refresh_ttl_ms.max(1)) / 1000;

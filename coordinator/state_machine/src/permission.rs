@@ -4,6 +4,7 @@ use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use picket_core::access::{AccessChange, Permission, Target};
 use picket_core::coordination::Command;
+use picket_core::fleet::FleetChange;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, Principal, ServiceId};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Adjudication;
@@ -69,6 +70,16 @@ pub(crate) fn needed_for(state: &State, command: &Command) -> Option<Need> {
         | Command::ChangeMembers { .. }
         | Command::RegisterAgent { .. } => Need::for_mesh(P::Administer),
         Command::ChangeAccess { change } => need_of_access_change(change),
+        Command::ChangeFleet { change } => match &**change {
+            FleetChange::CapCluster {
+                cluster, at_most, ..
+            } => {
+                let raises = *at_most > state.fleet.cap_of(cluster);
+                let permission = if raises { P::Promote } else { P::Demote };
+                Need::new(permission, [Target::cluster(cluster)])
+            }
+            _ => Need::for_mesh(P::Administer),
+        },
         Command::ForgetAnswers { .. }
         | Command::Propose { .. }
         | Command::ProposeRuled { .. }

@@ -4,9 +4,10 @@
 
 use crate::data::phases::day_number;
 use crate::entry::Entry;
+use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, bounds, ledger, sample};
+use crate::{authority, bounds, cluster_cap, confinement, ledger, sample};
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::LedgerEvent;
@@ -24,8 +25,7 @@ pub(crate) fn effective_phase(state: &State, entry: &Entry) -> Phase {
         .caps
         .iter()
         .filter(|cap| cap.covers(entry.agent(), entry.view.work.action()));
-    let known = state.phases.by_agent.get(&entry.agent());
-    let own = known.map_or(Phase::Observe, |known| known.phase_in(entry.cluster()));
+    let own = cluster_cap::phase_in(state, entry.agent(), entry.cluster());
     caps.map(|cap| cap.at_most).fold(own, Phase::min)
 }
 
@@ -242,7 +242,9 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
     // Ignore the verdict if an operator's manual change to the cluster already counted as the
     // verdict on this incident.
     let is_counted = |e: &Entry| {
-        e.view.by_others.is_some() && state.is_for_incident(e, judgement.agent, &judgement.incident)
+        e.view.by_others.is_some()
+            && !confinement::is_confined(state, e.cluster())
+            && state.is_for_incident(e, judgement.agent, &judgement.incident)
     };
     if state.entries.values().any(is_counted) {
         return Reply::Done;
@@ -268,16 +270,18 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
 }
 
 /// Counts a regression as a wrong diagnosis in the agent's accuracy record. Recoveries that Picket
-/// observes itself do not count towards a promotion.
+/// observes itself do not count towards a promotion. A regression in a joined cluster caps that
+/// cluster instead.
 pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
-    let Some(agent) = state
-        .entries
-        .get(id)
-        .filter(|e| !e.is_undo())
-        .map(|e| e.agent())
-    else {
+    let Some(entry) = state.entries.get(id).filter(|e| !e.is_undo()) else {
         return;
     };
+    let (agent, cluster) = (entry.agent(), entry.cluster().clone());
+    if confinement::is_confined(state, &cluster) {
+        let why = format!("{id} made {} worse", entry.view.work.action().service);
+        cluster_cap::lower_after_regression(state, &cluster, why);
+        return;
+    }
     // If the table of judged incidents is full, the regression is not counted here. The action
     // pages an operator, who judges it.
     let episode = format!("regressed/{id}");
@@ -295,7 +299,7 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
 }
 
 /// Counts an invariant violation that another component reported, and demotes the responsible agent
-/// to Observe.
+/// to Observe. From rule level 9 on, a cluster's report caps only that cluster.
 pub(crate) fn record_reported_violation(
     state: &mut State,
     who: &Principal,
@@ -306,17 +310,20 @@ pub(crate) fn record_reported_violation(
     let wording = state.wording();
     state.count_violation(invariant);
     *state.reported.entry(invariant).or_insert(0) += 1;
+    let because = String::from(wording.violation_reported(invariant.as_str(), who, detail));
+    if let Some(cluster) = who.cluster()
+        && state.rule_level() >= RuleLevel::NINTH
+    {
+        cluster_cap::set(state, cluster, Phase::Observe, because, true);
+        return Reply::Done;
+    }
     // If it is not known which agent is responsible, all of them are demoted.
     let agent = agent.filter(|agent| state.manifest(*agent).is_some());
     let responsible = agent.map_or_else(|| state.agent_names(), |a| vec![a]);
     for agent in responsible {
         let known = state.phases.by_agent.entry(agent).or_default();
         known.violations = known.violations.saturating_add(1);
-        return_to_observe(
-            state,
-            agent,
-            &String::from(wording.violation_reported(invariant.as_str(), who, detail)),
-        );
+        return_to_observe(state, agent, &because);
     }
     Reply::Done
 }

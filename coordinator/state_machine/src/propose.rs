@@ -5,8 +5,8 @@ use crate::level::RuleLevel;
 use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use crate::{
-    admission, bounds, denials, guard, history_limits, ledger, obstacles, permitted, phase, queue,
-    sample,
+    admission, bounds, cluster_cap, confinement, denials, first_cluster, guard, history_limits,
+    ledger, obstacles, permitted, phase, queue, sample,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -33,10 +33,7 @@ pub fn build_rule_question(state: &State, proposal: &Proposal) -> RuleQuestion {
         .and_then(|book| book.facts.as_ref());
     let facts = facts.and_then(|facts| facts.services.get(&proposal.action.service));
     let phase = phase::effective_phase(state, &entry);
-    let own = state
-        .phases
-        .state_of(proposal.agent)
-        .phase_in(entry.cluster());
+    let own = cluster_cap::phase_in(state, proposal.agent, entry.cluster());
     let is_recorded = own != phase && state.rule_level() >= RuleLevel::EIGHTH;
     RuleQuestion {
         uncapped_phase: is_recorded.then_some(own),
@@ -115,6 +112,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
     broken.extend(check_user_rules(state, proposal, rules));
     entry.view.asked = rules.map(|ruled| Box::new(ruled.question.clone()));
     broken.extend(capacity_violation(state));
+    broken.extend(confinement::share_violation(state, entry.cluster()));
     broken.extend(check_duplicate(state, &entry));
     broken.extend(denials::check_denial_and_extend_retention(
         state,
@@ -139,6 +137,8 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
             .violations
             .extend(history_limits::oscillation_violation(state, &entry));
         guard::attach_approval_reasons(state, &mut entry);
+        let elsewhere = first_cluster::approval_reason(state, &entry);
+        entry.view.violations.extend(elsewhere);
         let waived = admission::waived_violations(state, &entry);
         entry.view.violations.extend(waived);
         EntryState::AwaitingApproval

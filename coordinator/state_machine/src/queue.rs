@@ -6,7 +6,9 @@ use crate::entry::Entry;
 use crate::settings::Settings;
 use crate::state::State;
 use crate::waiting::{Waiter, WaiterId, WaiterRank};
-use crate::{admission, facts, guard, lease, ledger, obstacles, permitted, phase, undo_budget};
+use crate::{
+    admission, facts, first_cluster, guard, lease, ledger, obstacles, permitted, phase, undo_budget,
+};
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -318,6 +320,8 @@ fn permit_queued_entry(state: &mut State, id: &EntryId, starved: bool) {
     }
     if !entry.is_undo() && admission::lacks_approval(state, &entry) {
         guard::attach_approval_reasons(state, &mut entry);
+        let elsewhere = first_cluster::approval_reason(state, &entry);
+        entry.view.violations.extend(elsewhere);
         let _ = ledger::transition_with(state, id, LedgerEvent::NeedApproval, |e| {
             e.view.severity = severity;
             e.view.violations = entry.view.violations;

@@ -18,7 +18,7 @@ use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::token::{FencingTokenCounter, RESTORE_EPOCH_MAX};
-use crate::{bounds, fences, lease, ledger, report, stop};
+use crate::{bounds, confinement, fences, fleet, lease, ledger, report, stop};
 use picket_core::ids::{ClusterName, EntryId, Principal};
 use picket_core::ledger::{EntryState, LedgerEvent};
 use picket_core::limits::LimitRule;
@@ -91,6 +91,7 @@ impl State {
         state.waiting.remove_lease_requests();
         // The lost group may have rejected these requests, or carried them out.
         state.access.requests.clear();
+        fleet::expire_tokens(state);
         let now = state.now();
         let wait_ms = state
             .settings
@@ -228,6 +229,11 @@ fn import_unknown_claim(
     if !state.entries.get(id).is_some_and(Entry::was_claimed)
         && !is_planted(Fault::JournalOnlyListed)
     {
+        if let Some(violation) = confinement::journal_violation(state, cluster, act) {
+            return Err(Reply::Refused {
+                violations: vec![violation],
+            });
+        }
         let (open, max) = (state.open.len(), state.settings.entries_open_max);
         if open >= max {
             return Err(bounds::capacity_refusal(
@@ -355,6 +361,10 @@ pub(crate) fn retire_cluster(state: &mut State, cluster: &ClusterName) -> Reply 
     }
     fences::confirm_fences(state, cluster);
     state.clusters.remove(cluster);
+    // A joined cluster can register again, and must not lose its cap that way.
+    if state.fleet.keys_of(cluster).is_none() {
+        state.fleet.caps.remove(cluster);
+    }
     for known in state.phases.by_agent.values_mut() {
         known.assist_in.remove(cluster);
     }

@@ -21,7 +21,11 @@ impl State {
     /// Returns what a caller may see and do.
     #[must_use]
     pub fn access_of(&self, who: &Principal) -> Access {
-        self.access.bindings.access_of(who)
+        let mut access = self.access.bindings.access_of(who);
+        if who.cluster().is_some_and(|own| self.is_shut_out(own)) {
+            access.grants.clear();
+        }
+        access
     }
 
     /// Returns the bindings, the requests for a second admin and the use of certificates.

@@ -25,7 +25,9 @@ pub(crate) fn is_required(state: &State, command: &Command, permission: Permissi
         Command::SetPolicy { .. } => {
             required.loosen_policy && permission == Permission::LoosenPolicy
         }
-        Command::SetPhase { .. } => required.raise_phase && permission == Permission::Promote,
+        Command::SetPhase { .. } | Command::ChangeFleet { .. } => {
+            required.raise_phase && permission == Permission::Promote
+        }
         Command::ChangeAccess { change } => match &**change {
             AccessChange::GrantRole { .. } => required.grant_role,
             AccessChange::GrantAssist { .. } => required.raise_phase,

@@ -17,8 +17,9 @@ use crate::planted::{Fault, is_planted};
 use crate::settings::Settings;
 use crate::token::FencingTokenCounter;
 use crate::waiting::WaitQueue;
-use picket_core::action::RemediationKind;
+use picket_core::action::{Digest, RemediationKind};
 use picket_core::coordination::StopView;
+use picket_core::fleet::Fleet;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{Violation, Wording};
@@ -73,6 +74,11 @@ pub struct State {
     pub(crate) registered: BTreeMap<AgentKind, AgentManifest>,
     #[serde(default, skip_serializing_if = "AccessRecords::is_empty")]
     pub(crate) access: AccessRecords,
+    #[serde(default, skip_serializing_if = "Fleet::is_empty")]
+    pub(crate) fleet: Fleet,
+    /// The digest of each invited or joined cluster's token. No client can read it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) join_tokens: BTreeMap<ClusterName, Digest>,
     /// Entries that the current command changed. Empty between commands.
     #[serde(skip)]
     pub(crate) changed: Vec<EntryId>,
@@ -113,6 +119,8 @@ impl State {
             denials: Denials::default(),
             registered: BTreeMap::new(),
             access: AccessRecords::default(),
+            fleet: Fleet::default(),
+            join_tokens: BTreeMap::new(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
             local: fault_hooks::NodeLocalData::default(),

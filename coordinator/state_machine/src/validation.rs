@@ -1,10 +1,12 @@
 //! Checks the sizes and numbers in a command before any other code uses it.
 
-use crate::bounds;
 use crate::level::RuleLevel;
+use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
+use picket_core::action::Digest;
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, PODS_MAX, ServiceFacts};
+use picket_core::fleet::{FleetChange, TOKEN_TTL_MS_MAX, is_joinable_name};
 use picket_core::ids::{ClusterName, RequestId, ServiceId};
 use picket_core::limits::{LimitRule, Message, Violation, Wording};
 use picket_core::membership::MemberChange;
@@ -130,7 +132,41 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             Ok(())
         }
         Command::ChangeAccess { change } => check_access_change(change),
+        Command::ChangeFleet { change } => check_fleet_change(change),
         _ => Ok(()),
+    }
+}
+
+fn check_digest(what: &str, digest: &Digest) -> Result<(), Violation> {
+    if claim::is_sha256(digest) {
+        Ok(())
+    } else {
+        Err(malformed_request(Wording::Current.not_a_digest(what)))
+    }
+}
+
+fn check_fleet_change(change: &FleetChange) -> Result<(), Violation> {
+    if let Some(cluster) = change.cluster() {
+        check_id("the cluster", cluster.as_str())?;
+    }
+    match change {
+        FleetChange::AddCluster { cluster, .. } if !is_joinable_name(cluster.as_str()) => Err(
+            malformed_request(Wording::Current.invalid_cluster_name(cluster)),
+        ),
+        FleetChange::AddCluster { expires_in_ms, .. }
+            if !(1000..=TOKEN_TTL_MS_MAX).contains(expires_in_ms) =>
+        {
+            Err(malformed_request(Wording::Current.invalid_token_life()))
+        }
+        FleetChange::AddCluster { token, .. } => check_digest("the token", token),
+        FleetChange::JoinCluster { keys, uid, .. } => {
+            check_digest("the keys", keys)?;
+            check_length("the uid", uid, ID_BYTES_MAX)
+        }
+        FleetChange::RemoveCluster { why, .. } | FleetChange::CapCluster { why, .. } => {
+            check_length("the reason", why, TEXT_BYTES_MAX)
+        }
+        FleetChange::LimitClusters { .. } => Ok(()),
     }
 }
 

@@ -33,9 +33,11 @@ impl State {
             return before.status();
         }
         let phases = self.agent_names().into_iter().map(|agent| {
-            let state = self
+            let mut state = self
                 .phases
                 .state_at(agent, self.now(), self.settings.episode_ms);
+            let caps = self.fleet.caps.iter();
+            state.capped_in = caps.map(|(of, cap)| (of.clone(), cap.at_most)).collect();
             let gate = evaluate_promotion_gate(&state, &self.settings.gate);
             (
                 agent,
@@ -46,7 +48,8 @@ impl State {
                 },
             )
         });
-        let ages = self.clusters.iter().filter_map(|(cluster, book)| {
+        let served = self.clusters.iter().filter(|(of, _)| !self.is_shut_out(of));
+        let ages = served.filter_map(|(cluster, book)| {
             Some((
                 cluster.clone(),
                 self.now().since_ms(book.facts.as_ref()?.echo),
@@ -73,6 +76,7 @@ impl State {
             policy_version: self.policy_version,
             backup_revision: self.backup_revision,
             restore: restore_gate::restore_view(self),
+            fleet: self.fleet_view(),
         }
     }
 

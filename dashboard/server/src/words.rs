@@ -126,6 +126,7 @@ pub const fn describe_limit(rule: LimitRule) -> &'static str {
         LimitRule::NotNeeded => "the problem still exists",
         LimitRule::Role => "your role allows it",
         LimitRule::Unconfirmed => "you have confirmed it at sign-in",
+        LimitRule::OtherCluster => "the same action has helped in the cluster that went first",
     }
 }
 

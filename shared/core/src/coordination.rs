@@ -5,6 +5,7 @@ use crate::access::AccessChange;
 use crate::action::Digest;
 use crate::claim::{ClaimConfirmation, ClaimRequest};
 use crate::facts::ClusterFacts;
+use crate::fleet::{Fleet, FleetChange};
 use crate::foreign::ForeignEvidence;
 use crate::ids::{AgentKind, ClusterName, EntryId, Principal, RequestId, ServiceId};
 use crate::invariants::Invariant;
@@ -179,7 +180,8 @@ pub enum Command {
         /// The operators' change. The coordinator fills in its time.
         evidence: Box<ForeignEvidence>,
     },
-    /// Anyone: reports a violated invariant. Demotes the agent to Observe.
+    /// Anyone: reports a violated invariant. Demotes the agent to Observe; a report of an observer
+    /// or actuator caps its cluster instead.
     ReportViolation {
         invariant: Invariant,
         /// The responsible agent, if known.
@@ -255,8 +257,8 @@ pub enum Command {
         /// The reason to record.
         why: String,
     },
-    /// Human: reports that a backup of the ledger up to this revision is durable. Actuators may
-    /// then drop the journal records that the backup covers.
+    /// Human or scheduled backup: reports that a backup of the ledger up to this revision is durable.
+    /// Actuators may then drop the journal records that the backup covers.
     BackupTaken {
         /// The last revision in the backup.
         revision: u64,
@@ -306,6 +308,8 @@ pub enum Command {
     RegisterAgent { manifest: Box<AgentManifest> },
     /// Human: changes roles or grants of Assist, or answers a request for a second admin.
     ChangeAccess { change: Box<AccessChange> },
+    /// Human or hub: adds, joins, caps or removes a cluster.
+    ChangeFleet { change: Box<FleetChange> },
 }
 
 /// What the coordinator answers to a proposal.
@@ -397,7 +401,8 @@ pub struct LedgerChange {
 /// An answer to a watch.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct WatchPage {
-    /// Changes after the requested revision, in order and without gaps.
+    /// Changes after the requested revision, in order and without gaps, except that an observer or
+    /// actuator gets only those of its cluster.
     pub changes: Vec<LedgerChange>,
     /// The revision to pass to the next watch.
     pub revision: u64,
@@ -524,6 +529,9 @@ pub struct CoordinatorStatus {
     /// again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreView>,
+    /// The clusters that were added with a token, and the caps of clusters.
+    #[serde(default, skip_serializing_if = "Fleet::is_empty")]
+    pub fleet: Fleet,
 }
 
 /// The leader that put a command into the log.

@@ -167,6 +167,11 @@ pub enum Principal {
     Recorder,
     /// A user on whose behalf the dashboard or the notifier calls. No certificate names one.
     User(Box<User>),
+    /// The endpoint to which joined clusters connect. It reads the list of clusters, and spends
+    /// their tokens.
+    Hub,
+    /// The scheduled backup. It downloads the state, and reports that it has stored it.
+    Backup,
 }
 
 impl From<User> for Principal {
@@ -189,11 +194,22 @@ impl fmt::Display for Principal {
             Self::Notifier => f.write_str("notifier"),
             Self::Recorder => f.write_str("recorder"),
             Self::User(user) => write!(f, "{user}"),
+            Self::Hub => f.write_str("hub"),
+            Self::Backup => f.write_str("backup"),
         }
     }
 }
 
 impl Principal {
+    /// Returns the cluster of an observer or actuator.
+    #[must_use]
+    pub const fn cluster(&self) -> Option<&ClusterName> {
+        match self {
+            Self::Observer(cluster) | Self::Actuator(cluster) => Some(cluster),
+            _ => None,
+        }
+    }
+
     /// Returns the file name of its certificate and key, without extension: `agent-sre`. Different
     /// principals have different file names.
     #[must_use]
@@ -220,7 +236,7 @@ impl std::str::FromStr for Principal {
         let unknown = || {
             format!(
                 "`{text}` names no principal (agent:NAME, observer:CLUSTER, actuator:CLUSTER, \
-                 human:NAME, node:N, dashboard, gateway, sign-in, notifier, recorder)"
+                 human:NAME, node:N, dashboard, gateway, sign-in, notifier, recorder, hub, backup)"
             )
         };
         match text.split_once(':') {
@@ -238,6 +254,8 @@ impl std::str::FromStr for Principal {
             None if text == "sign-in" => Ok(Self::SignIn),
             None if text == "notifier" => Ok(Self::Notifier),
             None if text == "recorder" => Ok(Self::Recorder),
+            None if text == "hub" => Ok(Self::Hub),
+            None if text == "backup" => Ok(Self::Backup),
             _ => Err(unknown()),
         }
     }
@@ -261,6 +279,8 @@ mod tests {
             Principal::SignIn,
             Principal::Notifier,
             Principal::Recorder,
+            Principal::Hub,
+            Principal::Backup,
         ] {
             assert_eq!(principal.to_string().parse(), Ok(principal));
         }

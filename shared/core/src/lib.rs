@@ -20,6 +20,7 @@ pub mod evidence;
 pub mod facts;
 pub mod finding;
 pub mod finding_record;
+pub mod fleet;
 pub mod foreign;
 pub mod freeze;
 pub mod graph;

@@ -16,6 +16,7 @@ mod message;
 mod access_sentences;
 mod budget;
 mod exemptions;
+mod fleet_sentences;
 mod sentences;
 mod violation;
 mod wording;
@@ -189,6 +190,8 @@ pub enum LimitRule {
     Role,
     /// The sender must confirm at the sign-in process, and send the command with a new request id.
     Unconfirmed,
+    /// The same action runs in another cluster first, or had no good grade there.
+    OtherCluster,
 }
 
 impl LimitRule {
@@ -204,6 +207,7 @@ impl LimitRule {
                 | Self::StaleEvidence
                 | Self::ColdStart
                 | Self::TargetBusy
+                | Self::OtherCluster
         )
     }
 

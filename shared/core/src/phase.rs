@@ -92,16 +92,28 @@ pub struct PhaseState {
     /// The clusters in which an admin has granted Assist without a track record.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub assist_in: BTreeMap<ClusterName, AssistGrant>,
+    /// The clusters that have a cap. The coordinator fills this in from its status's `fleet`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub capped_in: BTreeMap<ClusterName, Phase>,
 }
 
 impl PhaseState {
     /// Returns the agent's phase in a cluster, before the caps of the policy.
     #[must_use]
     pub fn phase_in(&self, cluster: &ClusterName) -> Phase {
+        let cap = self.capped_in.get(cluster).copied();
+        self.phase_under_cap(cluster, cap.unwrap_or(Phase::Autonomous))
+    }
+
+    /// Like [`Self::phase_in`], with the cluster's cap as an argument. A grant of Assist passes the
+    /// cap, because an admin has given it for this very cluster.
+    #[must_use]
+    pub fn phase_under_cap(&self, cluster: &ClusterName, cap: Phase) -> Phase {
+        let capped = self.phase.min(cap);
         if self.assist_in.contains_key(cluster) {
-            self.phase.max(Phase::Assist)
+            capped.max(Phase::Assist)
         } else {
-            self.phase
+            capped
         }
     }
 }

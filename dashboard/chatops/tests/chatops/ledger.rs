@@ -232,6 +232,7 @@ impl Coordinator for ScriptedLedger {
             policy_version: 0,
             backup_revision: 0,
             restore: None,
+            fleet: Default::default(),
         })
     }
 

@@ -277,6 +277,7 @@ impl Coordinator for FakeCoordinator {
             policy_version: 0,
             backup_revision: 0,
             restore: None,
+            fleet: Default::default(),
         })
     }
 

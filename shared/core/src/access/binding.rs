@@ -174,6 +174,17 @@ fn fits<T: Ord>(allowed: &BTreeSet<T>, value: Option<&T>) -> bool {
 }
 
 impl AccessScope {
+    /// Returns what a certificate without bindings may read.
+    fn of_certificate(who: &Principal) -> Self {
+        let mut scope = Self::default();
+        scope.clusters.extend(who.cluster().cloned());
+        if matches!(who, Principal::Gateway | Principal::Hub) {
+            // No namespace has this name, so they see the clusters but nothing in them.
+            scope.namespaces.insert(String::new());
+        }
+        scope
+    }
+
     /// Returns true if the whole target lies in this scope.
     #[must_use]
     pub fn covers(&self, target: &Target) -> bool {
@@ -273,7 +284,7 @@ impl Bindings {
         let grants = match implicit {
             Some(role) => vec![Grant {
                 role,
-                scope: AccessScope::default(),
+                scope: AccessScope::of_certificate(who),
             }],
             None => {
                 let own = self.all.iter().filter(|one| one.subject.includes(who));

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub struct SecondAdmin {
     pub loosen_policy: bool,
     pub grant_role: bool,
-    /// It covers grants of Assist too.
+    /// It covers grants of Assist, and raising a cluster's cap, too.
     pub raise_phase: bool,
 }
 
@@ -101,6 +101,7 @@ impl AdminRequest {
                 format!("loosen the policy with version {}", policy.version)
             }
             Command::ChangeAccess { change } => change.summary(),
+            Command::ChangeFleet { change } => change.summary(),
             _ => "carry out a command".to_owned(),
         }
     }

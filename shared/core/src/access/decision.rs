@@ -94,9 +94,26 @@ impl Access {
         grants.any(|grant| grant.scope.covers(&Target::mesh()))
     }
 
-    /// Hides the callers of its service that an entry names, unless the reader sees the whole
-    /// cluster.
+    /// Hides the other clusters that an entry names, unless the reader sees all of them, and the
+    /// callers of its service, unless the reader sees the whole cluster.
     pub fn filter_entry(&self, entry: &mut LedgerEntry) {
+        let sees_all_clusters = self.sees(&Target {
+            cluster: None,
+            ..Target::entry(entry)
+        });
+        if !sees_all_clusters {
+            // A cluster may run a release that cannot read the newer rule.
+            let rule = match self.kind {
+                CallerKind::Component => LimitRule::TargetBusy,
+                _ => LimitRule::OtherCluster,
+            };
+            for violation in &mut entry.violations {
+                if violation.rule == LimitRule::OtherCluster {
+                    let why = format!("the same action has no good grade in a cluster {HIDDEN}");
+                    *violation = Violation::new(rule, None, why);
+                }
+            }
+        }
         if self.sees(&Target {
             namespace: None,
             ..Target::entry(entry)
@@ -112,11 +129,23 @@ impl Access {
     }
 
     /// Cuts a page where the caller's view of it changes. The page then has visible changes without
-    /// a gap, or none and a revision behind the hidden ones.
+    /// a gap, or none and a revision behind the hidden ones. A cluster gets all of its changes at
+    /// once, because with one page for each it would fall behind a busy fleet.
     pub fn filter_page(&self, page: &mut WatchPage) {
         if self.sees_everything() {
             return;
         }
+        if self.kind == CallerKind::Component {
+            page.changes.retain(|one| self.sees_entry(&one.entry));
+        } else {
+            self.cut_page(page);
+        }
+        for change in &mut page.changes {
+            self.filter_entry(&mut change.entry);
+        }
+    }
+
+    fn cut_page(&self, page: &mut WatchPage) {
         let Some(is_shown) = page.changes.first().map(|one| self.sees_entry(&one.entry)) else {
             return;
         };
@@ -126,9 +155,6 @@ impl Access {
             .count();
         page.revision = page.changes[count - 1].revision;
         page.changes.truncate(if is_shown { count } else { 0 });
-        for change in &mut page.changes {
-            self.filter_entry(&mut change.entry);
-        }
     }
 
     /// Removes what the caller may not see. STOP and the counts of violations stay, because they
@@ -145,6 +171,8 @@ impl Access {
         for (agent, view) in &mut status.phases {
             let grants = &mut view.state.assist_in;
             grants.retain(|cluster, _| self.sees_cluster(cluster));
+            let caps = &mut view.state.capped_in;
+            caps.retain(|cluster, _| self.sees_cluster(cluster));
             if !self.sees(&Target::mesh().of_agent(*agent)) {
                 view.state.because = HIDDEN.to_owned();
                 let due = &mut view.judgements_due;
@@ -165,8 +193,24 @@ impl Access {
                 breaker.why = HIDDEN.to_owned();
             }
         }
-        if !self.sees(&Target::mesh()) {
+        status.fleet.members.retain(|cluster, _| sees(cluster));
+        status.fleet.caps.retain(|cluster, _| sees(cluster));
+        for (cluster, cap) in &mut status.fleet.caps {
+            if !self.sees(&Target::cluster(cluster)) {
+                cap.why = HIDDEN.to_owned();
+            }
+        }
+        if self.sees(&Target::mesh()) {
+            return;
+        }
+        // An actuator must learn of a restore, to upload its journal.
+        if self.kind != CallerKind::Component {
             status.restore = None;
+        }
+        if let Some(restore) = &mut status.restore {
+            restore.fences_missing.retain(sees);
+            restore.journals_missing.retain(sees);
+            restore.unknown_acts.clear();
         }
     }
 }

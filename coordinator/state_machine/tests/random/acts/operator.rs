@@ -201,7 +201,7 @@ impl CheckedWorld {
                 );
             }
             Move::Violation => drop(self.w.send(
-                &actuator(),
+                &Principal::Dashboard,
                 Command::ReportViolation {
                     invariant: Invariant::I3,
                     agent: Some(AgentKind::FinOps),

@@ -412,6 +412,7 @@ impl Coordinator for FakePorts {
             policy_version: 0,
             backup_revision: ledger.backup_revision,
             restore: ledger.restore.clone(),
+            fleet: Default::default(),
             now: Timestamp(self.now_ms.load(Ordering::SeqCst).cast_signed()),
             revision: ledger.changes.len() as u64,
             leader: Some(1),
