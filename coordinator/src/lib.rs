@@ -6,6 +6,7 @@
 //! - `raft/`: connects openraft to the log, the state machine and the network
 //!   (`picket-coordinator-transport`)
 //! - `membership/`: adds and removes nodes
+//! - `seat/`: lets a node without data found or join its group
 //! - `backup/`: writes backups and restores them
 //! - `api/`: the calls of clients and other nodes
 //! - `pki`: creates certificates
@@ -21,6 +22,7 @@ pub mod pki;
 pub mod planted;
 pub mod raft;
 pub mod rule_level;
+pub mod seat;
 pub mod statement;
 pub mod ticks;
 pub mod timers;

@@ -17,6 +17,7 @@ use openraft::BasicNode;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{InitializeError, RaftError};
 use picket_core::ids::Principal;
+use picket_core::membership::{MemberChange, seat_of};
 use picket_core::time::Clock;
 use picket_state_machine::{Settings, SettingsError};
 use std::collections::BTreeMap;
@@ -30,14 +31,17 @@ use tokio_util::sync::CancellationToken;
 
 /// How often `wait_for_raft_failure` checks whether Raft still runs.
 const RAFT_FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a node that is told to stop waits for the next leader, and then for its clients' calls.
+/// Both take milliseconds while the group has a quorum.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Configuration of a node.
 #[derive(Clone)]
 pub struct NodeConfig {
-    /// The node's id. It must match the common name `node:N` in its certificate.
+    /// The node's id. Its seat must match the common name `node:N` in its certificate.
     pub id: u64,
     pub listen: String,
-    /// `host:port` of the nodes, including this one. These take precedence over the addresses in
+    /// `host:port` of the seats, including this one. These take precedence over the addresses in
     /// the group's membership.
     pub peers: BTreeMap<u64, String>,
     /// Directory for the node's log, vote and snapshot. Not shared with other nodes.
@@ -106,7 +110,8 @@ pub async fn serve(config: NodeConfig) -> Result<NodeHandle, NodeError> {
 pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeHandle, NodeError> {
     let bad = |why: String| NodeError::Config { id: config.id, why };
     config.settings.validate()?;
-    if !config.peers.contains_key(&config.id) {
+    let seat = seat_of(config.id);
+    if !config.peers.contains_key(&seat) {
         return Err(bad("it is not among the peers; add its own address to \
                         them"
             .to_owned()));
@@ -128,7 +133,7 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
              `demonstration`"
         )));
     }
-    let identity = TlsIdentity::read(&config.pki_dir, &Principal::Node(config.id))?;
+    let identity = TlsIdentity::read(&config.pki_dir, &Principal::Node(seat))?;
     let signing_key = pki::read_signing_key(&config.pki_dir)?;
     let (dir, settings) = (config.data_dir.clone(), config.settings.clone());
     let opened = tokio::task::spawn_blocking(move || {
@@ -243,6 +248,10 @@ async fn sync_addresses_with_membership(raft: Raft, addresses: AddressBook) {
 /// Returns a random prefix for the request ids of this process, so that they never repeat those of
 /// an earlier run.
 fn generate_boot_id(node: u64) -> Result<String, NodeError> {
+    Ok(format!("tick-{node}-{:016x}", random_number(node)?))
+}
+
+pub(crate) fn random_number(node: u64) -> Result<u64, NodeError> {
     let mut random = [0; 8];
     let filled = rustls::crypto::ring::default_provider()
         .secure_random
@@ -251,7 +260,7 @@ fn generate_boot_id(node: u64) -> Result<String, NodeError> {
         id: node,
         why: "the system's random number generator failed".to_owned(),
     })?;
-    Ok(format!("tick-{node}-{}", hex::encode(random)))
+    Ok(u64::from_le_bytes(random))
 }
 
 impl NodeHandle {
@@ -263,6 +272,10 @@ impl NodeHandle {
     #[must_use]
     pub fn id(&self) -> u64 {
         self.node.id
+    }
+
+    pub(crate) fn node(&self) -> &Node {
+        &self.node
     }
 
     /// Returns the leader as far as this node knows.
@@ -301,6 +314,18 @@ impl NodeHandle {
                 return "the Raft task has stopped".to_owned();
             }
         }
+    }
+
+    /// Prepares a planned [`Self::shutdown`]: passes the leadership on, so that the group needs no
+    /// election, and lets the calls in progress finish.
+    pub async fn hand_over(&self) {
+        let transfer = MemberChange::Transfer { to: None };
+        let leaving = membership::change_unattended(self.node(), |_| Ok(Some(transfer)));
+        if let Ok(Err(why)) = tokio::time::timeout(HAND_OVER_TIMEOUT, leaving).await {
+            tracing::debug!(why, "this node passes no leadership on");
+        }
+        // The clients of unfinished calls repeat them on another node.
+        _ = tokio::time::timeout(HAND_OVER_TIMEOUT, self.node.finish_calls()).await;
     }
 
     /// Stops the node and drops its connections. Everything acknowledged is on disk.

@@ -28,6 +28,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use picket_core::coordination::Proposer;
 use picket_core::ids::Principal;
 use picket_core::time::Clock;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -64,6 +65,8 @@ pub struct Node<C: NodeEnvironment = TypeConfig> {
     pub rules: rules::RuleCache,
     /// Set once this node learns that it was removed from the group.
     pub removed: OnceLock<()>,
+    /// On the node that founded the group: the ticket of each seat at that time.
+    pub(crate) founders: OnceLock<BTreeMap<u64, u64>>,
     /// Allows one backup at a time, because each one copies the whole state.
     pub backing_up: Semaphore,
     /// Allows one membership change at a time.
@@ -96,6 +99,7 @@ impl<C: NodeEnvironment> Node<C> {
             clock,
             rules: rules::RuleCache::default(),
             removed: OnceLock::new(),
+            founders: OnceLock::new(),
             backing_up: Semaphore::new(1),
             changing_members: Semaphore::new(1),
             pki_dir: None,
@@ -109,6 +113,13 @@ impl<C: NodeEnvironment> Node<C> {
     pub fn with_token_key_in(mut self, pki_dir: PathBuf) -> Self {
         self.pki_dir = Some(pki_dir);
         self
+    }
+
+    /// Sends new calls to other nodes from now on, and waits for those in progress.
+    pub(crate) async fn finish_calls(&self) {
+        if let Ok(all) = self.calls.acquire_many(CONCURRENT_CALLS_MAX as u32).await {
+            all.forget();
+        }
     }
 
     /// Builds the error for a call that needs a leader when this node knows none.

@@ -4,17 +4,20 @@ use super::error::Problem;
 use super::{Node, SNAPSHOT_MAX_BYTES, reads, writes};
 use crate::membership;
 use crate::raft::codec::{self, CodecError};
+use crate::raft::link::{read_first_frame, write_first_frame};
 use crate::raft::wire::{ForwardedCommand, Greeting, SnapshotHeader, answer, call_kind};
 use crate::raft::{Snapshot, validate};
+use crate::seat::answers::answer_json;
 use bytes::Bytes;
-use picket_coordinator_transport::frame::{self, Frame, FrameReader};
+use picket_coordinator_transport::frame::{Frame, FrameReader};
 use picket_coordinator_transport::serve::{self, AnswerFrame, AnswerFuture};
 use picket_core::ids::Principal;
+use picket_core::membership::seat_of;
 use picket_state_machine::RuleLevel;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Deadline for receiving and answering a peer's first frame, in which it identifies itself.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,67 +32,49 @@ pub(super) async fn serve(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
 ) -> Result<(), String> {
     let mut incoming = FrameReader::new();
-    let greeted = tokio::time::timeout(GREETING_TIMEOUT, async {
-        let (call, greeting) = read_greeting(&mut stream, &mut incoming).await?;
-        let refused = greeting
-            .and_then(|greeting| check_greeting(&node, principal, &greeting))
-            .err();
-        let (kind, why) = refused
-            .as_ref()
-            .map_or((answer::DONE, ""), |why| (answer::PROBLEM, why.as_str()));
-        let mut out = Vec::new();
-        frame::append_frame(&mut out, call, kind, |out: &mut Vec<u8>| {
-            out.extend_from_slice(why.as_bytes());
-            Ok::<_, String>(())
-        })
-        .map_err(|e| e.to_string())?;
-        stream.write_all(&out).await.map_err(|e| e.to_string())?;
-        stream.flush().await.map_err(|e| e.to_string())?;
-        refused.map_or(Ok(()), Err)
-    });
-    greeted
+    let greeting = answer_first_frame(&node, principal, &mut stream, &mut incoming);
+    let caller = tokio::time::timeout(GREETING_TIMEOUT, greeting)
         .await
         .map_err(|_| format!("no greeting within {GREETING_TIMEOUT:?}"))??;
-    incoming.allow_large_frames();
-    let mut receiving = None;
-    // The greeting was accepted, so the principal is a node.
-    let Principal::Node(caller) = *principal else {
+    let Some(caller) = caller else {
         return Ok(());
     };
+    incoming.allow_large_frames();
+    let mut receiving = None;
     serve::run(stream, incoming, None, |frame| {
         dispatch_call(&node, caller, &mut receiving, frame)
     })
     .await
 }
 
-/// Reads the first frame, in which the peer identifies itself. Returns the frame's call number and
-/// content.
-async fn read_greeting(
-    stream: &mut (impl AsyncRead + Unpin),
+/// Answers the frame in which the peer identifies itself, and returns the peer's id. Returns `None`
+/// after a question about a seat, which ends the connection.
+async fn answer_first_frame(
+    node: &Node,
+    principal: &Principal,
+    stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     incoming: &mut FrameReader,
-) -> Result<(u64, Result<Greeting, String>), String> {
-    loop {
-        if let Some(Frame { call, kind, body }) =
-            incoming.next_frame().map_err(|e| e.to_string())?
-        {
-            let greeting = match kind {
-                call_kind::GREET => codec::decode_exact(&body)
-                    .map_err(|e| format!("the greeting does not parse: {e}")),
-                other => Err(format!(
-                    "expected a greeting as the first frame, got kind {other}"
-                )),
-            };
-            return Ok((call, greeting));
+) -> Result<Option<u64>, String> {
+    let Frame { call, kind, body } = read_first_frame(stream, incoming).await?;
+    let checked = match (kind, principal) {
+        (call_kind::SEAT, Principal::Node(seat)) => {
+            let reply = answer_json(node, *seat, &body).await;
+            write_first_frame(stream, call, answer::DONE, &reply).await?;
+            return Ok(None);
         }
-        if incoming
-            .fill_buffer(stream)
-            .await
-            .map_err(|e| e.to_string())?
-            == 0
-        {
-            return Err("the connection was closed before the greeting".to_owned());
-        }
-    }
+        (call_kind::GREET, _) => codec::decode_exact::<Greeting>(&body)
+            .map_err(|e| format!("the greeting does not parse: {e}"))
+            .and_then(|greeting| check_greeting(node, principal, &greeting).map(|()| greeting.from)),
+        (other, _) => Err(format!(
+            "expected a greeting as the first frame, got kind {other}"
+        )),
+    };
+    let (kind, why) = match &checked {
+        Ok(_) => (answer::DONE, ""),
+        Err(why) => (answer::PROBLEM, why.as_str()),
+    };
+    write_first_frame(stream, call, kind, why.as_bytes()).await?;
+    checked.map(Some)
 }
 
 /// Accepts a greeting only if it names the node in the certificate, is addressed to this node, and
@@ -103,7 +88,7 @@ fn check_greeting(node: &Node, principal: &Principal, greeting: &Greeting) -> Re
              {principal}"
         ));
     };
-    if *caller != greeting.from {
+    if *caller != seat_of(greeting.from) {
         return Err(format!(
             "the certificate belongs to node {caller}, but the greeting names node {}",
             greeting.from

@@ -25,7 +25,7 @@ pub struct NewGroupOptions {
     /// Data directory of the first node. It must be empty or missing.
     pub data_dir: PathBuf,
     /// Directory with the certificates. If it holds the permit-signing key of the group that was
-    /// backed up, the restore replaces that key.
+    /// backed up, the restore replaces that key, unless `keeps_permit_key` is set.
     pub pki_dir: PathBuf,
     /// Settings from the configuration. Nodes that join later must have the same. The limits in
     /// force come from the backup.
@@ -38,6 +38,9 @@ pub struct NewGroupOptions {
     /// The cluster id of the backup. Required when the CA in `pki_dir` is not that of the backup,
     /// as a confirmation.
     pub from_cluster: Option<String>,
+    /// True if the permit-signing key stays, so that actuators need no new file. They still refuse
+    /// the lost group once they have seen the higher restore epoch.
+    pub keeps_permit_key: bool,
     pub at: Timestamp,
 }
 
@@ -125,8 +128,8 @@ pub fn restore(
         at: group.at,
     })?;
     state.set_members(BTreeMap::from([(group.id, group.address.clone())]));
-    let is_permit_key_new =
-        hex::encode(pki::read_verifying_key(&group.pki_dir)?.to_bytes()) == head.permit_key;
+    let is_permit_key_new = !group.keeps_permit_key
+        && hex::encode(pki::read_verifying_key(&group.pki_dir)?.to_bytes()) == head.permit_key;
     if is_permit_key_new {
         // Replace the signing key, so that no permit of the group that was backed up is valid in
         // the new group, including permits issued after the backup.

@@ -28,7 +28,7 @@ pub enum LogError {
     },
     /// Data that was durable is missing or unreadable.
     #[error(
-        "{} is damaged at byte {offset}: {why}; this node cannot start. Restore the file, or empty the data folder so that the node catches up. Emptying it is safe only while every other node is up and has the whole log",
+        "{} is damaged at byte {offset}: {why}; this node cannot start. Restore the file, or empty the data folder. The node then joins again under a new id, which needs a majority of the nodes",
         path.display()
     )]
     Damaged {

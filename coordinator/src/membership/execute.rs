@@ -81,6 +81,31 @@ pub async fn change_members<C: NodeEnvironment>(
     Ok(members_view(node))
 }
 
+/// Carries out the change that `choose` picks, if this node leads. No admin asked for it, so only
+/// Raft's own entry records it.
+///
+/// # Errors
+/// Returns why the change is not possible now.
+pub(crate) async fn change_unattended<C: NodeEnvironment>(
+    node: &Node<C>,
+    choose: impl FnOnce(&MembersView) -> Result<Option<MemberChange>, String>,
+) -> Result<(), String> {
+    if node.leader().await != Some(node.id) {
+        return Err("it is not the leader".to_owned());
+    }
+    let permit = node.changing_members.try_acquire();
+    let _permit = permit.map_err(|_| "another change is in progress")?;
+    finish_joint_consensus(node).await.map_err(|e| e.why)?;
+    let since = membership_log_id(node);
+    let view = members_view(node);
+    let Some(change) = choose(&view)? else {
+        return Ok(());
+    };
+    let step = next_step(&view, node.id, &change)?;
+    tracing::info!(%change, "changing the group's members without an admin");
+    run_step(node, step, since).await.map_err(|e| e.why)
+}
+
 fn membership_log_id<C: NodeEnvironment>(node: &Node<C>) -> Option<LogId> {
     *node
         .raft

@@ -8,6 +8,7 @@ mod plan;
 mod removal;
 
 pub use execute::change_members;
+pub(crate) use execute::change_unattended;
 pub use plan::{LAG_ENTRIES_MAX, UNRESPONSIVE_AFTER_MS};
 pub use removal::watch_for_removal;
 

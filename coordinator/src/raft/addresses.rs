@@ -2,6 +2,7 @@
 //! membership.
 
 use crate::raft::Membership;
+use picket_core::membership::seat_of;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
@@ -100,7 +101,14 @@ impl AddressBook {
                 .get(&node)
                 .cloned()
         };
-        self.configured.get(&node).cloned().or_else(member)
+        self.configured.get(&seat_of(node)).cloned().or_else(member)
+    }
+
+    /// Returns the address of each seat in the node's configuration.
+    #[must_use]
+    pub fn configured(&self) -> BTreeMap<u64, String> {
+        let seats = self.configured.iter();
+        seats.map(|(seat, at)| (*seat, at.to_string())).collect()
     }
 
     /// Replaces the addresses learned from the previous Raft membership with those in `membership`.

@@ -7,12 +7,13 @@ use crate::tls::{TlsError, TlsIdentity, principal_of};
 use picket_coordinator_transport::connection::{CallFailure, Connection};
 use picket_coordinator_transport::frame::{self, Frame, FrameReader};
 use picket_core::ids::Principal;
+use picket_core::membership::seat_of;
 use picket_core::retry::Backoff;
 use rand::{RngExt as _, SeedableRng as _};
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -69,6 +70,18 @@ impl Dialer {
     }
 
     async fn dial(&self, node: u64) -> Result<Arc<Connection>, String> {
+        match self.open(node).await? {
+            (stream, incoming, Frame { kind: 0, .. }) => Ok(Connection::start(stream, incoming)),
+            (_, _, refusal) => Err(String::from_utf8_lossy(&refusal.body).into_owned()),
+        }
+    }
+
+    /// Connects, sends the first frame, and returns the connection with the answer.
+    pub(crate) async fn open(
+        &self,
+        node: u64,
+    ) -> Result<(TlsStream<TcpStream>, FrameReader, Frame), String> {
+        let seat = seat_of(node);
         let address = self
             .addresses
             .address_of(node)
@@ -78,7 +91,7 @@ impl Dialer {
             .map_err(|e| format!("{address}: {e}"))?;
         stream.set_nodelay(true).map_err(|e| e.to_string())?;
         // The certificate must belong to the requested node, whatever the address.
-        let name = ServerName::try_from(pki::node_host_name(node)).map_err(|e| e.to_string())?;
+        let name = ServerName::try_from(pki::node_host_name(seat)).map_err(|e| e.to_string())?;
         let mut stream = self
             .tls
             .connect(name, stream)
@@ -91,7 +104,7 @@ impl Dialer {
             .and_then(|c| c.first())
             .ok_or("it presented no certificate")?;
         match principal_of(presented) {
-            Ok(Principal::Node(presented)) if presented == node => {}
+            Ok(Principal::Node(presented)) if presented == seat => {}
             other => return Err(format!("{address} is {other:?}, not node {node}")),
         }
         if stream.get_ref().1.alpn_protocol() != Some(ALPN) {
@@ -100,44 +113,44 @@ impl Dialer {
                 String::from_utf8_lossy(ALPN)
             ));
         }
-        let incoming = self.exchange_greeting(&mut stream, node).await?;
-        Ok(Connection::start(stream, incoming))
-    }
-
-    async fn exchange_greeting(
-        &self,
-        stream: &mut TlsStream<TcpStream>,
-        node: u64,
-    ) -> Result<FrameReader, String> {
         let (kind, body) = (self.greeting)(node);
-        let mut out = Vec::new();
-        frame::append_frame(&mut out, 0, kind, |out: &mut Vec<u8>| {
-            out.extend_from_slice(&body);
-            Ok::<_, String>(())
-        })
-        .map_err(|e| e.to_string())?;
-        stream.write_all(&out).await.map_err(|e| e.to_string())?;
-        stream.flush().await.map_err(|e| e.to_string())?;
+        write_first_frame(&mut stream, 0, kind, &body).await?;
         let mut incoming = FrameReader::new();
-        loop {
-            if let Some(Frame { kind, body, .. }) =
-                incoming.next_frame().map_err(|e| e.to_string())?
-            {
-                incoming.allow_large_frames();
-                return if kind == 0 {
-                    Ok(incoming)
-                } else {
-                    Err(String::from_utf8_lossy(&body).into_owned())
-                };
-            }
-            if incoming
-                .fill_buffer(stream)
-                .await
-                .map_err(|e| e.to_string())?
-                == 0
-            {
-                return Err("it closed the connection without answering the greeting".to_owned());
-            }
+        incoming.allow_large_frames();
+        let answer = read_first_frame(&mut stream, &mut incoming).await?;
+        Ok((stream, incoming, answer))
+    }
+}
+
+/// Sends the greeting of a connection, or the answer to it.
+pub(crate) async fn write_first_frame(
+    stream: &mut (impl AsyncWrite + Unpin),
+    call: u64,
+    kind: u8,
+    body: &[u8],
+) -> Result<(), String> {
+    let mut out = Vec::new();
+    frame::append_frame(&mut out, call, kind, |out: &mut Vec<u8>| {
+        out.extend_from_slice(body);
+        Ok::<_, String>(())
+    })
+    .map_err(|e| e.to_string())?;
+    stream.write_all(&out).await.map_err(|e| e.to_string())?;
+    stream.flush().await.map_err(|e| e.to_string())
+}
+
+/// Reads what the other side sent with [`write_first_frame`].
+pub(crate) async fn read_first_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    incoming: &mut FrameReader,
+) -> Result<Frame, String> {
+    loop {
+        if let Some(frame) = incoming.next_frame().map_err(|e| e.to_string())? {
+            return Ok(frame);
+        }
+        let read = incoming.fill_buffer(stream).await;
+        if read.map_err(|e| e.to_string())? == 0 {
+            return Err("the connection was closed during the greeting".to_owned());
         }
     }
 }

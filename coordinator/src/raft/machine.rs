@@ -150,6 +150,10 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
         })
     }
 
+    pub(crate) fn settings_json(&self) -> &str {
+        &self.settings_json
+    }
+
     /// Returns the digest of the settings in force. It is equal on all nodes of a group.
     #[must_use]
     pub fn settings_digest(&self) -> String {

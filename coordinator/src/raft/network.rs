@@ -119,6 +119,10 @@ impl PeerConnections {
         self.addresses.address_of(node)
     }
 
+    pub(crate) fn configured_addresses(&self) -> BTreeMap<u64, String> {
+        self.addresses.configured()
+    }
+
     /// Closes all connections. A later call reconnects.
     pub fn close(&self) {
         self.links

@@ -37,6 +37,8 @@ pub mod call_kind {
     /// Asks for the newest version of the state machine's logic (rule level) that the node
     /// supports. Releases without rule levels answer that the kind is unknown.
     pub const RULE_LEVEL: u8 = 11;
+    /// In place of the greeting: a question about the caller's seat, as JSON ([`crate::seat`]).
+    pub const SEAT: u8 = 12;
 }
 
 /// Kinds of answers.

@@ -53,6 +53,7 @@ fn restore_options(group: &TestCluster, id: u64) -> NewGroupOptions {
         by: human_principal(),
         restore_epoch: None,
         from_cluster: None,
+        keeps_permit_key: false,
         at: Timestamp(group.clock.load(Ordering::Relaxed)),
     }
 }

@@ -6,6 +6,28 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// The ids of successors have 16 digits, which JavaScript still reads exactly.
+const SUCCESSOR_IDS: std::ops::Range<u64> = 1_000_000_000_000_000..9_000_000_000_000_000;
+/// The last six digits of a successor's id are its seat.
+const SEATS_MAX: u64 = 1_000_000;
+
+/// Returns the seat of a node: the number that its configuration and its certificate name.
+#[must_use]
+pub fn seat_of(id: u64) -> u64 {
+    if SUCCESSOR_IDS.contains(&id) {
+        id % SEATS_MAX
+    } else {
+        id
+    }
+}
+
+/// Returns an id for a node that follows another in `seat`, and so must not vote under its id.
+#[must_use]
+pub const fn successor_id(seat: u64, random: u64) -> u64 {
+    let choices = (SUCCESSOR_IDS.end - SUCCESSOR_IDS.start) / SEATS_MAX;
+    SUCCESSOR_IDS.start + (random % choices) * SEATS_MAX + seat % SEATS_MAX
+}
+
 /// A membership change that an operator requests. It is recorded before it is carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "change", rename_all = "snake_case")]

@@ -5,7 +5,7 @@
 //! [`HealthTracker`]. All times are real wall-clock times.
 
 use crate::ids::{AgentKind, ClusterName};
-use crate::membership::MembersView;
+use crate::membership::{MembersView, seat_of};
 use crate::ports::{PortError, TopicValue};
 use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
@@ -420,12 +420,14 @@ impl HealthTracker {
     /// Processes the coordinator's list of its nodes. Members are expected like the components in
     /// the configuration, and removed nodes are no longer expected.
     pub fn record_members(&mut self, view: &MembersView, now: Timestamp) {
+        // A node and its successor are one part.
+        let seats: BTreeSet<u64> = view.members.iter().map(|m| seat_of(m.id)).collect();
         let is_member =
-            |part: &Part| !matches!(part, Part::Coordinator { id } if view.member(*id).is_none());
+            |part: &Part| !matches!(part, Part::Coordinator { id } if !seats.contains(id));
         self.expected.retain(is_member);
         self.latest.retain(|part, _| is_member(part));
         for member in &view.members {
-            let part = Part::Coordinator { id: member.id };
+            let part = Part::Coordinator { id: seat_of(member.id) };
             self.expected.insert(part.clone());
             let Some(ago_ms) = member.answered_ms_ago else {
                 continue;

@@ -8,6 +8,7 @@ use crate::unattributed::{self, UnattributedSender};
 use crate::wiring::Wiring;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
+use picket_core::membership::seat_of;
 use picket_core::ports::Coordinator as _;
 use picket_embedding::model;
 use picket_nats::JetStreamBus;
@@ -82,7 +83,7 @@ pub async fn check_coordinators(wiring: &Wiring) -> Vec<CheckResult> {
         .await;
         checks.push(match asked {
             Ok(status) => {
-                let leads = if status.leader == Some(*id) {
+                let leads = if status.leader.map(seat_of) == Some(*id) {
                     ", leads"
                 } else {
                     ""
