@@ -64,13 +64,13 @@ pub fn health_reporter(
     part: Part,
     bus: Option<JetStreamBus>,
 ) -> BusProgressReporter {
-    let url = wiring.config.mesh.nats_url.clone();
+    let mesh = Arc::new(wiring.config.mesh.clone());
     BusProgressReporter::start(part, process_instance_id(), move || {
-        let (bus, url) = (bus.clone(), url.clone());
+        let (bus, mesh) = (bus.clone(), mesh.clone());
         async move {
             match bus {
                 Some(bus) => Ok(bus),
-                None => JetStreamBus::connect(&url, picket_nats::StreamSettings::default()).await,
+                None => JetStreamBus::connect_with(&mesh.nats_url, &mesh.nats).await,
             }
         }
     })

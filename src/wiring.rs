@@ -12,7 +12,7 @@ use picket_files::TokenFile;
 use picket_kubernetes::{
     ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, build_client,
 };
-use picket_nats::{JetStreamBus, StreamSettings};
+use picket_nats::JetStreamBus;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -107,15 +107,23 @@ impl Wiring {
     /// Connects to the bus.
     ///
     /// # Errors
-    /// Returns an error if the server does not answer or its streams have different settings.
+    /// Returns an error if no server accepts the connection.
     pub async fn connect_bus(&self) -> anyhow::Result<JetStreamBus> {
         if let Some(login) = Login::active() {
             return Err(login.needs_certificate());
         }
-        let url = &self.config.mesh.nats_url;
-        JetStreamBus::connect(url, StreamSettings::default())
-            .await
-            .with_context(|| format!("the bus at {url}"))
+        let mesh = &self.config.mesh;
+        let connected = JetStreamBus::connect_with(&mesh.nats_url, &mesh.nats).await;
+        connected.context("cannot connect to the bus")
+    }
+
+    /// Returns the bus for a role, which must start even while NATS is down.
+    ///
+    /// # Errors
+    /// Returns an error if a URL or a file of the bus's settings is invalid.
+    pub async fn start_bus(&self) -> anyhow::Result<JetStreamBus> {
+        let mesh = &self.config.mesh;
+        Ok(JetStreamBus::start(&mesh.nats_url, &mesh.nats).await?)
     }
 
     /// Returns the configuration of a cluster.

@@ -28,6 +28,12 @@ pub fn first_scan_topic(cluster: &ClusterName) -> String {
     format!("first-look.{}", sanitize_subject_token(cluster.as_str()))
 }
 
+/// Returns the topic whose loss tells a cluster's observer that the bus has lost all its values.
+#[must_use]
+pub fn marker_topic(cluster: &ClusterName) -> String {
+    format!("marker.{}", sanitize_subject_token(cluster.as_str()))
+}
+
 /// Returns the topic for the last STOP that a cluster confirmed; value: [`StopReport`].
 #[must_use]
 pub fn stop_report_topic(cluster: &ClusterName) -> String {

@@ -144,16 +144,26 @@ fn check_coordinator_status(status: &CoordinatorStatus) -> Vec<CheckResult> {
 }
 
 /// Checks the telemetry bus and its streams.
-pub fn check_bus(wiring: &Wiring, connected: &Result<JetStreamBus, String>) -> CheckResult {
-    match connected {
-        Ok(_) => CheckResult::ok(
+pub async fn check_bus(connected: &Result<JetStreamBus, String>) -> CheckResult {
+    let checked = match connected {
+        Ok(bus) => {
+            with_timeout(async { Ok((bus.servers(), bus.stream_differences().await?)) }).await
+        }
+        Err(why) => Err(why.clone()),
+    };
+    match checked {
+        Ok((servers, different)) if different.is_empty() => {
+            CheckResult::ok("bus", format!("{servers} with JetStream"))
+        }
+        Ok((_, different)) => CheckResult::warning(
             "bus",
-            format!("{} with its streams", wiring.config.mesh.nats_url),
+            different.join("; "),
+            "Picket changes no existing stream: use `nats stream edit`, or adapt mesh.nats",
         ),
         Err(why) => CheckResult::failed(
             "bus",
-            why.as_str(),
-            "is nats-server running with JetStream (-js), and mesh.nats_url right?",
+            why,
+            "is nats-server running with JetStream (-js), and are mesh.nats_url and mesh.nats right?",
         ),
     }
 }

@@ -53,7 +53,7 @@ async fn check_all(wiring: &Wiring) -> Vec<CheckResult> {
     checks.extend(mesh::check_certificates(wiring));
     checks.extend(mesh::check_coordinators(wiring).await);
     let bus = with_timeout(wiring.connect_bus()).await;
-    checks.push(mesh::check_bus(wiring, &bus));
+    checks.push(mesh::check_bus(&bus).await);
     checks.extend(roles::check_roles(wiring, bus.as_ref().ok()).await);
     checks.extend(people::check_people(wiring).await);
     if let Ok(bus) = &bus {

@@ -1,44 +1,43 @@
 //! Implements `Bus` on JetStream. Every call has a deadline, and the client reconnects
 //! automatically.
 
+use super::connection::{Connection, WithoutServer};
 use super::cursor::ConsumerCursor;
 use super::payload;
-use super::streams::StreamSettings;
+use super::streams::{LazyStream, StreamSettings};
 use super::topics::{read_latest_values, topic_subject};
+use async_nats::HeaderMap;
 use async_nats::header::NATS_MESSAGE_ID;
+use async_nats::jetstream::Context;
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
-use async_nats::jetstream::stream::Stream;
-use async_nats::jetstream::{Context, context::ContextBuilder};
-use async_nats::{ConnectOptions, HeaderMap};
 use picket_core::action::Digest;
+use picket_core::config::NatsSettings;
 use picket_core::ports::{Bus, Delivery, PortError, PortResult, Subscription, TopicValue};
-use picket_core::retry::Backoff;
 use picket_core::signal::SignalBatch;
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of one `Bus` operation, not counting the time for which a pull waits for messages.
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout of the initial connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const RECONNECT_BACKOFF: Backoff = Backoff {
-    first_ms: 100,
-    max_ms: 2_000,
-};
-/// The maximum number of unacknowledged publishes.
-const PUBLISHES_IN_FLIGHT_MAX: usize = 256;
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of a read of topics that makes progress. It may return many megabytes.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout of the initial connection. A first server that does not answer takes a third of it.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The bus on a NATS server. Clones share the connection.
+/// The position of this process in the telemetry stream, by durable name.
+type Cursors = HashMap<String, Arc<tokio::sync::Mutex<ConsumerCursor>>>;
+
+/// The bus on NATS. Clones share the connection. Whoever writes or pulls first creates a missing
+/// stream.
 #[derive(Clone)]
 pub struct JetStreamBus {
-    context: Context,
-    telemetry: Stream,
-    topics: Stream,
-    /// The position of this process in the stream, by durable name.
-    cursors: Arc<Mutex<HashMap<String, Arc<tokio::sync::Mutex<ConsumerCursor>>>>>,
+    connection: Arc<Connection>,
+    telemetry: Arc<LazyStream>,
+    topics: Arc<LazyStream>,
+    cursors: Arc<Mutex<Cursors>>,
 }
 
 impl std::fmt::Debug for JetStreamBus {
@@ -48,52 +47,96 @@ impl std::fmt::Debug for JetStreamBus {
 }
 
 impl JetStreamBus {
-    /// Connects, creates or updates the streams, and checks that they match `settings`.
+    /// Connects to a server that asks for no credentials.
     ///
     /// # Errors
-    /// Returns `Unavailable` if no server responds within ten seconds, and `Refused` if the streams
-    /// have other settings.
-    pub async fn connect(url: &str, settings: StreamSettings) -> PortResult<Self> {
-        let what = format!("NATS at {url}");
-        with_timeout(CONNECT_TIMEOUT, &what, async {
-            let client = ConnectOptions::new()
-                .name("picket")
-                .connection_timeout(REQUEST_TIMEOUT)
-                .request_timeout(Some(REQUEST_TIMEOUT))
-                .client_capacity(PUBLISHES_IN_FLIGHT_MAX)
-                .reconnect_delay_callback(reconnect_delay)
-                .connect(url)
-                .await
-                .map_err(|error| PortError::Unavailable {
-                    what: what.clone(),
-                    why: error.to_string(),
-                })?;
-            let context = ContextBuilder::new()
-                .timeout(REQUEST_TIMEOUT)
-                .ack_timeout(REQUEST_TIMEOUT)
-                .max_ack_inflight(PUBLISHES_IN_FLIGHT_MAX)
-                .backpressure_on_inflight(true)
-                .build(client);
-            let (telemetry, topics) = settings.ensure_streams(&context).await?;
-            Ok(Self {
-                context,
-                telemetry,
-                topics,
-                cursors: Arc::default(),
-            })
+    /// Returns `Unavailable` or `Timeout` if no server accepts the connection.
+    pub async fn connect(urls: &str, streams: StreamSettings) -> PortResult<Self> {
+        let settings = NatsSettings::default();
+        Self::open(urls, &settings, streams, WithoutServer::Fail).await
+    }
+
+    /// Connects to one of `urls`, which commas separate.
+    ///
+    /// # Errors
+    /// Returns `Refused` if a URL or a file is invalid, and `Unavailable` or `Timeout` if no server
+    /// accepts the connection.
+    pub async fn connect_with(urls: &str, settings: &NatsSettings) -> PortResult<Self> {
+        Self::open(urls, settings, settings.into(), WithoutServer::Fail).await
+    }
+
+    /// Returns at once, and connects in the background. Calls fail until that has succeeded.
+    ///
+    /// # Errors
+    /// Returns `Refused` if a URL or a file is invalid.
+    pub async fn start(urls: &str, settings: &NatsSettings) -> PortResult<Self> {
+        Self::open(urls, settings, settings.into(), WithoutServer::KeepTrying).await
+    }
+
+    async fn open(
+        urls: &str,
+        settings: &NatsSettings,
+        streams: StreamSettings,
+        without_server: WithoutServer,
+    ) -> PortResult<Self> {
+        let connecting = Connection::open(urls, settings, without_server);
+        let connection = with_timeout(CONNECT_TIMEOUT, "NATS", connecting).await?;
+        Ok(Self {
+            connection: Arc::new(connection),
+            telemetry: Arc::new(LazyStream::new(streams.telemetry_config())),
+            topics: Arc::new(LazyStream::new(streams.topics_config())),
+            cursors: Arc::default(),
+        })
+    }
+
+    /// Returns the servers' URLs without credentials.
+    #[must_use]
+    pub fn servers(&self) -> &str {
+        &self.connection.servers
+    }
+
+    /// Describes how the existing streams differ from the settings. Changes nothing.
+    ///
+    /// # Errors
+    /// Returns `Unavailable` without JetStream, and `Refused` if Picket cannot use a stream.
+    pub async fn stream_differences(&self) -> PortResult<Vec<String>> {
+        with_timeout(CALL_TIMEOUT, "JetStream", async {
+            let mut found = self.telemetry.differences(self.context()).await?;
+            found.extend(self.topics.differences(self.context()).await?);
+            Ok(found)
         })
         .await
     }
 
+    /// Drops the position of a subscription that has ended, and removes its consumer.
+    pub async fn forget_subscription(&self, durable: &str) {
+        let Some(cursor) = self.lock_cursors().remove(durable) else {
+            return;
+        };
+        let removing = async {
+            if let Some(stream) = self.telemetry.find(self.context()).await? {
+                cursor.lock().await.remove(&stream).await;
+            }
+            Ok(())
+        };
+        // The server removes an inactive consumer later by itself.
+        _ = with_timeout(CALL_TIMEOUT, durable, removing).await;
+    }
+
+    fn context(&self) -> &Context {
+        &self.connection.context
+    }
+
     pub(super) fn client(&self) -> async_nats::Client {
-        self.context.client()
+        self.context().client()
+    }
+
+    fn lock_cursors(&self) -> MutexGuard<'_, Cursors> {
+        self.cursors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn cursor(&self, from: &Subscription) -> PortResult<Arc<tokio::sync::Mutex<ConsumerCursor>>> {
-        let mut cursors = self
-            .cursors
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut cursors = self.lock_cursors();
         if let Some(cursor) = cursors.get(&from.durable) {
             return Ok(Arc::clone(cursor));
         }
@@ -102,11 +145,26 @@ impl JetStreamBus {
         Ok(cursor)
     }
 
-    async fn send(&self, subject: String, headers: HeaderMap, payload: Vec<u8>) -> PortResult<()> {
+    /// Prepares for a server that has lost the stream, and names the cause of a failed call.
+    fn note_failure(&self, stream: &LazyStream, error: PortError) -> PortError {
+        if !matches!(error, PortError::Full { .. }) {
+            stream.forget();
+        }
+        self.connection.explain(error)
+    }
+
+    async fn send(
+        &self,
+        stream: &LazyStream,
+        subject: String,
+        headers: HeaderMap,
+        payload: Vec<u8>,
+    ) -> PortResult<()> {
         let what = format!("publishing to {subject}");
-        with_timeout(CALL_TIMEOUT, &what, async {
+        let sent = with_timeout(CALL_TIMEOUT, &what, async {
+            stream.find_or_create(self.context()).await?;
             let sent = self
-                .context
+                .context()
                 .publish_with_headers(subject, headers, payload.into())
                 .await;
             let acknowledged = sent.map_err(|error| publish_error(&what, &error))?;
@@ -115,7 +173,8 @@ impl JetStreamBus {
                 .map(|_| ())
                 .map_err(|error| publish_error(&what, &error))
         })
-        .await
+        .await;
+        sent.map_err(|error| self.note_failure(stream, error))
     }
 }
 
@@ -127,7 +186,7 @@ impl Bus for JetStreamBus {
         let mut headers = HeaderMap::new();
         headers.insert(NATS_MESSAGE_ID, dedupe.0.as_str());
         headers.insert(payload::ENCODING_HEADER, payload::GZIP);
-        self.send(subject, headers, payload).await
+        self.send(&self.telemetry, subject, headers, payload).await
     }
 
     async fn pull(
@@ -139,18 +198,18 @@ impl Bus for JetStreamBus {
         let cursor = self.cursor(from)?;
         let mut cursor = cursor.lock().await;
         let wait = Duration::from_millis(wait_ms);
-        let pulled = with_timeout(
-            CALL_TIMEOUT + wait,
-            &format!("consumer {}", from.durable),
-            cursor.pull(&self.telemetry, from, max, wait),
-        )
+        let what = format!("consumer {}", from.durable);
+        let pulled = with_timeout(CALL_TIMEOUT + wait, &what, async {
+            let stream = self.telemetry.find_or_create(self.context()).await?;
+            cursor.pull(&stream, from, max, wait).await
+        })
         .await;
         if pulled.is_err() {
             // It is unknown which messages were in flight, so the next pull restarts after the last
             // acknowledged one.
             cursor.detach();
         }
-        pulled
+        pulled.map_err(|error| self.note_failure(&self.telemetry, error))
     }
 
     async fn acknowledge(&self, from: &Subscription, sequence: u64) -> PortResult<()> {
@@ -159,7 +218,7 @@ impl Bus for JetStreamBus {
         let acknowledged = with_timeout(
             CALL_TIMEOUT,
             &format!("acknowledging for {}", from.durable),
-            cursor.acknowledge(&self.context.client(), sequence),
+            cursor.acknowledge(&self.client(), sequence),
         )
         .await;
         if acknowledged.is_err() {
@@ -169,21 +228,25 @@ impl Bus for JetStreamBus {
     }
 
     async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
-        self.send(topic_subject(topic)?, HeaderMap::new(), value)
+        self.send(&self.topics, topic_subject(topic)?, HeaderMap::new(), value)
             .await
     }
 
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        with_timeout(
-            CALL_TIMEOUT,
-            "NATS stream PICKET_TOPICS",
-            read_latest_values(&self.topics, prefix, since),
-        )
-        .await
+        let what = format!("NATS stream {}", self.topics.name());
+        let read = with_timeout(READ_TIMEOUT, &what, async {
+            let finding = self.topics.find(self.context());
+            match with_timeout(CALL_TIMEOUT, &what, finding).await? {
+                Some(stream) => read_latest_values(&stream, prefix, since).await,
+                None => Ok(Vec::new()),
+            }
+        })
+        .await;
+        read.map_err(|error| self.note_failure(&self.topics, error))
     }
 }
 
-async fn with_timeout<T>(
+pub(super) async fn with_timeout<T>(
     deadline: Duration,
     what: &str,
     call: impl Future<Output = PortResult<T>>,
@@ -221,8 +284,4 @@ fn publish_error(what: &str, error: &PublishError) -> PortError {
         }
         _ => PortError::Unavailable { what, why },
     }
-}
-
-fn reconnect_delay(attempts: usize) -> Duration {
-    RECONNECT_BACKOFF.delay(u32::try_from(attempts).unwrap_or(u32::MAX), rand::random())
 }

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use super::bus::REQUEST_TIMEOUT;
 use super::payload;
+use super::streams::creation_stamp;
 
 /// Time after which the server redelivers unacknowledged messages. It rarely applies, because a
 /// process that attaches gets them immediately.
@@ -43,6 +44,8 @@ pub(super) struct ConsumerCursor {
     /// All messages up to this sequence number are processed, even if the server has not received
     /// the acknowledgement.
     floor: u64,
+    /// The creation stamp of the stream in which `floor` counts.
+    stream_stamp: Option<u64>,
 }
 
 impl ConsumerCursor {
@@ -60,6 +63,7 @@ impl ConsumerCursor {
             consumer: None,
             pending: VecDeque::new(),
             floor: 0,
+            stream_stamp: None,
         })
     }
 
@@ -68,6 +72,13 @@ impl ConsumerCursor {
     pub(super) fn detach(&mut self) {
         self.consumer = None;
         self.pending.clear();
+    }
+
+    /// Removes the consumer from the server.
+    pub(super) async fn remove(&mut self, stream: &Stream) {
+        if let Some(consumer) = self.consumer.take() {
+            remove_consumer(stream, &consumer.cached_info().name).await;
+        }
     }
 
     /// Returns up to `max` unacknowledged messages in order. Waits up to `wait` for the first one.
@@ -212,12 +223,13 @@ impl ConsumerCursor {
             .try_collect()
             .await
             .map_err(|error| unavailable(error.to_string()))?;
-        let state = stream
+        let current = stream
             .get_info()
             .await
-            .map_err(|error| unavailable(error.to_string()))?
-            .state;
-        if self.floor > state.last_sequence {
+            .map_err(|error| unavailable(error.to_string()))?;
+        let (stamp, state) = (creation_stamp(&current.config), current.state);
+        let is_replaced = self.stream_stamp.replace(stamp).is_some_and(|s| s != stamp);
+        if is_replaced || self.floor > state.last_sequence {
             // The stream was deleted and created again, so the old sequence numbers are invalid.
             self.floor = 0;
         }

@@ -2,6 +2,7 @@
 //! value of each topic.
 
 mod bus;
+mod connection;
 mod cursor;
 mod payload;
 mod questions;

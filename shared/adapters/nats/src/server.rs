@@ -83,6 +83,11 @@ pub fn check_installed() -> Result<(), SpawnError> {
 /// Returns an error if the program is not installed or does not start. In the second case the error
 /// includes the end of its log.
 pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
+    spawn_with(data_dir, port, "")
+}
+
+/// Same as [`spawn`], with further lines in the server's configuration.
+pub(crate) fn spawn_with(data_dir: &Path, port: u16, lines: &str) -> Result<NatsChild, SpawnError> {
     let io = |error| SpawnError::Io {
         dir: data_dir.to_owned(),
         error,
@@ -96,7 +101,7 @@ pub fn spawn(data_dir: &Path, port: u16) -> Result<NatsChild, SpawnError> {
     };
     let log_path = data_dir.join("nats-server.log");
     let config_path = data_dir.join("nats-server.conf");
-    std::fs::write(&config_path, server_config_text(data_dir, port)).map_err(io)?;
+    std::fs::write(&config_path, server_config_text(data_dir, port) + lines).map_err(io)?;
     let log = std::fs::OpenOptions::new()
         .create(true)
         .append(true)

@@ -1,18 +1,27 @@
-//! Defines the JetStream streams for telemetry and topics, and verifies that the server has applied
-//! their settings.
+//! Defines the JetStream streams for telemetry and topics. Picket creates a missing stream, and
+//! never changes one that exists.
 
 use async_nats::jetstream::Context;
+use async_nats::jetstream::context::GetStreamErrorKind;
 use async_nats::jetstream::stream::{Config, DiscardPolicy, RetentionPolicy, StorageType, Stream};
+use picket_core::config::NatsSettings;
 use picket_core::ports::{PortError, PortResult};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
-pub(super) const TELEMETRY_STREAM: &str = "TELEMETRY";
-/// The stream with the latest value of each topic.
-pub(super) const TOPICS_STREAM: &str = "PICKET_TOPICS";
+/// A reader notices within this time that another process has replaced a lost stream.
+const STATE_AGE_MAX: Duration = Duration::from_secs(5);
+/// The description of a stream is this text and its creation stamp.
+const DESCRIPTION: &str = "Created by Picket. Keep this number: ";
 
-/// The limits of the JetStream streams. All Picket processes use the same values.
+/// The names and limits with which missing streams are created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamSettings {
+    pub telemetry_stream: String,
+    /// The stream with the latest value of each topic.
+    pub topics_stream: String,
+    pub replicas: usize,
     /// The maximum size of telemetry on disk. At this size, publishing returns `Full` until old
     /// messages expire.
     pub telemetry_max_bytes: i64,
@@ -28,13 +37,20 @@ pub struct StreamSettings {
 
 impl Default for StreamSettings {
     fn default() -> Self {
+        Self::from(&NatsSettings::default())
+    }
+}
+
+impl From<&NatsSettings> for StreamSettings {
+    fn from(settings: &NatsSettings) -> Self {
         Self {
-            // 40 services that report every 5 s at 20 times real time produce about 0.2 MB/s
-            // compressed, or 0.7 GB per hour of retention.
-            telemetry_max_bytes: 2 << 30,
+            telemetry_stream: settings.telemetry_stream.clone(),
+            topics_stream: settings.topics_stream.clone(),
+            replicas: settings.replicas,
+            telemetry_max_bytes: settings.telemetry_max_bytes.cast_signed(),
             telemetry_max_age_s: 3_600,
             duplicate_window_s: 120,
-            topics_max_bytes: 256 << 20,
+            topics_max_bytes: settings.topics_max_bytes.cast_signed(),
             topics_max_age_s: 7 * 86_400,
         }
     }
@@ -43,9 +59,9 @@ impl Default for StreamSettings {
 impl StreamSettings {
     /// Telemetry is removed only by age. A full stream rejects new messages (`DiscardPolicy::New`),
     /// because the sender then gets a retry delay. Dropping old messages would lose them silently.
-    fn telemetry_config(&self) -> Config {
+    pub(super) fn telemetry_config(&self) -> Config {
         Config {
-            name: TELEMETRY_STREAM.to_owned(),
+            name: self.telemetry_stream.clone(),
             subjects: vec!["telemetry.>".to_owned(), "replay.>".to_owned()],
             storage: StorageType::File,
             retention: RetentionPolicy::Limits,
@@ -53,16 +69,16 @@ impl StreamSettings {
             max_bytes: self.telemetry_max_bytes,
             max_age: Duration::from_secs(self.telemetry_max_age_s),
             duplicate_window: Duration::from_secs(self.duplicate_window_s),
-            num_replicas: 1,
+            num_replicas: self.replicas,
             ..Config::default()
         }
     }
 
     /// Keeps one value per topic and allows direct reads. This replaces a key-value bucket, which
     /// Debian's nats-server 2.9 rejects from newer clients.
-    fn topics_config(&self) -> Config {
+    pub(super) fn topics_config(&self) -> Config {
         Config {
-            name: TOPICS_STREAM.to_owned(),
+            name: self.topics_stream.clone(),
             subjects: vec!["topics.>".to_owned()],
             storage: StorageType::File,
             retention: RetentionPolicy::Limits,
@@ -74,103 +90,156 @@ impl StreamSettings {
                 self.duplicate_window_s.min(self.topics_max_age_s),
             ),
             allow_direct: true,
-            num_replicas: 1,
+            num_replicas: self.replicas,
             ..Config::default()
         }
     }
+}
 
-    /// Creates or updates both streams, and compares the settings that the server reports with the
-    /// requested ones.
-    pub(super) async fn ensure_streams(&self, context: &Context) -> PortResult<(Stream, Stream)> {
-        Ok((
-            ensure_stream(context, self.telemetry_config()).await?,
-            ensure_stream(context, self.topics_config()).await?,
-        ))
+/// A stream that may not exist yet, or any more.
+pub(super) struct LazyStream {
+    wanted: Config,
+    /// The stream as the server last described it. Only one call at a time asks the server.
+    known: Mutex<Option<(Instant, Stream)>>,
+}
+
+impl LazyStream {
+    pub fn new(wanted: Config) -> Self {
+        Self {
+            wanted,
+            known: Mutex::default(),
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.wanted.name
+    }
+
+    /// Makes the next call ask the server, which may have lost the stream.
+    pub fn forget(&self) {
+        if let Ok(mut known) = self.known.try_lock() {
+            *known = None;
+        }
+    }
+
+    /// Returns the stream with a recent state, or `None` if it does not exist.
+    pub async fn find(&self, context: &Context) -> PortResult<Option<Stream>> {
+        let mut known = self.known.lock().await;
+        if known
+            .as_ref()
+            .is_none_or(|(at, _)| at.elapsed() > STATE_AGE_MAX)
+        {
+            *known = self.look_up(context).await?.map(|s| (Instant::now(), s));
+        }
+        Ok(known.as_ref().map(|(_, stream)| stream.clone()))
+    }
+
+    pub async fn find_or_create(&self, context: &Context) -> PortResult<Stream> {
+        let mut known = self.known.lock().await;
+        if let Some((_, stream)) = known.as_ref() {
+            return Ok(stream.clone());
+        }
+        let stream = match self.look_up(context).await? {
+            Some(stream) => stream,
+            None => self.create(context).await?,
+        };
+        *known = Some((Instant::now(), stream.clone()));
+        Ok(stream)
+    }
+
+    async fn create(&self, context: &Context) -> PortResult<Stream> {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let config = Config {
+            description: Some(format!("{DESCRIPTION}{}", now.as_micros())),
+            ..self.wanted.clone()
+        };
+        let failure = context.create_stream(config).await.err();
+        if failure.is_none() {
+            tracing::info!(stream = self.name(), "created a missing NATS stream");
+        }
+        // Another process may have been faster, and a server silently ignores unknown options.
+        let found = self.look_up(context).await?;
+        found.ok_or_else(|| match failure {
+            Some(error) => unavailable(self.name(), &format!("it cannot be created: {error}")),
+            None => unavailable(self.name(), &"it is not ready yet"),
+        })
+    }
+
+    /// Asks the server for the stream, and refuses one that Picket cannot use.
+    async fn look_up(&self, context: &Context) -> PortResult<Option<Stream>> {
+        let stream = match context.get_stream(self.name()).await {
+            Ok(stream) => stream,
+            Err(error) => {
+                return match error.kind() {
+                    GetStreamErrorKind::JetStream(cause) if cause.code() == 404 => Ok(None),
+                    _ => Err(unavailable(self.name(), &error)),
+                };
+            }
+        };
+        let Some(need) = unmet_need(&self.wanted, &stream.cached_info().config) else {
+            return Ok(Some(stream));
+        };
+        let why = format!(
+            "Picket needs {need}. If the stream belongs to another program, choose another name in \
+             mesh.nats; otherwise use nats-server 2.9 or newer, and edit or delete the stream"
+        );
+        let what = format!("NATS stream {}", self.name());
+        Err(PortError::refused(what, why))
+    }
+
+    /// Describes how the stream on the server differs from the configuration.
+    pub async fn differences(&self, context: &Context) -> PortResult<Vec<String>> {
+        let Some(stream) = self.look_up(context).await? else {
+            return Ok(Vec::new());
+        };
+        let (wanted, got) = (&self.wanted, &stream.cached_info().config);
+        let pairs = [
+            (
+                "replicas",
+                got.num_replicas as i64,
+                wanted.num_replicas as i64,
+            ),
+            ("bytes", got.max_bytes, wanted.max_bytes),
+        ];
+        let different = pairs.into_iter().filter(|(_, got, wanted)| got != wanted);
+        Ok(different
+            .map(|(unit, got, wanted)| {
+                format!("stream {} has {got} {unit}, not {wanted}", self.name())
+            })
+            .collect())
     }
 }
 
-async fn ensure_stream(context: &Context, wanted: Config) -> PortResult<Stream> {
-    let name = wanted.name.clone();
-    let unavailable = |why: String| PortError::Unavailable {
-        what: format!("NATS stream {name}"),
-        why,
-    };
-    context
-        .create_or_update_stream(wanted.clone())
-        .await
-        .map_err(|error| unavailable(error.to_string()))?;
-    let stream = context
-        .get_stream(&name)
-        .await
-        .map_err(|error| unavailable(error.to_string()))?;
-    let different = config_differences(&wanted, &stream.cached_info().config);
-    if different.is_empty() {
-        return Ok(stream);
-    }
-    let why = format!(
-        "the server did not apply the requested settings ({}): use nats-server 2.9 or newer, or \
-         delete the stream",
-        different.join("; ")
-    );
-    Err(PortError::refused(format!("NATS stream {name}"), why))
+/// Returns when Picket created a stream, in microseconds; 0 if it does not say. The server's own
+/// time of creation would not do, because each replica records its own.
+pub(super) fn creation_stamp(config: &Config) -> u64 {
+    let description = config.description.as_deref().unwrap_or_default();
+    let stamp = description.strip_prefix(DESCRIPTION);
+    stamp.and_then(|stamp| stamp.parse().ok()).unwrap_or(0)
 }
 
-/// A server silently ignores unknown options, so only the configuration that it reports reveals
-/// them.
-fn config_differences(wanted: &Config, got: &Config) -> Vec<String> {
-    let pairs = [
-        (
-            "subjects",
-            format!("{:?}", wanted.subjects),
-            format!("{:?}", got.subjects),
-        ),
-        (
-            "storage",
-            format!("{:?}", wanted.storage),
-            format!("{:?}", got.storage),
-        ),
-        (
-            "retention",
-            format!("{:?}", wanted.retention),
-            format!("{:?}", got.retention),
-        ),
-        (
-            "discard",
-            format!("{:?}", wanted.discard),
-            format!("{:?}", got.discard),
-        ),
-        (
-            "max_bytes",
-            wanted.max_bytes.to_string(),
-            got.max_bytes.to_string(),
-        ),
-        (
-            "max_age",
-            format!("{:?}", wanted.max_age),
-            format!("{:?}", got.max_age),
-        ),
-        (
-            "duplicate_window",
-            format!("{:?}", wanted.duplicate_window),
-            format!("{:?}", got.duplicate_window),
-        ),
-        (
-            "allow_direct",
-            wanted.allow_direct.to_string(),
-            got.allow_direct.to_string(),
-        ),
-        // 0 and -1 both mean "unlimited", and the server always reports -1.
-        (
-            "max_msgs_per_subject",
-            wanted.max_messages_per_subject.max(0).to_string(),
-            got.max_messages_per_subject.max(0).to_string(),
-        ),
-    ];
-    pairs
-        .into_iter()
-        .filter(|(_, want, got)| want != got)
-        .map(|(option, want, got)| format!("{option}: wanted {want}, found {got}"))
-        .collect()
+pub(super) fn unavailable(stream: &str, why: &dyn std::fmt::Display) -> PortError {
+    PortError::Unavailable {
+        what: format!("NATS stream {stream}"),
+        why: why.to_string(),
+    }
+}
+
+/// Returns what a stream lacks to work for Picket. Its operator chooses sizes, ages and replicas.
+fn unmet_need(wanted: &Config, got: &Config) -> Option<String> {
+    if !wanted.subjects.iter().all(|one| got.subjects.contains(one)) {
+        Some(format!("the subjects {}", wanted.subjects.join(" and ")))
+    } else if got.retention != wanted.retention {
+        Some("retention by limits".to_owned())
+    } else if wanted.allow_direct && !got.allow_direct {
+        Some("allow_direct".to_owned())
+    // 0 and -1 both mean "unlimited", and the server always reports -1.
+    } else if got.max_messages_per_subject.max(0) != wanted.max_messages_per_subject {
+        let count = wanted.max_messages_per_subject;
+        Some(format!("max_msgs_per_subject {count}"))
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -181,11 +250,9 @@ mod tests {
     fn reports_ignored_option() {
         let wanted = StreamSettings::default().topics_config();
         let mut got = wanted.clone();
-        assert!(config_differences(&wanted, &got).is_empty());
+        got.max_bytes = 1;
+        assert_eq!(unmet_need(&wanted, &got), None);
         got.allow_direct = false;
-        assert_eq!(
-            config_differences(&wanted, &got),
-            ["allow_direct: wanted true, found false"]
-        );
+        assert_eq!(unmet_need(&wanted, &got).unwrap(), "allow_direct");
     }
 }

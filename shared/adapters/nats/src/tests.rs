@@ -1,3 +1,5 @@
+mod servers;
+
 use super::server::{NatsChild, spawn};
 use super::{JetStreamBus, StreamSettings};
 use picket_adapters::conformance::{gauge_batch, gauge_value};
@@ -173,6 +175,8 @@ async fn resumes_after_consumer_is_deleted() {
 async fn delivers_invalid_payload_as_error() {
     let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
+    // The first pull creates the stream.
+    bus.pull(&subscription("sre"), 9, 0).await.unwrap();
     let client = async_nats::connect(server.url()).await.unwrap();
     let context = async_nats::jetstream::new(client);
     context

@@ -1,9 +1,22 @@
 //! Maps topics to subjects: `graph.east` is stored under `topics.graph.east`.
 
+use super::bus::{CALL_TIMEOUT, REQUEST_TIMEOUT, with_timeout};
+use super::streams::{creation_stamp, unavailable};
+use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, pull};
 use async_nats::jetstream::stream::{DirectGetErrorKind, Stream};
+use futures::StreamExt as _;
 use picket_core::ports::{PortError, PortResult, TopicValue};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
 
 const SUBJECT_PREFIX: &str = "topics.";
+/// Most reads find few values, for which a consumer costs more than one request each. A read that
+/// has found some and has taken this long asks for the rest in batches.
+const SINGLE_READS_TIME: Duration = Duration::from_millis(300);
+const SINGLE_READS_MIN: usize = 4;
+const VALUES_PER_BATCH: usize = 500;
+/// No stream takes this many values in the few seconds for which its state is cached.
+const UNSEEN_VALUES_MAX: u64 = 1_000_000;
 
 pub(super) fn topic_subject(topic: &str) -> PortResult<String> {
     picket_core::topics::validate(topic)?;
@@ -11,55 +24,126 @@ pub(super) fn topic_subject(topic: &str) -> PortResult<String> {
 }
 
 /// Returns the values after revision `since` of the topics that start with `prefix`, oldest first.
-/// Sends one request per value, plus one to find the end.
+///
+/// A revision is the stream's creation stamp plus a sequence number. The revisions of a stream that
+/// replaces a lost one are therefore higher than all that a reader has seen.
 pub(super) async fn read_latest_values(
     stream: &Stream,
     prefix: &str,
     since: u64,
 ) -> PortResult<Vec<TopicValue>> {
-    // NATS filters match only whole dot-separated tokens, so this function compares the rest of the
-    // prefix itself.
-    let filter = match prefix.rsplit_once('.') {
-        Some((tokens, _)) => format!("{}.>", topic_subject(tokens)?),
-        None => format!("{SUBJECT_PREFIX}>"),
+    let info = stream.cached_info();
+    let stamp = creation_stamp(&info.config);
+    let after = since.saturating_sub(stamp);
+    let is_of_this_stream = after <= info.state.last_sequence + UNSEEN_VALUES_MAX;
+    let mut read = TopicRead {
+        stream,
+        // NATS filters match only whole dot-separated tokens, so `add` compares the rest.
+        filter: match prefix.rsplit_once('.') {
+            Some((tokens, _)) => format!("{}.>", topic_subject(tokens)?),
+            None => format!("{SUBJECT_PREFIX}>"),
+        },
+        prefix,
+        stamp,
+        after: if is_of_this_stream { after } else { 0 },
+        values: Vec::new(),
     };
-    let mut values = Vec::new();
-    let mut after = since;
-    loop {
-        let message = match stream
-            .direct_get_builder()
-            .sequence(after.saturating_add(1))
-            .next_by_subject(filter.clone())
-            .send()
-            .await
-        {
-            Ok(message) => message,
-            Err(error) if matches!(error.kind(), DirectGetErrorKind::NotFound) => {
-                return Ok(values);
+    let (started, mut count) = (Instant::now(), 0);
+    while with_timeout(CALL_TIMEOUT, &info.config.name, read.next_value()).await? {
+        count += 1;
+        if count >= SINGLE_READS_MIN && started.elapsed() >= SINGLE_READS_TIME {
+            if let Err(error) = read.next_batches().await {
+                tracing::debug!(%error, "cannot read topics in batches");
             }
-            Err(error) if matches!(error.kind(), DirectGetErrorKind::TimedOut) => {
-                return Err(PortError::Timeout {
-                    what: "NATS stream PICKET_TOPICS".to_owned(),
-                });
-            }
-            Err(error) => {
-                return Err(PortError::Unavailable {
-                    what: "NATS stream PICKET_TOPICS".to_owned(),
-                    why: error.to_string(),
-                });
-            }
-        };
-        after = message.sequence;
-        if let Some(topic) = message
-            .subject
-            .strip_prefix(SUBJECT_PREFIX)
-            .filter(|topic| topic.starts_with(prefix))
-        {
-            values.push(TopicValue {
+            // Single reads find whatever the batches have left.
+            while with_timeout(CALL_TIMEOUT, &info.config.name, read.next_value()).await? {}
+            break;
+        }
+    }
+    Ok(read.values)
+}
+
+struct TopicRead<'a> {
+    stream: &'a Stream,
+    filter: String,
+    prefix: &'a str,
+    stamp: u64,
+    /// The sequence number up to which everything is read.
+    after: u64,
+    values: Vec<TopicValue>,
+}
+
+impl TopicRead<'_> {
+    fn add(&mut self, subject: &str, sequence: u64, value: &[u8]) {
+        self.after = sequence;
+        let topic = subject.strip_prefix(SUBJECT_PREFIX);
+        if let Some(topic) = topic.filter(|topic| topic.starts_with(self.prefix)) {
+            self.values.push(TopicValue {
                 topic: topic.to_owned(),
-                value: message.payload.to_vec(),
-                revision: message.sequence,
+                value: value.to_vec(),
+                revision: self.stamp + sequence,
             });
         }
+    }
+
+    /// Reads one value with one request. Returns false if none is left.
+    async fn next_value(&mut self) -> PortResult<bool> {
+        let stream = self.stream;
+        let request = stream.direct_get_builder().sequence(self.after + 1);
+        let name = &stream.cached_info().config.name;
+        match request.next_by_subject(self.filter.clone()).send().await {
+            Ok(message) => {
+                self.add(&message.subject, message.sequence, &message.payload);
+                Ok(true)
+            }
+            Err(error) => match error.kind() {
+                DirectGetErrorKind::NotFound => Ok(false),
+                DirectGetErrorKind::TimedOut => Err(PortError::Timeout {
+                    what: format!("NATS stream {name}"),
+                }),
+                _ => Err(unavailable(name, &error)),
+            },
+        }
+    }
+
+    /// Reads through a consumer, which the server removes when it has been idle for some seconds.
+    async fn next_batches(&mut self) -> Result<(), async_nats::Error> {
+        let config = pull::Config {
+            filter_subject: self.filter.clone(),
+            deliver_policy: DeliverPolicy::ByStartSequence {
+                start_sequence: self.after + 1,
+            },
+            // Nothing is acknowledged, and nothing is delivered twice within a read.
+            ack_policy: AckPolicy::All,
+            ack_wait: Duration::from_secs(600),
+            max_ack_pending: -1,
+            inactive_threshold: CALL_TIMEOUT,
+            memory_storage: true,
+            num_replicas: 1,
+            ..pull::Config::default()
+        };
+        let consumer = self.stream.create_consumer(config).await?;
+        let (mut left, mut received) = (consumer.cached_info().num_pending, 0);
+        while left > 0 {
+            let (wanted, before) = (VALUES_PER_BATCH.min(left as usize), received);
+            let mut batch = consumer.fetch().max_messages(wanted).messages().await?;
+            loop {
+                let next = timeout(REQUEST_TIMEOUT, batch.next()).await?;
+                let Some(message) = next.transpose()? else {
+                    break;
+                };
+                let info = message.info()?;
+                received += 1;
+                if info.consumer_sequence != received {
+                    return Err("a reconnection has lost a message".into());
+                }
+                left = info.pending;
+                self.add(&message.subject, info.stream_sequence, &message.payload);
+            }
+            if received == before {
+                break;
+            }
+        }
+        Ok(())
     }
 }

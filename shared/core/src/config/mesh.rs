@@ -1,6 +1,6 @@
 //! Addresses and credentials of Picket's components.
 
-use super::{Config, Span};
+use super::{Config, NatsSettings, Span};
 use crate::ids::{AgentKind, Principal};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,8 +15,11 @@ pub struct Mesh {
     pub pki_dir: String,
     /// Directory for persistent data: Raft log, journal and audit log.
     pub data_dir: String,
-    /// URL of the NATS server that carries telemetry.
+    /// URL of the NATS server that carries telemetry, or several separated by commas.
     pub nats_url: String,
+    /// Credentials and streams on NATS.
+    #[serde(skip_serializing_if = "NatsSettings::is_default")]
+    pub nats: NatsSettings,
     /// Coordinator nodes: id to `host:port`.
     pub coordinators: BTreeMap<u64, String>,
     /// Address on which the gateway listens for OTLP/gRPC.
@@ -53,6 +56,7 @@ impl Default for Mesh {
             pki_dir: "pki".to_owned(),
             data_dir: "data".to_owned(),
             nats_url: "nats://127.0.0.1:4222".to_owned(),
+            nats: NatsSettings::default(),
             coordinators: (1..=3)
                 .map(|id| (id, format!("127.0.0.1:{}", 7000 + id)))
                 .collect(),

@@ -5,6 +5,7 @@ mod duration;
 mod locks;
 mod mesh;
 mod models;
+mod nats;
 mod protected;
 mod reference;
 mod sandbox;
@@ -18,6 +19,7 @@ pub use locks::{
 };
 pub use mesh::{Cluster, Mesh, SeparableRole};
 pub use models::{ModelPrice, ModelServer, Models, provider_of};
+pub use nats::NatsSettings;
 pub use protected::Protected;
 pub use reference::render_reference_page;
 pub use sandbox::SANDBOX_PREFIX;

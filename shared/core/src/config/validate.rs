@@ -224,6 +224,7 @@ impl Config {
             ConfigProblem::new("mesh.agents", why)
         }));
         found.extend(self.observability.collector_problem(&self.mesh));
+        found.extend(self.mesh.nats.problems());
         found.extend(self.mesh.sandbox_problem());
         found.extend(self.sign_in.problems(&self.mesh));
         self.diagnostics.models.check(&mut found);
