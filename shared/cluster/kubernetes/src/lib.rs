@@ -40,6 +40,7 @@ mod quota;
 mod reader;
 mod revisions;
 mod rollout;
+mod secret_files;
 mod service_proxy;
 mod stamp;
 mod stateful;
@@ -71,6 +72,7 @@ pub use last_lines::LastLogLines;
 pub use leftovers::{Leftover, Leftovers};
 pub use objects::{Kind, VersionedStore, WriteMode};
 pub use reader::{KubernetesReader, ObjectReader};
+pub use secret_files::{SecretFiles, StoredFiles};
 pub use service_proxy::ServiceAddress;
 pub use stamp::{ACTION_ID, FENCING_TOKEN, REPLICAS_BEFORE_ZERO, STAMPED_GENERATION};
 

@@ -1,6 +1,6 @@
 //! Addresses and credentials of Picket's components.
 
-use super::{Config, Span};
+use super::{Config, NatsSettings, Span};
 use crate::ids::{AgentKind, Principal};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,8 +15,11 @@ pub struct Mesh {
     pub pki_dir: String,
     /// Directory for persistent data: Raft log, journal and audit log.
     pub data_dir: String,
-    /// URL of the NATS server that carries telemetry.
+    /// URL of the NATS server that carries telemetry, or several separated by commas.
     pub nats_url: String,
+    /// Credentials and streams on NATS.
+    #[serde(skip_serializing_if = "NatsSettings::is_default")]
+    pub nats: NatsSettings,
     /// Coordinator nodes: id to `host:port`.
     pub coordinators: BTreeMap<u64, String>,
     /// Address on which the gateway listens for OTLP/gRPC.
@@ -53,6 +56,7 @@ impl Default for Mesh {
             pki_dir: "pki".to_owned(),
             data_dir: "data".to_owned(),
             nats_url: "nats://127.0.0.1:4222".to_owned(),
+            nats: NatsSettings::default(),
             coordinators: (1..=3)
                 .map(|id| (id, format!("127.0.0.1:{}", 7000 + id)))
                 .collect(),
@@ -115,6 +119,10 @@ impl Config {
 pub struct Cluster {
     /// Name of the cluster in bus subjects, scopes and certificates.
     pub name: String,
+    /// True for the cluster whose pods run Picket. `api_url`, `api_ca_file` and `read_token_file`
+    /// then default to those of the pod's service account.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub in_cluster: bool,
     /// URL of the Kubernetes API server.
     pub api_url: String,
     /// PEM file of the API server's CA; empty to use the system trust store.
@@ -132,8 +140,8 @@ pub struct Cluster {
     pub write_token_file: String,
     /// File with the token that authenticates this cluster's telemetry.
     pub ingest_token_file: String,
-    /// URL of a Prometheus-compatible server that the observer queries (docs/prometheus.md); empty
-    /// for none.
+    /// URL of a Prometheus-compatible server that the observer queries (docs/prometheus.md); `auto`
+    /// to search the cluster's Services from inside it; empty for none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_url: String,
     /// File with the bearer token for Prometheus; empty for none.
