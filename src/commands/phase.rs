@@ -157,6 +157,10 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                     phases.push((*agent, Phase::Assist));
                 }
             }
+            for (cluster, cap) in &status.fleet.caps {
+                let why = super::role::on_one_line(&cap.why);
+                println!("{cluster} is capped at {}: {why}", cap.at_most);
+            }
             warn_about_caps(&coordinator, phases).await
         }
         PhaseCommand::Grant {

@@ -92,9 +92,11 @@ fn print_status(overview: &MeshOverview) {
         let highest = policy.map_or(Phase::Autonomous, |policy| policy.highest_phase(*agent));
         let phase = view.state.phase.min(highest);
         let mut text = format!("{agent} in {phase}");
-        for cluster in view.state.assist_in.keys() {
+        let exceptions = view.state.assist_in.keys();
+        let exceptions = exceptions.chain(view.state.capped_in.keys());
+        for cluster in std::collections::BTreeSet::from_iter(exceptions) {
             let there = view.state.phase_in(cluster).min(highest);
-            if there > phase {
+            if there != phase {
                 text += &format!(" ({there} in {cluster})");
             }
         }

@@ -1,7 +1,7 @@
 //! Chat and paging, as the notifier and the dashboard start them.
 
 use crate::wiring::Wiring;
-use crate::{pages, parts};
+use crate::{cap_pages, pages, parts};
 use picket_adapters::clock::wall_clock;
 use picket_chatops::answers::answerer::NotifierIntervals;
 use picket_chatops::answers::silence::{PermissionCheck, SilencePermission};
@@ -73,9 +73,10 @@ pub fn connect_to_bus(
         }),
         pace: NotifierIntervals::default(),
     };
+    let problems = cap_pages::add_to(pages::watch_pages(bus), wiring.coordinator_client(process)?);
     let chat = chat
         .with_component_health(parts, FAILURE_GRACE_PERIOD)
-        .with_workload_problems(pages::watch_pages(bus))
+        .with_workload_problems(problems)
         .with_silence_permission(silence_permission(wiring.coordinator_client(process)?))
         .with_reporter(Arc::new(reporter));
     Ok(chat.with_alert_replies(answering))

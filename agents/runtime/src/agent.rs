@@ -17,7 +17,7 @@ use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::{LimitRule, Violation};
-use picket_core::phase::Phase;
+use picket_core::phase::PhaseState;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
@@ -104,10 +104,8 @@ pub(crate) struct Agent<B, C, D, P, N> {
     pub experience: PostMortemStore,
     /// The remedies that operators have denied, for any agent.
     denials: DenialHistory,
-    /// The agent's autonomy phase when the coordinator's status was last read.
-    phase: Phase,
-    /// The clusters in which it had a grant of Assist at that time.
-    assist_in: Vec<ClusterName>,
+    /// The agent's autonomy phases when the coordinator's status was last read.
+    phase: PhaseState,
     nonce: u64,
 }
 
@@ -131,8 +129,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             acts: Vec::new(),
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
-            phase: Phase::Observe,
-            assist_in: Vec::new(),
+            phase: PhaseState::default(),
             nonce,
         }
     }
@@ -187,20 +184,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     ) -> PortResult<()> {
         self.follow_ledger(entries, round).await?;
         let view = round.status.phases.get(&self.profile.kind);
-        let phase = view.map_or(Phase::Observe, |view| view.state.phase);
-        let is_promoted = std::mem::replace(&mut self.phase, phase) < phase;
-        let granted = view
-            .into_iter()
-            .flat_map(|view| view.state.assist_in.keys());
-        let granted_before = std::mem::replace(&mut self.assist_in, granted.cloned().collect());
-        if is_promoted || self.assist_in != granted_before {
-            let is_raised = |cluster: &ClusterName| {
-                is_promoted
-                    || (self.assist_in.contains(cluster) && !granted_before.contains(cluster))
-            };
-            let cases = self.cases.values_mut();
-            let waiting = cases.filter(|case| case.waits_for_promotion());
-            for case in waiting.filter(|case| is_raised(&case.incident.service.cluster)) {
+        let phase = view.map(|view| view.state.clone()).unwrap_or_default();
+        let before = std::mem::replace(&mut self.phase, phase);
+        for case in self.cases.values_mut() {
+            let cluster = &case.incident.service.cluster;
+            if case.waits_for_promotion() && self.phase.phase_in(cluster) > before.phase_in(cluster)
+            {
                 case.reopen(round.now, round.now);
             }
         }

@@ -47,7 +47,8 @@ pub(crate) fn extended_deadline(state: &State, id: &EntryId) -> Option<Timestamp
 }
 
 /// Returns true if there are violations, and waiting can end all of them. Old evidence passes only
-/// for an entry that is already queued, because only then is its agent asked to refresh it.
+/// for an entry that is already queued, because only then is its agent asked to refresh it, and
+/// after a gap, which the agent cannot know of.
 pub(crate) fn will_pass(state: &State, entry: &Entry, broken: &[Violation]) -> bool {
     let known = state.clusters.get(entry.cluster());
     let Some(known) = known.and_then(|book| book.facts.as_ref()) else {
@@ -56,7 +57,10 @@ pub(crate) fn will_pass(state: &State, entry: &Entry, broken: &[Violation]) -> b
     let (rules, action) = (&state.settings.limits, entry.view.work.action());
     let passes = |violation: &Violation| match violation.rule {
         LimitRule::FleetBudget => can_ever_fit(rules, known, action, entry.view.cost_pods),
-        LimitRule::StaleEvidence => entry.view.state == EntryState::Queued,
+        LimitRule::StaleEvidence => {
+            entry.view.state == EntryState::Queued
+                || confinement::gap_violation(state, entry).is_some()
+        }
         // A second proposal of one agent for one service must not become a second queued entry.
         LimitRule::TargetBusy => false,
         rule => rule.is_wait_reason(),

@@ -228,6 +228,14 @@ fn commands_and_who_may(mesh: &Mesh, in_force: &Policy) -> Vec<(Command, &'stati
             "admin service",
         ),
         (
+            json!({"command": "change_fleet", "change": {"change": "remove_cluster", "cluster": "west", "why": ""}}),
+            "admin service",
+        ),
+        (
+            json!({"command": "change_fleet", "change": {"change": "cap_cluster", "cluster": "west", "at_most": "assist", "stop_epoch": 9, "why": ""}}),
+            "operator admin west service",
+        ),
+        (
             access(json!({"change": "grant_role", "binding": binding})),
             "admin service",
         ),

@@ -50,10 +50,11 @@ impl DashboardLinks {
         self.link_to("entry", id.as_str())
     }
 
-    /// Returns the address of an incident (`…/#/incident/ID`).
+    /// Returns the address of an incident (`…/#/incident/ID`); `None` for an empty id.
     #[must_use]
     pub fn incident_url(&self, id: &IncidentId) -> Option<String> {
-        self.link_to("incident", id.as_str())
+        let link = self.link_to("incident", id.as_str());
+        link.filter(|_| !id.as_str().is_empty())
     }
 
     fn link_to(&self, section: &str, id: &str) -> Option<String> {

@@ -108,10 +108,18 @@ impl MessageContent {
     /// Creates the content for a workload that is broken or works again.
     #[must_use]
     pub fn for_workload_problem(problem: &WorkloadProblem) -> Self {
-        let name = sanitize_line(&problem.workload.to_string(), NAME_CHARS_MAX);
-        let footer = sanitize_line(&format!("incident {}", problem.incident), NAME_CHARS_MAX);
+        let (name, footer, broken, over) = if problem.is_cap() {
+            let name = format!("cluster {}", problem.workload.cluster);
+            (name.clone(), name, "is capped", "needs no more attention")
+        } else {
+            let footer = format!("incident {}", problem.incident);
+            let name = problem.workload.to_string();
+            (name, footer, "is broken", "works again")
+        };
+        let name = sanitize_line(&name, NAME_CHARS_MAX);
+        let footer = sanitize_line(&footer, NAME_CHARS_MAX);
         if problem.is_over {
-            let title = sanitize_line(&format!("Resolved: {name} works again"), TITLE_CHARS_MAX);
+            let title = sanitize_line(&format!("Resolved: {name} {over}"), TITLE_CHARS_MAX);
             return Self {
                 title,
                 body: String::new(),
@@ -121,7 +129,7 @@ impl MessageContent {
             };
         }
         let title = sanitize_line(
-            &format!("{}: {name} is broken", problem.severity),
+            &format!("{}: {name} {broken}", problem.severity),
             TITLE_CHARS_MAX,
         );
         let facts = vec![

@@ -13,8 +13,9 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use picket_core::action::Digest;
 use picket_core::coordination::{AttributedRequest, Command, Request};
+use picket_core::fleet::FleetChange;
 use picket_core::foreign::ForeignEvidence;
-use picket_core::ids::{AgentKind, Principal};
+use picket_core::ids::{AgentKind, ClusterName, Principal, ServiceId};
 use picket_core::membership::MemberChange;
 use picket_core::outcome::Adjudication;
 use picket_core::phase::Phase;
@@ -191,6 +192,52 @@ fn send_commands_missing_from_random_steps(world: &mut World) {
     }
 }
 
+/// Lets a second cluster join, act beside the first, and be removed.
+fn send_commands_of_a_joined_cluster(world: &mut World) {
+    let (cluster, token) = (ClusterName::from("north"), Digest::of(b"token"));
+    let add = FleetChange::AddCluster {
+        cluster: cluster.clone(),
+        token: token.clone(),
+        expires_in_ms: 60_000,
+    };
+    world.send(&human(), add.into());
+    let join = FleetChange::JoinCluster {
+        cluster: cluster.clone(),
+        token,
+        keys: Digest::of(b"keys"),
+        uid: "uid".into(),
+    };
+    world.send(&Principal::Hub, join.into());
+    let north = Principal::Observer(cluster.clone());
+    let moved = |id: ServiceId| ServiceId {
+        cluster: cluster.clone(),
+        ..id
+    };
+    let mut facts = sample_facts();
+    let services = facts.services.into_iter();
+    facts.services = services.map(|(id, known)| (moved(id), known)).collect();
+    facts.cluster = cluster.clone();
+    facts.observer_epoch = world.register(&north);
+    facts.echo = world.state.now();
+    let facts = Box::new(facts);
+    world.send(&north, Command::PostFacts { facts });
+    let lift = FleetChange::CapCluster {
+        cluster: cluster.clone(),
+        at_most: Phase::Autonomous,
+        stop_epoch: world.stop_epoch(),
+        why: "it has run for a week".into(),
+    };
+    world.send(&human(), lift.into());
+    world.advance_and_post_facts();
+    for n in 0..4 {
+        world.propose(memory_limit_proposal(service("shop", n)));
+        world.propose(memory_limit_proposal(moved(service("shop", n))));
+    }
+    let why = "sold".to_owned();
+    world.send(&human(), FleetChange::RemoveCluster { cluster, why }.into());
+    world.send(&north, Command::Register);
+}
+
 /// Runs one random sequence of commands, and returns the world with its command log.
 fn play_random_run(seed: u8) -> World {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[seed; 32]);
@@ -216,6 +263,7 @@ fn play_random_run(seed: u8) -> World {
         }
     }
     send_commands_missing_from_random_steps(&mut watched.w);
+    send_commands_of_a_joined_cluster(&mut watched.w);
     watched.w
 }
 
@@ -307,6 +355,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::SIXTH, 35),
         (RuleLevel::SEVENTH, 36),
         (RuleLevel::EIGHTH, 37),
+        (RuleLevel::NINTH, 38),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

@@ -3,12 +3,13 @@
 use super::decide::OutgoingMessage;
 use super::parts::due_health_messages;
 use super::sent_log::SentMessageLog;
-use picket_core::ids::{EntryId, IncidentId, ServiceId};
+use picket_core::fleet::ClusterCap;
+use picket_core::ids::{ClusterName, EntryId, IncidentId, ServiceId};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 
-/// A problem of a workload.
+/// A problem of a workload, or the cap of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkloadProblem {
     pub workload: ServiceId,
@@ -22,6 +23,34 @@ pub struct WorkloadProblem {
     /// When the problem started, on the mesh's clock, which a demo may speed up.
     pub since: Timestamp,
     pub is_over: bool,
+}
+
+impl WorkloadProblem {
+    /// Returns the problem of a whole cluster, which lasts while its cap pages. It names no workload
+    /// and no incident.
+    #[must_use]
+    pub fn of_cap(cluster: &ClusterName, cap: Option<&ClusterCap>) -> Self {
+        let describe = |cap: &ClusterCap| {
+            let (phase, why) = (cap.at_most, &cap.why);
+            format!("Agents are capped at {phase} in {cluster}: {why}")
+        };
+        Self {
+            workload: ServiceId::new(cluster.clone(), "", ""),
+            incident: IncidentId::default(),
+            severity: Severity::Two,
+            summary: cap.map(describe).unwrap_or_default(),
+            next_step: format!(
+                "find the cause, then run `picket cluster cap {cluster} --at-most PHASE --why \
+                 REASON`"
+            ),
+            since: cap.map(|cap| cap.since).unwrap_or_default(),
+            is_over: cap.is_none_or(|cap| !cap.paging),
+        }
+    }
+
+    pub(crate) fn is_cap(&self) -> bool {
+        self.workload.name.is_empty()
+    }
 }
 
 /// A function that returns the problems to report, including those that have ended.

@@ -196,12 +196,14 @@ impl Config {
                 "must be between 1d and 3650d",
             );
         }
-        let names: std::collections::BTreeSet<_> =
-            self.mesh.clusters.iter().map(|c| c.name.as_str()).collect();
+        let names = || self.mesh.clusters.iter().map(|c| c.name.as_str());
+        let subjects: std::collections::BTreeSet<_> =
+            names().map(crate::signal::sanitize_subject_token).collect();
         must(
-            names.len() == self.mesh.clusters.len() && !names.contains(""),
+            subjects.len() == self.mesh.clusters.len() && !names().any(str::is_empty),
             "mesh.clusters",
-            "every cluster needs a unique name",
+            "every cluster needs a unique name; `.`, `_` and other punctuation except `-` count \
+             as the same character",
         );
         must(
             matches!(self.mesh.coordinators.len(), 1 | 3 | 5),

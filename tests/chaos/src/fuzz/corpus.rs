@@ -185,6 +185,12 @@ pub fn sample_requests() -> Vec<SampleRequest> {
             &human,
             json!({"command": "retire_cluster", "cluster": "west", "why": "gone"}),
         ),
+        (
+            &human,
+            json!({"command": "change_fleet", "change": {
+                "change": "add_cluster", "cluster": "north", "token": SAMPLE_DIGEST, "expires_in_ms": 60_000,
+            }}),
+        ),
     ];
     let numbered = (0..).zip(commands);
     numbered
