@@ -115,7 +115,7 @@ pub fn run(command: &PkiCommand) -> anyhow::Result<()> {
                     }
                     Principal::SignIn => {
                         "; keep token-signing.key only with the sign-in process, and copy \
-                         token-verify.pub to every coordinator node and the dashboard"
+                         token-verify.pub to every coordinator node"
                     }
                     _ => "",
                 };

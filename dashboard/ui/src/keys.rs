@@ -42,7 +42,7 @@ fn handle(key: &str, event: &KeyboardEvent) -> Option<()> {
         "/" => find("input[type=search]")?.focus().ok(),
         "j" => move_by(1),
         "k" => move_by(-1),
-        "Enter" => press(&find("[data-row]:focus")?, "a, summary"),
+        "Enter" => press(&find("[data-row]:focus")?.into(), "a, summary"),
         // A key that is held down must not judge one diagnosis after the other.
         "a" | "d" | "r" | "w" if !event.repeat() => {
             let scope = find("[data-row]:focus-within").or_else(|| find("main"))?;
