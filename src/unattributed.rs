@@ -27,25 +27,15 @@ pub struct UnattributedSender {
     pub signals: u64,
 }
 
-/// Publishes on the bus how many signals an agent could not match to a workload.
+/// Publishes on the bus how many signals an agent could not match to a workload. Its first call
+/// replaces what an earlier process published.
+#[derive(Default)]
 pub struct UnattributedPublisher {
-    clusters: Vec<ClusterName>,
     published: BTreeMap<ClusterName, Vec<UnattributedSender>>,
     at: Option<Instant>,
 }
 
 impl UnattributedPublisher {
-    /// Creates a publisher for these clusters. Its first call replaces what an earlier process
-    /// published.
-    #[must_use]
-    pub fn new(clusters: Vec<ClusterName>) -> Self {
-        Self {
-            clusters,
-            published: BTreeMap::new(),
-            at: None,
-        }
-    }
-
     /// Publishes the counts at most once a minute, and only if they have changed.
     ///
     /// # Errors
@@ -53,6 +43,7 @@ impl UnattributedPublisher {
     pub async fn publish(
         &mut self,
         bus: &JetStreamBus,
+        clusters: &[ClusterName],
         lost: impl Iterator<Item = (&ClusterName, UnattributedSignals)>,
         now: Timestamp,
     ) -> PortResult<()> {
@@ -61,7 +52,7 @@ impl UnattributedPublisher {
         }
         self.at = Some(Instant::now());
         let mut by_cluster = senders_by_cluster(lost, now);
-        for cluster in &self.clusters {
+        for cluster in clusters {
             let senders = by_cluster.remove(cluster).unwrap_or_default();
             if self.published.get(cluster) != Some(&senders) {
                 let value = serde_json::to_vec(&senders).expect("serialization cannot fail");

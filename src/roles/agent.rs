@@ -1,20 +1,26 @@
 //! `picket agent`: diagnoses incidents and proposes actions. It has no
 //! write access to any cluster.
 
+mod clusters;
+mod duty;
 mod history;
 
 use super::pager::Pager;
+use crate::bus_marker::BusMarker;
 use crate::counted::InstrumentedPort;
+use crate::election::Candidate;
 use crate::parts;
 use crate::team_library::{self, StoreRunbookLibrary};
 use crate::unattributed::UnattributedPublisher;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
+use clusters::WatchedClusters;
+use duty::{Duty, ReporterOnDuty};
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::ids::{AgentKind, Principal};
+use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::parts::Part;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, DiagnosticEngine, PortError};
@@ -27,11 +33,16 @@ use picket_rules::AgentSideRuleCheck;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 
 /// Real time between two checks for new rules and settings.
 const RULES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// Real time between two iterations of the agents' loop.
 const STEP_INTERVAL_MS: u64 = 250;
+/// The coordinator may be stopping too, and the lease also expires by itself.
+const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The topic whose loss tells the agents that the bus has lost all its values.
+const MARKER_TOPIC: &str = "agents.marker";
 
 /// Returns the profile of a built-in agent.
 #[must_use]
@@ -176,7 +187,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
     let cross_encoder = wiring.config.diagnostics.rag.cross_encoder.clone();
     let retriever =
         tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
-    let bus = wiring.connect_bus().await?;
+    let bus = wiring.start_bus().await?;
     let team_runbooks =
         StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_SEARCH_TIMEOUT);
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
@@ -196,7 +207,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
 pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::Result<()> {
     let evidence = profile.engine(engine_settings(wiring))?;
     let engine = ModelAssistedEngine::new(evidence, model_panel(wiring)?);
-    let bus = wiring.connect_bus().await?;
+    let bus = wiring.start_bus().await?;
     run_together(wiring, bus, vec![(profile, engine)], false).await
 }
 
@@ -232,45 +243,105 @@ async fn run_together(
         .iter()
         .map(|&kind| parts::health_reporter(wiring, Part::Agent { kind }, Some(bus.clone())))
         .collect();
-    // Each process uses a new bus consumer name, so that it reads the telemetry stream from the
-    // oldest message and learns the baselines again.
-    let nonce = rand::random::<u16>();
-    let mut agents = AgentGroup::new(
-        members,
-        agent_settings(wiring, &format!("{nonce:04x}"), replay),
-        u64::from(nonce),
-    );
-    // All agents read the same telemetry, so only one counts unattributed signals.
-    let mut unattributed = live_kinds
-        .contains(&AgentKind::Sre)
-        .then(|| UnattributedPublisher::new(wiring.cluster_names()));
-    let mut history = history::HistorySync::start(bus.clone(), live_kinds);
-    let coordinator = wiring.coordinator_client(&Principal::Agent(kinds[0]))?;
-    let mut policy_read_at: Option<Instant> = None;
-    let step = async || {
-        // The first step waits for the settings, or it would report what they exclude.
-        if policy_read_at.is_none_or(|at| at.elapsed() >= RULES_REFRESH_INTERVAL) {
-            agents.apply_policy(&coordinator.policy().await?);
-            policy_read_at = Some(Instant::now());
-        }
-        agents.step(wiring.clock.now()).await?;
-        if let Some(history) = &mut history {
-            history.step(&mut agents, wiring.clock.now()).await?;
-        }
-        match &mut unattributed {
-            Some(publisher) => {
-                publisher
-                    .publish(&bus, agents.unattributed_signals(), wiring.clock.now())
-                    .await
-            }
-            None => Ok(()),
-        }
+    let mut agents = AgentGroup::new(members, agent_settings(wiring, "", replay), 0);
+    // The replicas of a process elect under the same name, in whichever order they list the agents.
+    let role = Principal::Agent(*kinds.iter().min().context("no agent is given")?);
+    let coordinator = wiring.coordinator_client(&role)?;
+    let mut candidate = Candidate::new(coordinator.clone(), &role);
+    let (on_duty, duties) = watch::channel(match replay {
+        true => Duty::Active { term: 0 },
+        false => Duty::Standby,
+    });
+    let reporter = ReporterOnDuty {
+        reporter: reporters,
+        duty: duties.clone(),
     };
+    let mut watched = WatchedClusters::new(wiring.cluster_names());
+    let mut marker = BusMarker::new(MARKER_TOPIC.to_owned());
+    let mut current: Option<Term> = None;
+    let step = async || {
+        let duty = duties.borrow().clone();
+        let number = match duty {
+            Duty::Active { term } => Some(term),
+            Duty::Standby => None,
+            Duty::Unknown(error) => return Err(error),
+        };
+        if current.as_ref().map(|term| term.number) != number {
+            // Each term uses a new bus consumer name, so that it reads the telemetry stream from
+            // the oldest message and learns the baselines again.
+            let nonce = rand::random::<u16>();
+            agents.start_over(format!("{nonce:04x}"), u64::from(nonce));
+            current = number.map(|number| Term::begin(number, &bus, live_kinds));
+        }
+        let Some(term) = &mut current else {
+            return Ok(());
+        };
+        // The first step waits for the settings, or it would report what they exclude.
+        if term
+            .read_at
+            .is_none_or(|at| at.elapsed() >= RULES_REFRESH_INTERVAL)
+        {
+            let (status, policy) = (coordinator.status().await?, coordinator.policy().await?);
+            term.clusters = watched.update(&status, &bus).await?;
+            agents.set_clusters(&term.clusters);
+            agents.apply_policy(&policy);
+            term.read_at = Some(Instant::now());
+        }
+        term.must_publish |= !replay && marker.shows_loss(&bus).await?;
+        if term.must_publish {
+            agents.publish_again().await?;
+            (term.must_publish, term.unattributed) = (false, UnattributedPublisher::default());
+        }
+        let stepped = agents.step(wiring.clock.now()).await;
+        // One cluster's error must not keep the others from the store.
+        if let Some(history) = &mut term.history {
+            history
+                .step(&mut agents, stepped.is_ok(), wiring.clock.now())
+                .await?;
+        }
+        // All agents read the same telemetry, so only one counts unattributed signals.
+        if live_kinds.contains(&AgentKind::Sre) {
+            let (signals, now) = (agents.unattributed_signals(), wiring.clock.now());
+            let publisher = &mut term.unattributed;
+            publisher
+                .publish(&bus, &term.clusters, signals, now)
+                .await?;
+        }
+        stepped
+    };
+    crate::metrics_endpoint::set_ready(true);
     tokio::select! {
-        () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporters, step) => {}
+        () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
+        () = duty::campaign(&mut candidate, &on_duty), if !replay => {}
         _ = futures::future::join_all(rule_updates) => {}
     }
+    _ = tokio::time::timeout(RESIGN_TIMEOUT, candidate.resign()).await;
     Ok(())
+}
+
+/// What a replica keeps beside its agents while it is the one that works.
+struct Term {
+    number: u64,
+    clusters: Vec<ClusterName>,
+    /// When the clusters and the policy were last read.
+    read_at: Option<Instant>,
+    must_publish: bool,
+    history: Option<history::HistorySync>,
+    unattributed: UnattributedPublisher,
+}
+
+impl Term {
+    fn begin(number: u64, bus: &JetStreamBus, kinds: &[AgentKind]) -> Self {
+        tracing::info!("this replica of the agents works");
+        Self {
+            number,
+            clusters: Vec::new(),
+            read_at: None,
+            must_publish: false,
+            history: history::HistorySync::start(bus.clone(), kinds),
+            unattributed: UnattributedPublisher::default(),
+        }
+    }
 }
 
 fn model_panel(wiring: &Wiring) -> anyhow::Result<ModelPanel<HttpModel>> {

@@ -2,6 +2,7 @@
 //! the results of actions there.
 
 use super::pager::Pager;
+use crate::bus_marker::BusMarker;
 use crate::counted::InstrumentedPort;
 use crate::observer_reader::ObserverReader;
 use crate::prometheus::PrometheusConnection;
@@ -10,10 +11,14 @@ use crate::{pages, parts};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
+use picket_core::topics;
 use picket_detection::exporters::raw_queried_series_names;
+use std::time::{Duration, Instant};
 
 /// Real time between two iterations of the observer's loop.
 const STEP_INTERVAL_MS: u64 = 250;
+/// Real time after each step in which old telemetry is read. It leaves the facts fresh.
+const BACKLOG_TIME: Duration = Duration::from_secs(1);
 
 /// Runs the observer until it should exit.
 ///
@@ -36,7 +41,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     };
     let coordinator =
         InstrumentedPort(wiring.coordinator_client(&Principal::Observer(cluster.into()))?);
-    let bus = wiring.connect_bus().await?;
+    let bus = wiring.start_bus().await?;
     let reporter = parts::health_reporter(
         wiring,
         Part::Observer {
@@ -63,10 +68,19 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let pager = InstrumentedPort(Pager::new(&config.mesh.page_url));
     let paging = tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager));
     let objects = Some(reader.object_source());
-    let mut observer = Observer::new(settings, bus, coordinator, reader).with_objects(objects);
+    let mut observer =
+        Observer::new(settings, bus.clone(), coordinator, reader).with_objects(objects);
+    let mut marker = BusMarker::new(topics::marker_topic(&cluster.into()));
+    crate::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
     super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, async || {
-        observer.step(wiring.clock.now()).await
+        if marker.shows_loss(&bus).await? {
+            observer.forget_published();
+        }
+        observer.step(wiring.clock.now()).await?;
+        let until = Instant::now() + BACKLOG_TIME.div_f64(wiring.clock.speed());
+        while Instant::now() < until && observer.read_backlog(wiring.clock.now()).await? {}
+        Ok(())
     })
     .await;
     paging.abort();

@@ -204,10 +204,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 case.reopen(round.now, round.now);
             }
         }
+        // One incident's error must not delay the others.
+        let mut result = Ok(());
         for id in self.incidents_due_for_diagnosis(round.now) {
-            self.process_case(&id, round).await?;
+            result = result.and(self.process_case(&id, round).await);
         }
-        Ok(())
+        result
     }
 
     pub(crate) async fn publish_case(&self, id: &IncidentId) -> PortResult<()> {

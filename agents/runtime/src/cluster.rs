@@ -199,12 +199,13 @@ impl ClusterView {
     /// Reads the call graph, workload names and cluster state that the observer last published. If
     /// a value is unreadable, the previous one is kept.
     pub(super) async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
-        for value in bus
-            .latest(&topics::graph_topic(&self.cluster), self.graph_revision)
-            .await?
-        {
+        let topic = topics::graph_topic(&self.cluster);
+        for value in bus.latest(&topic, self.graph_revision).await? {
             self.graph_revision = value.revision;
-            if let Ok(snapshot) = serde_json::from_slice::<GraphSnapshot>(&value.value) {
+            // The prefix also matches clusters whose names start with this one's.
+            if value.topic == topic
+                && let Ok(snapshot) = serde_json::from_slice::<GraphSnapshot>(&value.value)
+            {
                 self.graph = Arc::new(ServiceGraph::from_snapshot(&snapshot));
             }
         }

@@ -54,6 +54,14 @@ impl PostMortemStore {
         Ok(())
     }
 
+    pub(super) async fn publish_again<B: Bus>(&self, bus: &B) -> PortResult<()> {
+        for (topic, one) in &self.by_topic {
+            let value = serde_json::to_vec(one).expect("serialization cannot fail");
+            bus.put(topic, value).await?;
+        }
+        Ok(())
+    }
+
     /// Publishes a post-mortem, at most once per entry.
     pub(super) async fn write<B: Bus>(
         &mut self,

@@ -152,6 +152,14 @@ impl ClusterFindings {
         Ok(must_read || next.is_some())
     }
 
+    /// Makes the next steps write all findings and requests again.
+    pub fn forget_published(&mut self) {
+        self.mirror.request_again();
+        for agent in self.agents.values_mut() {
+            agent.book.forget_written();
+        }
+    }
+
     /// Writes some of the findings that have changed.
     pub async fn publish(&mut self, bus: &impl Bus) -> PortResult<()> {
         for agent in self.agents.values_mut() {

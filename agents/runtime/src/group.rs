@@ -2,6 +2,7 @@
 
 mod curves;
 mod findings;
+mod restart;
 
 use crate::agent::{Agent, StepInputs};
 use crate::cluster::ClusterView;
@@ -10,7 +11,7 @@ use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{
-    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
 use picket_detection::{
@@ -21,6 +22,8 @@ use std::collections::BTreeMap;
 /// Number of finished ledger entries to fetch when the agent has fallen too far behind to watch for
 /// changes.
 const ENDED_ENTRIES_MAX: usize = 100;
+/// Maximum number of ledger changes that wait for a cluster whose data cannot be read.
+const DEFERRED_ENTRIES_MAX: usize = 1_000;
 const PHASE_CHECK_INTERVAL_MS: i64 = 15_000;
 
 /// The agents of one process. They read telemetry and the ledger once, through the ports of the
@@ -32,7 +35,11 @@ pub struct AgentGroup<B, C, D, P, N> {
     /// The revision of the last acceptance that was read for each cluster.
     accepted_revisions: BTreeMap<ClusterName, u64>,
     agents: Vec<Agent<B, C, D, P, N>>,
+    /// The number of clusters that are no longer watched.
+    removals: usize,
     ledger_revision: u64,
+    /// The ledger's changes in the clusters that failed in the last step, oldest first.
+    deferred: Vec<LedgerEntry>,
     next_phase_check: Timestamp,
 }
 
@@ -70,7 +77,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             inherited: BTreeMap::new(),
             accepted_revisions: BTreeMap::new(),
             agents,
+            removals: 0,
             ledger_revision: 0,
+            deferred: Vec::new(),
             next_phase_check: Timestamp::default(),
         }
     }
@@ -134,10 +143,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     /// Reads the ledger and the telemetry, and lets each agent diagnose, propose and check.
     ///
     /// # Errors
-    /// Returns the first error of a port. One agent's error does not stop the others. The caller
-    /// can call this again.
+    /// Returns the first error of a port. The error of one agent or cluster does not stop the
+    /// others. The caller can call this again.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
-        let (entries, revision) = self.changed_entries().await?;
+        let (changed, revision) = self.changed_entries().await?;
+        let entries: Vec<_> = self.deferred.iter().cloned().chain(changed).collect();
         let has_work = !entries.is_empty()
             || self.is_phase_check_due(now)
             || self
@@ -152,14 +162,27 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         } else {
             None
         };
-        self.detect_incidents(now).await?;
+        let failed = self.detect_incidents(now).await.err().unwrap_or_default();
+        let first_error = failed.values().next().cloned();
+        let mut result = first_error.map_or(Ok(()), Err);
+        if result.is_err() && failed.len() == self.clusters.len() {
+            return result;
+        }
         if has_work {
             for agent in &mut self.agents {
                 agent.experience.refresh(&agent.ports.bus).await?;
             }
         }
         self.ledger_revision = revision;
-        let mut result = Ok(());
+        // The agents decide nothing about a cluster whose data they could not read.
+        let has_failed = |e: &LedgerEntry| failed.contains_key(&e.work.action().service.cluster);
+        let (mut deferred, entries): (Vec<_>, Vec<_>) = entries.into_iter().partition(has_failed);
+        deferred.drain(..deferred.len().saturating_sub(DEFERRED_ENTRIES_MAX));
+        self.deferred = deferred;
+        let set_aside: Vec<_> = failed
+            .keys()
+            .filter_map(|name| self.clusters.remove_entry(name))
+            .collect();
         for agent in &mut self.agents {
             if let Some(status) = &status {
                 let round = StepInputs {
@@ -174,6 +197,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if !self.settings.replay {
             result = result.and(self.update_findings(now).await);
         }
+        self.clusters.extend(set_aside);
         result
     }
 
@@ -203,92 +227,117 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         Ok((entries, page.revision))
     }
 
-    async fn detect_incidents(&mut self, now: Timestamp) -> PortResult<()> {
-        if !self.settings.replay {
-            self.take_over_incidents().await?;
-            self.apply_acceptances(now).await?;
+    /// Returns the errors of the clusters that failed.
+    async fn detect_incidents(
+        &mut self,
+        now: Timestamp,
+    ) -> Result<(), BTreeMap<ClusterName, PortError>> {
+        let mut failed = BTreeMap::new();
+        for cluster in self.clusters.keys().cloned().collect::<Vec<_>>() {
+            if let Err(error) = self.detect_incidents_in(&cluster, now).await {
+                failed.insert(cluster, error);
+            }
         }
-        for (cluster, view) in &mut self.clusters {
-            let inherited = self.inherited.entry(cluster.clone()).or_default();
+        if failed.is_empty() {
+            Ok(())
+        } else {
+            Err(failed)
+        }
+    }
+
+    async fn detect_incidents_in(
+        &mut self,
+        cluster: &ClusterName,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        if !self.settings.replay {
+            self.take_over_incidents(cluster).await?;
+            self.apply_acceptances(cluster, now).await?;
+        }
+        let Some(view) = self.clusters.get_mut(cluster) else {
+            return Ok(());
+        };
+        let inherited = self.inherited.entry(cluster.clone()).or_default();
+        let bus = &self.agents[0].ports.bus;
+        if !self.settings.replay {
+            view.findings.load(bus, now).await?;
+        }
+        view.refresh(bus).await?;
+        let mut events = view.detect_incidents(bus, &self.settings, now).await?;
+        let is_current = view.is_telemetry_current(now);
+        // Old telemetry must not start a diagnosis. The correlator reports an incident again if it
+        // is still open later, but it reports the end only once.
+        events.retain(|event| is_current || matches!(event, IncidentEvent::Resolved(_)));
+        // An error must not drop the remaining events.
+        let mut result = Ok(());
+        for mut event in events {
+            let kind = event.incident().agent;
+            inherited.restore_identity(&mut event, |id| {
+                self.agents.iter().any(|agent| agent.cases.contains_key(id))
+            });
+            if let Some(agent) = self
+                .agents
+                .iter_mut()
+                .find(|agent| agent.profile.kind == kind)
+            {
+                result = result.and(agent.handle_event(event, view, now).await);
+            }
+        }
+        result?;
+        if is_current && inherited.has_waited {
             let bus = &self.agents[0].ports.bus;
-            if !self.settings.replay {
-                view.findings.load(bus, now).await?;
-            }
-            view.refresh(bus).await?;
-            let mut events = view.detect_incidents(bus, &self.settings, now).await?;
-            let is_current = view.is_telemetry_current(now);
-            // Old telemetry must not start a diagnosis. The correlator reports an incident again
-            // if it is still open later, but it reports the end only once.
-            events.retain(|event| is_current || matches!(event, IncidentEvent::Resolved(_)));
-            // An error must not drop the remaining events.
-            let mut result = Ok(());
-            for mut event in events {
-                let kind = event.incident().agent;
-                inherited.restore_identity(&mut event, |id| {
-                    self.agents.iter().any(|agent| agent.cases.contains_key(id))
-                });
-                if let Some(agent) = self
-                    .agents
-                    .iter_mut()
-                    .find(|agent| agent.profile.kind == kind)
-                {
-                    result = result.and(agent.handle_event(event, view, now).await);
-                }
-            }
-            result?;
-            if is_current && inherited.has_waited {
-                let bus = &self.agents[0].ports.bus;
-                inherited
-                    .resolve_recovered(bus, &view.detector, now)
-                    .await?;
-            }
+            inherited
+                .resolve_recovered(bus, &view.detector, now)
+                .await?;
         }
         Ok(())
     }
 
     /// Reads the incidents of earlier processes: at the start, and again before any is resolved,
     /// because the previous process may have run for a while longer.
-    async fn take_over_incidents(&mut self) -> PortResult<()> {
-        for (cluster, view) in &mut self.clusters {
-            let inherited = self.inherited.entry(cluster.clone()).or_default();
-            let has_waited = view.can_resolve_old_incidents();
-            if inherited.has_read && !has_waited {
-                continue;
-            }
-            let kinds: Vec<_> = self.agents.iter().map(|a| a.profile.kind).collect();
-            let cases = self.agents.iter().flat_map(|agent| agent.cases.keys());
-            let known: Vec<IncidentId> = cases.cloned().collect();
-            let bus = &self.agents[0].ports.bus;
-            inherited
-                .read(bus, cluster, &kinds, &known, &mut view.detector)
-                .await?;
-            if has_waited {
-                inherited.has_waited = true;
-                view.mark_old_incidents_resolved();
-            }
+    async fn take_over_incidents(&mut self, cluster: &ClusterName) -> PortResult<()> {
+        let Some(view) = self.clusters.get_mut(cluster) else {
+            return Ok(());
+        };
+        let inherited = self.inherited.entry(cluster.clone()).or_default();
+        let has_waited = view.can_resolve_old_incidents();
+        if inherited.has_read && !has_waited {
+            return Ok(());
+        }
+        let kinds: Vec<_> = self.agents.iter().map(|a| a.profile.kind).collect();
+        let cases = self.agents.iter().flat_map(|agent| agent.cases.keys());
+        let known: Vec<IncidentId> = cases.cloned().collect();
+        let bus = &self.agents[0].ports.bus;
+        inherited
+            .read(bus, cluster, &kinds, &known, &mut view.detector)
+            .await?;
+        if has_waited {
+            inherited.has_waited = true;
+            view.mark_old_incidents_resolved();
         }
         Ok(())
     }
 
     /// Ends the incidents whose levels a person has accepted.
-    async fn apply_acceptances(&mut self, now: Timestamp) -> PortResult<()> {
-        for (cluster, view) in &mut self.clusters {
-            let inherited = self.inherited.entry(cluster.clone()).or_default();
-            let revision = self.accepted_revisions.entry(cluster.clone()).or_default();
-            let (bus, prefix) = (&self.agents[0].ports.bus, Acceptance::topic_prefix(cluster));
-            let mut values = bus.latest(&prefix, *revision).await?;
-            values.sort_by_key(|value| value.revision);
-            for value in values {
-                if let Ok(acceptance) = serde_json::from_slice::<Acceptance>(&value.value) {
-                    view.detector.accept(&acceptance);
-                    let bus = &self.agents[0].ports.bus;
-                    inherited.accept(bus, &acceptance, now).await?;
-                    for agent in &mut self.agents {
-                        Self::end_accepted_case(agent, view, &acceptance, now).await?;
-                    }
+    async fn apply_acceptances(&mut self, cluster: &ClusterName, now: Timestamp) -> PortResult<()> {
+        let Some(view) = self.clusters.get_mut(cluster) else {
+            return Ok(());
+        };
+        let inherited = self.inherited.entry(cluster.clone()).or_default();
+        let revision = self.accepted_revisions.entry(cluster.clone()).or_default();
+        let (bus, prefix) = (&self.agents[0].ports.bus, Acceptance::topic_prefix(cluster));
+        let mut values = bus.latest(&prefix, *revision).await?;
+        values.sort_by_key(|value| value.revision);
+        for value in values {
+            if let Ok(acceptance) = serde_json::from_slice::<Acceptance>(&value.value) {
+                view.detector.accept(&acceptance);
+                let bus = &self.agents[0].ports.bus;
+                inherited.accept(bus, &acceptance, now).await?;
+                for agent in &mut self.agents {
+                    Self::end_accepted_case(agent, view, &acceptance, now).await?;
                 }
-                *revision = value.revision;
             }
+            *revision = value.revision;
         }
         Ok(())
     }

@@ -100,6 +100,13 @@ impl ObjectsMirror {
         Ok(std::mem::take(&mut self.has_changed))
     }
 
+    /// Makes the next refresh ask the observer for all kinds.
+    pub(crate) fn request_again(&mut self) {
+        for mirror in self.kinds.values_mut() {
+            mirror.requested_at = None;
+        }
+    }
+
     async fn send_requests<B: Bus>(&mut self, bus: &B, now: Timestamp) -> PortResult<()> {
         for (kind, mirror) in &mut self.kinds {
             let is_past = |at: Timestamp, ms: i64| now.since_ms(at) >= ms;

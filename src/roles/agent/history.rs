@@ -80,7 +80,8 @@ impl HistorySync {
         })
     }
 
-    /// Passes the store's responses to the agents, and starts the next requests.
+    /// Passes the store's responses to the agents, and starts the next requests. Stored findings
+    /// wait until the agents have read the newer ones from the bus, which `has_stepped` says.
     pub async fn step(
         &mut self,
         agents: &mut AgentGroup<
@@ -90,13 +91,14 @@ impl HistorySync {
             impl SafetyPolicyEngine,
             impl Notifier,
         >,
+        has_stepped: bool,
         now: Timestamp,
     ) -> PortResult<()> {
         if let Some(Ok(stored)) = self.loading.try_join_next() {
             tracing::info!(services = stored.len(), "read baselines from the store");
             agents.restore_detector_state(stored);
         }
-        if let Some(Ok(stored)) = self.findings.try_join_next() {
+        if has_stepped && let Some(Ok(stored)) = self.findings.try_join_next() {
             agents.restore_findings(stored, now);
         }
         for (cluster, detector) in agents.live_detectors(now) {

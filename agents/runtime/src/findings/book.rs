@@ -246,6 +246,11 @@ impl FindingBook {
         }
     }
 
+    /// Makes the next [`Self::expire`] mark all values as unwritten.
+    pub const fn forget_written(&mut self) {
+        self.rewritten_at = None;
+    }
+
     /// Changes a record. Only a real change causes a write.
     fn edit(&mut self, id: &str, now: Timestamp, change: impl FnOnce(&mut FindingRecord)) {
         let Some(record) = self.records.get_mut(id) else {

@@ -201,3 +201,40 @@ async fn incident_that_outlasts_a_restart_keeps_its_id_until_it_is_accepted() {
     let decision = restarted.cases().next().unwrap().1.decision.as_deref();
     assert_eq!(decision, Some("accepted by ann: it is being retired"));
 }
+
+#[tokio::test]
+async fn a_cluster_is_watched_once_it_is_listed_although_another_fails() {
+    let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+    let mut agents = start_agents("first", &idle, &bus);
+    // The bus refuses a consumer whose name is in use with another filter.
+    let taken = picket_core::ports::Subscription {
+        durable: "agent-sre-finops-secops-first-broken".into(),
+        filter: "replay.>".into(),
+    };
+    bus.pull(&taken, 1, 0).await.unwrap();
+    agents.set_clusters(&["broken".into(), "east".into()]);
+    agents.set_clusters(&["broken".into()]);
+    agents.set_clusters(&["broken".into(), "east".into()]);
+    for second in (0..30).step_by(REPORT_INTERVAL_S) {
+        report_certificate(&bus, second, DAYS_LEFT_BEFORE_RENEWAL).await;
+        let failed = agents.detect_incidents(Timestamp(second * 1000)).await;
+        let failed: Vec<_> = failed.unwrap_err().into_keys().collect();
+        assert_eq!(failed, [ClusterName::from("broken")]);
+    }
+    assert_eq!(published_statuses(&bus).await, [IncidentStatus::Open]);
+    agents.set_clusters(&[]);
+    assert_eq!(agents.cases().count(), 0);
+}
+
+#[tokio::test]
+async fn incidents_return_to_a_bus_that_lost_them() {
+    let (idle, bus) = (IdlePorts::default(), InMemoryBus::default());
+    let mut agents = start_agents("first", &idle, &bus);
+    report_and_detect(&mut agents, 0..30, DAYS_LEFT_BEFORE_RENEWAL, 0).await;
+    let new = InMemoryBus::default();
+    for agent in &mut agents.agents {
+        agent.ports.bus = new.clone();
+    }
+    agents.publish_again().await.unwrap();
+    assert_eq!(published_statuses(&new).await, [IncidentStatus::Open]);
+}

@@ -4,6 +4,7 @@ use picket_core::action::Digest;
 use picket_core::ports::{Bus, PortError, PortResult, TelemetryIngestor};
 use picket_core::retry::Backoff;
 use picket_core::signal::SignalBatch;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -17,6 +18,8 @@ const BACKOFF: Backoff = Backoff {
 };
 /// The retry delay for senders while the buffer is full.
 const RETRY_AFTER_MS: u64 = 1_000;
+/// The maximum number of batches of one request that are on their way to the bus.
+const LANES_MAX: usize = 16;
 
 /// Publishes batches, and returns `Ok` only after the bus has stored them. Clones share the buffer
 /// limit.
@@ -102,10 +105,50 @@ impl<B: Bus> TelemetryIngestor for BusIngestor<B> {
         };
         let _reserved = self.capacity.try_acquire_many(wanted).map_err(|_| full())?;
         let deadline = Instant::now() + self.publish_timeout;
-        // Publishes sequentially to preserve the order of points within a series.
-        for batch in &batches {
-            self.publish(batch, deadline).await?;
+        let mut sends = Vec::new();
+        for lane in publishing_lanes(&batches) {
+            let batches = &batches;
+            sends.push(async move {
+                for number in lane {
+                    self.publish(&batches[number], deadline).await?;
+                }
+                PortResult::Ok(())
+            });
         }
-        Ok(())
+        futures::future::try_join_all(sends).await.map(drop)
+    }
+}
+
+/// Splits the positions of batches into lanes that can be published at the same time, so that a
+/// distant hub does not cost one round trip per namespace. A namespace has one lane, which keeps the
+/// points of each series in order.
+#[must_use]
+pub fn publishing_lanes(batches: &[SignalBatch]) -> Vec<Vec<usize>> {
+    let mut by_namespace: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for (number, batch) in batches.iter().enumerate() {
+        by_namespace
+            .entry(batch.namespace.as_str())
+            .or_default()
+            .push(number);
+    }
+    let mut groups: Vec<_> = by_namespace.into_values().collect();
+    groups.sort_unstable();
+    let lanes = groups.chunks(groups.len().div_ceil(LANES_MAX).max(1));
+    lanes.map(|lane| lane.concat()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_adapters::conformance::gauge_batch;
+
+    #[test]
+    fn a_namespace_stays_in_one_lane() {
+        let batches = ["b", "a", "b"].map(|namespace| SignalBatch {
+            namespace: namespace.into(),
+            ..gauge_batch("east", 1)
+        });
+        assert_eq!(publishing_lanes(&batches), [vec![0, 2], vec![1]]);
+        assert!(publishing_lanes(&[]).is_empty());
     }
 }

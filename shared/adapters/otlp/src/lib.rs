@@ -39,7 +39,7 @@ pub use batches::SignalBatcher;
 pub use batches::{BATCH_BYTES_MAX, BATCH_SIGNALS_MAX, Rejected};
 pub use falco::parse_falco_events as normalise_falco;
 pub use gateway::{GatewayConfig, GatewayError, GatewayHandle, TokenGrant, serve};
-pub use ingestor::BusIngestor;
+pub use ingestor::{BusIngestor, publishing_lanes};
 pub use json::normalise_json;
 pub use logs::normalise_logs;
 pub use metrics::normalise_metrics;

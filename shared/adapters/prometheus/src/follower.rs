@@ -10,7 +10,7 @@ use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortError, PortResult};
 use picket_core::signal::{MetricPoint, Signal, SignalBatch, SignalKind, sanitize_subject_token};
 use picket_core::time::Timestamp;
-use picket_otlp::SignalBatcher;
+use picket_otlp::{SignalBatcher, publishing_lanes};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -94,13 +94,18 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
     }
 
     async fn publish(&self, at: Timestamp, batches: &[SignalBatch]) -> PortResult<()> {
-        for (number, batch) in batches.iter().enumerate() {
-            let key = format!(
-                "prometheus {} {} {at} {number}",
-                self.cluster, batch.namespace
-            );
-            self.bus.publish(batch, &Digest::of(key.as_bytes())).await?;
+        let (bus, cluster, mut sends) = (&self.bus, &self.cluster, Vec::new());
+        for lane in publishing_lanes(batches) {
+            sends.push(async move {
+                for number in lane {
+                    let batch = &batches[number];
+                    let key = format!("prometheus {cluster} {} {at} {number}", batch.namespace);
+                    bus.publish(batch, &Digest::of(key.as_bytes())).await?;
+                }
+                PortResult::Ok(())
+            });
         }
+        futures::future::try_join_all(sends).await?;
         self.bus
             .put(&self.progress_topic(), at.0.to_string().into_bytes())
             .await

@@ -7,6 +7,7 @@ mod foreign_changes;
 mod grading;
 mod names;
 mod objects;
+mod outbox;
 mod paging;
 mod problems;
 mod published;
@@ -17,6 +18,7 @@ pub use objects::ObjectPublisher;
 use crate::monitor::WatchedAction;
 use foreign_changes::ExternalChangeTracker;
 use names::PublishedNames;
+use outbox::CONCURRENT_PUTS;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::coordination::{Answer, Command, LedgerEntry};
@@ -82,6 +84,8 @@ pub struct Observer<B, C, R> {
     coordinator: C,
     reader: R,
     intake: TelemetryConsumer,
+    /// Whether the last pull returned old telemetry, so that more may wait.
+    is_behind: bool,
     detector: Detector,
     edges: CallEdgeFinder,
     graph: ServiceGraph,
@@ -141,6 +145,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             coordinator,
             reader,
             intake,
+            is_behind: false,
             detector,
             edges: CallEdgeFinder::default(),
             graph: ServiceGraph::default(),
@@ -231,6 +236,29 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
+    /// Reads one more part of the old telemetry that a restarted observer finds. Returns false if
+    /// none is left. A step reads only one part, and takes several round trips to the hub.
+    ///
+    /// # Errors
+    /// Returns an error if the bus is unavailable. The caller can call this again without loss.
+    pub async fn read_backlog(&mut self, now: Timestamp) -> PortResult<bool> {
+        if self.is_behind {
+            self.read_telemetry(now).await?;
+        }
+        Ok(self.is_behind)
+    }
+
+    /// Makes the next steps publish everything again, because the bus has lost its values.
+    pub fn forget_published(&mut self) {
+        self.published.forget_published();
+        self.names.forget_published();
+        self.problems.forget_published();
+        self.graph_at = None;
+        if let Some(objects) = &mut self.objects {
+            objects.forget_published();
+        }
+    }
+
     /// Publishes the incidents, names and metrics that come from the cluster's API.
     async fn publish_cluster_state(&mut self, now: Timestamp) -> PortResult<()> {
         if mark_if_due(&mut self.problems_at, now, PROBLEM_SCAN_INTERVAL_MS)
@@ -267,10 +295,18 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .1
             .is_some_and(|at| now.since_ms(at) <= CONTAINER_METRICS_AGE_MS_MAX);
         if !is_measured_by_others && mark_if_due(&mut self.usage_at, now, METRICS_API_INTERVAL_MS) {
-            for batch in self.reader.usage().await {
-                self.bus
-                    .publish(&batch, &Digest::of(&to_json_bytes(&batch)))
-                    .await?;
+            // All points have the same time, so their order does not matter.
+            let batches = self.reader.usage().await;
+            let keyed: Vec<_> = batches
+                .iter()
+                .map(|batch| (batch, Digest::of(&to_json_bytes(batch))))
+                .collect();
+            for together in keyed.chunks(CONCURRENT_PUTS) {
+                let mut sends = Vec::new();
+                for (batch, key) in together {
+                    sends.push(self.bus.publish(batch, key));
+                }
+                futures::future::try_join_all(sends).await?;
             }
         }
         Ok(())
@@ -304,6 +340,18 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 
     async fn ingest_telemetry(&mut self, now: Timestamp) -> PortResult<()> {
+        let Some(at) = self.read_telemetry(now).await? else {
+            return Ok(());
+        };
+        let topic = Freshness::topic(&self.settings.cluster);
+        self.bus
+            .put(&topic, to_json_bytes(&Freshness { at }))
+            .await?;
+        self.read_acceptances().await
+    }
+
+    /// Returns the time of the update of the baselines, if one was due.
+    async fn read_telemetry(&mut self, now: Timestamp) -> PortResult<Option<Timestamp>> {
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
         let is_past = !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
@@ -331,6 +379,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.tick_at = backlog
             .and_then(|backlog| backlog.last_tick())
             .or(self.tick_at);
+        self.is_behind = taken > 0 && !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
         if taken == 0 {
             // Without telemetry, nothing else would prompt the samples of an action's pods.
             if self.intake.is_without_measurements()
@@ -338,7 +387,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             {
                 self.record_samples(now);
             }
-            return Ok(());
+            return Ok(None);
         }
         let data_now = self
             .intake
@@ -351,16 +400,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             }
             self.active = self.detector.tick(data_now);
             self.record_samples(self.detector.metrics_complete_until(data_now));
-            let freshness = Freshness { at: data_now };
-            self.bus
-                .put(
-                    &Freshness::topic(&self.settings.cluster),
-                    to_json_bytes(&freshness),
-                )
-                .await?;
-            self.read_acceptances().await?;
+            return Ok(Some(data_now));
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Reads the levels that people have accepted, so that actions are graded against them.

@@ -81,6 +81,10 @@ impl FirstScan {
         Ok(())
     }
 
+    pub const fn forget_published(&mut self) {
+        self.published_at = None;
+    }
+
     /// Returns whether a problem began before Picket's first scan. Returns `true` for a workload
     /// that the last update did not contain.
     pub fn predates_first_scan(&self, workload: &ServiceId) -> bool {

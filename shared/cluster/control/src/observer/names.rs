@@ -1,6 +1,7 @@
 //! Publishes the names of a cluster's workloads. Each workload has a topic, which is written when
 //! its names change.
 
+use super::outbox::CONCURRENT_PUTS;
 use super::to_json_bytes;
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -12,7 +13,6 @@ use std::collections::BTreeMap;
 
 /// Unchanged values are republished, because the bus deletes them after a week.
 const REPUBLISH_INTERVAL_MS: i64 = 5 * 86_400_000;
-const CONCURRENT_PUTS: usize = 64;
 
 /// The time and digest of the last publication for each workload.
 #[derive(Debug, Default)]
@@ -22,6 +22,13 @@ pub(super) struct PublishedNames {
 }
 
 impl PublishedNames {
+    /// Makes the next update publish everything.
+    pub fn forget_published(&mut self) {
+        for (at, _) in self.written.values_mut() {
+            *at = Timestamp(i64::MIN);
+        }
+    }
+
     /// Publishes and returns the added, changed and removed names. The first call returns all
     /// names.
     pub async fn update<B: Bus>(

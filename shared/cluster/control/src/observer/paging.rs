@@ -1,6 +1,8 @@
 //! Publishes one on-call page for each problem that the cluster's API shows, and resolves the page
 //! when the workload has recovered.
 
+use super::outbox::Outbox;
+use super::to_json_bytes;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, PortResult};
@@ -12,6 +14,7 @@ use std::collections::BTreeMap;
 pub(super) struct OpenOnCallPages {
     open: BTreeMap<ServiceId, ProblemPage>,
     has_read: bool,
+    outbox: Outbox,
 }
 
 impl OpenOnCallPages {
@@ -36,25 +39,28 @@ impl OpenOnCallPages {
         }
         for page in due {
             if !self.open.contains_key(&page.workload) {
-                page.publish(bus).await?;
+                enqueue(&mut self.outbox, &page);
                 self.open.insert(page.workload.clone(), page);
             }
         }
-        for workload in self
-            .open
-            .keys()
-            .filter(|workload| is_healthy(workload))
-            .cloned()
-            .collect::<Vec<_>>()
-        {
-            ProblemPage {
-                over_at: Some(now),
-                ..self.open[&workload].clone()
+        self.open.retain(|workload, page| {
+            if is_healthy(workload) {
+                page.over_at = Some(now);
+                enqueue(&mut self.outbox, page);
             }
-            .publish(bus)
-            .await?;
-            self.open.remove(&workload);
-        }
-        Ok(())
+            page.over_at.is_none()
+        });
+        self.outbox.flush(bus).await
     }
+
+    /// Makes the next update publish the open pages again.
+    pub fn forget_published(&mut self) {
+        for page in self.open.values() {
+            enqueue(&mut self.outbox, page);
+        }
+    }
+}
+
+fn enqueue(outbox: &mut Outbox, page: &ProblemPage) {
+    outbox.add(ProblemPage::topic(&page.workload), to_json_bytes(page));
 }

@@ -4,6 +4,7 @@
 mod agents;
 
 use super::first_scan::FirstScan;
+use super::outbox::Outbox;
 use super::paging::OpenOnCallPages;
 use super::to_json_bytes;
 use agents::AgentIncidents;
@@ -53,12 +54,24 @@ pub(super) struct ProblemIncidents {
     oldest: Option<Timestamp>,
     first_scan: FirstScan,
     paging: OpenOnCallPages,
+    outbox: Outbox,
+    has_read: bool,
     revision: u64,
 }
 
 impl ProblemIncidents {
     pub fn evidence_of(&self, workload: &ServiceId) -> Vec<String> {
         self.evidence.get(workload).cloned().unwrap_or_default()
+    }
+
+    /// Makes the next update publish the open incidents and pages again.
+    pub fn forget_published(&mut self) {
+        for record in self.open.values() {
+            let topic = IncidentRecord::topic(&record.incident.id);
+            self.outbox.add(topic, to_json_bytes(record));
+        }
+        self.first_scan.forget_published();
+        self.paging.forget_published();
     }
 
     /// Opens, changes and resolves incidents to match `problems`, which are sorted by impact.
@@ -167,24 +180,22 @@ impl ProblemIncidents {
         }
         for mut record in changed {
             record.incident.updated_at = now;
-            bus.put(
-                &IncidentRecord::topic(&record.incident.id),
-                to_json_bytes(&record),
-            )
-            .await?;
+            let topic = IncidentRecord::topic(&record.incident.id);
+            self.outbox.add(topic, to_json_bytes(&record));
             let workload = record.incident.service.clone();
             match record.incident.status {
                 IncidentStatus::Open => drop(self.open.insert(workload, record)),
                 IncidentStatus::Resolved => drop(self.open.remove(&workload)),
             }
         }
+        self.outbox.flush(bus).await?;
         self.paging.update(bus, cluster, due, is_healthy, now).await
     }
 
     /// Reads the agents' incidents, and after a start also those that an earlier observer has left
     /// open.
     async fn read_incidents<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
-        let is_first = self.revision == 0;
+        let is_first = !self.has_read;
         for value in bus
             .latest(IncidentRecord::TOPIC_PREFIX, self.revision)
             .await?
@@ -210,6 +221,7 @@ impl ProblemIncidents {
                 self.agents.record(record);
             }
         }
+        self.has_read = true;
         Ok(())
     }
 }

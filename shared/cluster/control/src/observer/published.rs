@@ -1,6 +1,7 @@
 //! Publishes a cluster's services on the bus. Only changes are published, so the cost of an idle
 //! cluster does not depend on its size.
 
+use super::outbox::CONCURRENT_PUTS;
 use super::to_json_bytes;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -11,7 +12,6 @@ use std::collections::BTreeMap;
 
 /// Unchanged values are republished, because the bus deletes them after a week.
 const REPUBLISH_INTERVAL_MS: i64 = 5 * 86_400_000;
-const CONCURRENT_PUTS: usize = 64;
 /// The kubelet, too, forgets the crashes of a container that has run for this long.
 const CRASH_MEMORY_MS: i64 = 10 * 60_000;
 
@@ -43,6 +43,14 @@ impl ServicePublisher {
             self.has_read = true;
         }
         Ok(())
+    }
+
+    /// Makes the next update publish everything.
+    pub fn forget_published(&mut self) {
+        for (at, _) in self.services.values_mut() {
+            *at = Timestamp(i64::MIN);
+        }
+        self.graph = None;
     }
 
     /// Returns the settings and resource usage that were last published for a service.

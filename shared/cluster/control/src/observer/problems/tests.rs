@@ -429,3 +429,17 @@ async fn incident_and_page_last_until_the_new_pods_are_ready() {
         );
     }
 }
+
+#[tokio::test]
+async fn open_incidents_and_pages_return_to_a_bus_that_lost_them() {
+    let (lost, new) = (InMemoryBus::default(), InMemoryBus::default());
+    let (mut incidents, found) = (ProblemIncidents::default(), [pull_problem("cart", false)]);
+    update_incidents(&mut incidents, &lost, &found, false, 0).await;
+    incidents.forget_published();
+    update_incidents(&mut incidents, &new, &found, false, 5_000).await;
+    assert_eq!(open_incidents(&new).await, [("cart".to_owned(), true)]);
+    assert_eq!(
+        published_pages(&new).await,
+        [("cart".to_owned(), false, false)]
+    );
+}

@@ -1,0 +1,65 @@
+//! Changes the clusters of running agents, starts them over, and refills a bus that lost its values.
+
+use super::AgentGroup;
+use crate::AgentSettings;
+use crate::cluster::ClusterView;
+use picket_core::ids::ClusterName;
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+};
+
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    AgentGroup<B, C, D, P, N>
+{
+    /// Watches exactly these clusters from the next step on. Call [`Self::apply_policy`] afterwards.
+    pub fn set_clusters(&mut self, names: &[ClusterName]) {
+        let before = self.clusters.len();
+        self.clusters.retain(|name, _| names.contains(name));
+        self.inherited.retain(|name, _| names.contains(name));
+        self.accepted_revisions
+            .retain(|name, _| names.contains(name));
+        self.removals += before - self.clusters.len();
+        for agent in &mut self.agents {
+            let cases = &mut agent.cases;
+            cases.retain(|_, case| names.contains(&case.incident.service.cluster));
+        }
+        let profiles: Vec<_> = self.agents.iter().map(|a| a.profile.clone()).collect();
+        let mut settings = self.settings.clone();
+        // A cluster that returns must not use the ids of its earlier incidents again.
+        if self.removals > 0 {
+            settings.name = format!("{}r{}", settings.name, self.removals);
+        }
+        for name in names {
+            let view = || ClusterView::new(name, &profiles, &settings);
+            self.clusters.entry(name.clone()).or_insert_with(view);
+        }
+    }
+
+    /// Forgets everything, as a new process would. `name` and `nonce` must be new.
+    pub fn start_over(&mut self, name: String, nonce: u64) {
+        let settings = AgentSettings {
+            name,
+            ..self.settings.clone()
+        };
+        let agents = std::mem::take(&mut self.agents).into_iter();
+        *self = Self::new(agents.map(|a| (a.profile, a.ports)), settings, nonce);
+    }
+
+    /// Writes the incidents and post-mortems to the bus again. The next steps write the findings.
+    ///
+    /// # Errors
+    /// Returns an error if the bus is unavailable. The caller can call this again.
+    pub async fn publish_again(&mut self) -> PortResult<()> {
+        for view in self.clusters.values_mut() {
+            view.findings.forget_published();
+        }
+        for agent in &self.agents {
+            for id in agent.cases.keys() {
+                agent.publish_case(id).await?;
+            }
+        }
+        // Each agent knows the post-mortems of all.
+        let first = &self.agents[0];
+        first.experience.publish_again(&first.ports.bus).await
+    }
+}
