@@ -3,6 +3,7 @@
 
 pub mod agent_program;
 pub mod cap_pages;
+mod bus_marker;
 pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;
