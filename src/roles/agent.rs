@@ -309,10 +309,12 @@ async fn run_together(
         }
         stepped
     };
+    let pager = Pager::new(&wiring.config.mesh.page_url);
     crate::metrics_endpoint::set_ready(true);
     tokio::select! {
         () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
         () = duty::campaign(&mut candidate, &on_duty), if !replay => {}
+        () = crate::cap_pages::forward(coordinator.clone(), pager), if !replay => {}
         _ = futures::future::join_all(rule_updates) => {}
     }
     _ = tokio::time::timeout(RESIGN_TIMEOUT, candidate.resign()).await;
