@@ -40,6 +40,8 @@ pub fn add_to<C: Coordinator + 'static>(others: ProblemsView, coordinator: C) ->
     });
     Arc::new(move || {
         let mut all = others();
+        // A page from the bus must not pass for that of a cap.
+        all.retain(|problem| !problem.is_cap());
         all.extend_from_slice(&receiver.borrow());
         all
     })

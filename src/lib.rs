@@ -2,8 +2,8 @@
 //! and each command.
 
 pub mod agent_program;
-pub mod cap_pages;
 mod bus_marker;
+pub mod cap_pages;
 pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;

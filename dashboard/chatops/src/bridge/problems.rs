@@ -48,7 +48,9 @@ impl WorkloadProblem {
         }
     }
 
-    pub(crate) fn is_cap(&self) -> bool {
+    /// Returns true if the problem is that of a whole cluster.
+    #[must_use]
+    pub fn is_cap(&self) -> bool {
         self.workload.name.is_empty()
     }
 }
