@@ -3,6 +3,7 @@
 
 mod alertmanager;
 mod browser;
+mod chart;
 mod commands;
 mod coordinator;
 mod dashboard_files;

@@ -2,6 +2,7 @@
 
 use super::{NodeProcesses, error_of, eventually, json_output_of, run_command};
 use super::{stderr_text, stdout_of};
+use crate::chart;
 use crate::run::picket;
 
 #[test]
@@ -97,4 +98,34 @@ fn narrows_a_certificate_and_asks_a_second_admin() {
         serde_json::json!([{"subject": "group:ops", "role": "approver", "scope": {}}])
     );
     assert_eq!(roles["certificates"]["lee"]["commands"], 4);
+}
+
+#[test]
+fn applies_the_policy_and_bindings_from_helms_values_again_and_again() {
+    let mut nodes = NodeProcesses::new();
+    let config = nodes.write_config(&[1]);
+    nodes.start(&config, 1, &[]);
+    let objects = chart::render(chart::EVERYTHING);
+    let [policy, bindings] = ["helm-policy.yaml", "helm-bindings.yaml"].map(|name| {
+        std::fs::write(nodes.path(name), chart::config_file(&objects, name)).unwrap();
+        nodes.path(name).display().to_string()
+    });
+    eventually("the group has raised its rule level", || {
+        let granted = run_command(&config, &["role", "grant", "admin", "user:gone"]);
+        granted.status.success().then_some(())
+    });
+    let apply = || {
+        stdout_of(&config, &["role", "set", &bindings]);
+        json_output_of(&config, &["policy", "set", "--force", "--json", &policy])
+    };
+    let first = apply();
+    assert_eq!(first["limits"]["max_open_actions"], 3);
+    assert_eq!(apply(), first);
+    assert_eq!(
+        json_output_of(&config, &["role", "ls", "--json"])["bindings"]["all"],
+        serde_json::json!([
+            {"subject": "user:admin", "role": "admin", "scope": {}},
+            {"subject": "group:sre", "role": "approver", "scope": {"clusters": ["eu-1"]}}
+        ])
+    );
 }

@@ -1,0 +1,232 @@
+//! Renders the Helm chart, and checks the result against the program.
+
+use crate::run::{assert_fails, picket, run_successfully};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
+
+const CHART: &str = "deploy/helm/picket";
+const IMAGE: &str = "--set=image.repository=registry.example/mesh";
+pub const EVERYTHING: &[&str] = &[
+    "--values=deploy/helm/picket/values-ha.yaml",
+    "--values=tests/mesh/chart.yaml",
+];
+const JOINED: &[&str] = &[
+    "--set=cluster.name=eu-west,join.hub=hub.example:443,join.token=12.ab",
+    "--set=writes.enabled=true",
+];
+const VARIANTS: [&[&str]; 3] = [&[], EVERYTHING, JOINED];
+
+fn helm(arguments: &[&str]) -> Command {
+    let mut helm = Command::new(std::env::var_os("PICKET_HELM").unwrap_or_else(|| "helm".into()));
+    helm.current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments);
+    helm
+}
+
+fn template(values: &[&str]) -> Command {
+    let mut helm = helm(&["template", "ops", CHART, "--namespace=tools", IMAGE]);
+    helm.args(values);
+    helm
+}
+
+pub fn render(values: &[&str]) -> Vec<Value> {
+    serde_saphyr::from_multiple(&run_successfully(&mut template(values))).unwrap()
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn texts(list: &Value) -> Vec<&str> {
+    items(list).map(|text| text.as_str().unwrap()).collect()
+}
+
+/// Returns a file of the ConfigMaps.
+pub fn config_file<'a>(objects: &'a [Value], name: &str) -> &'a str {
+    let found = objects.iter().find_map(|one| one["data"][name].as_str());
+    found.unwrap_or_else(|| panic!("no ConfigMap has {name}"))
+}
+
+/// Returns the spec of each component's pods.
+fn pods(objects: &[Value]) -> BTreeMap<&str, &Value> {
+    let paths = [
+        "/spec/template/spec",
+        "/spec/jobTemplate/spec/template/spec",
+    ];
+    let specs = objects
+        .iter()
+        .flat_map(|one| paths.map(|path| one.pointer(path)));
+    specs
+        .flatten()
+        .map(|pod| (pod["containers"][0]["name"].as_str().unwrap(), pod))
+        .collect()
+}
+
+/// Returns what each service account may do, as `ACCOUNT VERB RESOURCE.GROUP`.
+fn permissions(objects: &[Value]) -> BTreeSet<String> {
+    let mut granted = BTreeSet::new();
+    for binding in objects.iter().filter(|one| one["roleRef"].is_object()) {
+        let wanted = &binding["roleRef"];
+        let role = objects
+            .iter()
+            .find(|one| one["kind"] == wanted["kind"] && one["metadata"]["name"] == wanted["name"]);
+        let account = binding["subjects"][0]["name"].as_str().unwrap();
+        let account = account.trim_start_matches("ops-picket-");
+        for rule in items(&role.unwrap()["rules"]) {
+            let group = texts(&rule["apiGroups"]).join(",");
+            for resource in texts(&rule["resources"]) {
+                let line = |verb: &str| format!("{account} {verb} {resource}.{group}");
+                granted.extend(texts(&rule["verbs"]).into_iter().map(line));
+            }
+        }
+    }
+    granted
+}
+
+#[test]
+fn chart_passes_lint_and_renders_the_same_twice() {
+    for values in VARIANTS {
+        run_successfully(helm(&["lint", "--strict", CHART, IMAGE]).args(values));
+        assert_eq!(render(values), render(values));
+    }
+}
+
+#[test]
+fn wrong_values_are_refused_with_advice() {
+    assert_fails(&mut helm(&["template", CHART]), "cargo xtask image");
+    for (value, reason) in [
+        (EVERYTHING[0], "set store.url"),
+        ("--set=write.enabled=true", "write"),
+        ("--set=coordinator.replicas=2", "replicas"),
+        ("--set=actuator.replicas=2", "replicas"),
+        ("--set=cluster.name=eu.prod", "pattern"),
+        ("--set=ingress.enabled=true", "set dashboard.url"),
+    ] {
+        assert_fails(&mut template(&[value]), reason);
+    }
+}
+
+/// A test of `picket-kubernetes` compares `rbac.yaml` with the requests that Picket sends.
+#[test]
+fn roles_grant_the_requests_of_picket_and_writing_is_explicit() {
+    let shipped = include_str!("../../deploy/helm/picket/manifests/rbac.yaml");
+    let shipped: Vec<Value> = serde_saphyr::from_multiple(shipped).unwrap();
+    let mut expected = permissions(&shipped);
+    expected.extend(["get", "create", "update"].map(|verb| format!("keys {verb} secrets.")));
+    let mut joined = expected.clone();
+    joined.insert("keys get namespaces.".to_owned());
+    assert_eq!(permissions(&render(JOINED)), joined);
+
+    let leases = |verb: &str| format!("coordinator {verb} leases.coordination.k8s.io");
+    expected.extend(["get", "create"].map(leases));
+    let writing = render(EVERYTHING);
+    assert_eq!(permissions(&writing), expected);
+    expected.retain(|line| !line.starts_with("actuator"));
+    let reading = render(&[]);
+    assert_eq!(permissions(&reading), expected);
+
+    let conditions = |objects: &[Value]| -> Vec<String> {
+        let all = objects.iter().map(|one| &one["spec"]["matchConditions"][0]);
+        let all = all.filter_map(|condition| condition["expression"].as_str());
+        all.map(str::to_owned).collect()
+    };
+    let account = &pods(&writing)["actuator"]["serviceAccountName"];
+    let user = format!("system:serviceaccount:tools:{}", account.as_str().unwrap());
+    assert_eq!(
+        conditions(&writing),
+        ["==", "!="].map(|is| format!("request.userInfo.username {is} '{user}'"))
+    );
+    assert!(conditions(&reading).is_empty() && !pods(&reading).contains_key("actuator"));
+}
+
+#[test]
+fn pods_are_restricted_and_picket_accepts_their_arguments_and_configuration() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("picket.yaml");
+    for objects in VARIANTS.map(render) {
+        std::fs::write(&file, config_file(&objects, "picket.yaml")).unwrap();
+        let mut validate = picket();
+        validate.env("PICKET_NATS_USER", "agent");
+        run_successfully(validate.args(["config", "validate"]).arg(&file));
+        for (name, pod) in pods(&objects) {
+            let (context, container) = (&pod["securityContext"], &pod["containers"][0]);
+            assert_eq!(context["runAsNonRoot"], true, "{name}");
+            assert_eq!(context["seccompProfile"]["type"], "RuntimeDefault");
+            assert_eq!(
+                container["securityContext"],
+                json!({"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
+                    "capabilities": {"drop": ["ALL"]}})
+            );
+            let mut command = picket();
+            command.env("PICKET_CONFIG", "/nonexistent.yaml");
+            command.args(texts(&container["args"]));
+            match name {
+                "nats" | "admin" | "settings" => {}
+                // Without `--help`, it would write Secrets if the test runs in a pod.
+                "keys" => _ = run_successfully(command.arg("--help")),
+                _ => assert_fails(&mut command, "/nonexistent.yaml"),
+            }
+        }
+    }
+}
+
+#[test]
+fn each_pod_mounts_only_its_own_keys_and_all_of_them_are_made() {
+    let objects = render(EVERYTHING);
+    let pods = pods(&objects);
+    let arguments = texts(&pods["keys"]["containers"][0]["args"]);
+    let option = |name: &'static str| {
+        arguments
+            .iter()
+            .filter_map(move |one| one.strip_prefix(name))
+    };
+    let list = |name: &'static str| option(name).flat_map(|value| value.split(','));
+    let principals: Vec<_> = list("--principals=")
+        .map(|one| one.parse().unwrap())
+        .collect();
+    let folder = tempfile::tempdir().unwrap();
+    picket_coordinator::pki::ensure(folder.path(), &principals, &[]).unwrap();
+
+    let copies: BTreeMap<_, _> = option("--copy=")
+        .filter_map(|one| one.split_once('='))
+        .collect();
+    let mut private_keys = BTreeSet::from(["ca.key"]);
+    for file in copies.values().flat_map(|files| files.split(',')) {
+        let is_made = folder.path().join(file).exists() || list("--random=").any(|one| one == file);
+        assert!(is_made, "nothing makes {file}");
+        assert!(
+            !file.ends_with(".key") || private_keys.insert(file),
+            "{file} is shared"
+        );
+    }
+    for (name, pod) in &pods {
+        let secrets = items(&pod["volumes"]).filter_map(|one| one["secret"]["secretName"].as_str());
+        let keys: Vec<_> = secrets.filter(|secret| secret.ends_with("-keys")).collect();
+        let own = format!("ops-picket-{name}-keys");
+        if ["keys", "nats"].contains(name) {
+            assert!(keys.is_empty(), "{name}");
+        } else {
+            assert_eq!(keys, [own.as_str()]);
+            assert!(copies.contains_key(own.as_str()), "{name}");
+        }
+    }
+}
+
+#[test]
+fn nats_and_prometheus_accept_their_files() {
+    let (objects, folder) = (render(EVERYTHING), tempfile::tempdir().unwrap());
+    let file = folder.path().join("file");
+    std::fs::write(&file, config_file(&objects, "nats.conf")).unwrap();
+    let mut nats = Command::new("nats-server");
+    nats.env("PATH", std::env::var("PATH").unwrap() + ":/usr/sbin");
+    for variable in items(&pods(&objects)["nats"]["containers"][0]["env"]) {
+        let value = variable["value"].as_str().unwrap_or("word");
+        let value = value.replace("$(ROUTE_PASSWORD)", "word");
+        nats.env(variable["name"].as_str().unwrap(), value);
+    }
+    run_successfully(nats.args(["-t", "--config"]).arg(&file));
+
+    let rules = objects.iter().find(|one| one["kind"] == "PrometheusRule");
+    std::fs::write(&file, rules.unwrap()["spec"].to_string()).unwrap();
+    run_successfully(Command::new("promtool").args(["check", "rules"]).arg(&file));
+}

@@ -1,0 +1,28 @@
+# Values that turn on every part of the chart, on top of values-ha.yaml.
+writes: { enabled: true }
+cluster: { name: eu-1 }
+store: { url: "postgresql://picket@db/picket", existingSecret: db }
+hub: { address: "hub.example:443", service: { type: NodePort, port: 443, nodePort: 30443 } }
+dashboard: { url: "https://picket.example" }
+ingress: { enabled: true, tlsSecret: tls }
+httpRoute: { enabled: true, parentRefs: [{ name: edge }] }
+serviceMonitor: { enabled: true, labels: { release: stack } }
+prometheusRule: { enabled: true }
+persistence: { keep: false }
+backup: { existingClaim: backups }
+restore: { from: /backups/latest.backup }
+notifier: { channels: { teams: { webhook: "https://teams.example/hook" } } }
+config: { mesh: { nats: { telemetry_max_bytes: 1073741824 } } }
+roleBindings: [{ subject: "group:sre", role: approver, scope: { clusters: [eu-1] } }]
+policy:
+  limits:
+    max_fleet_restart_ratio: 0.1
+    cooldown: 7m
+    blast_radius: service_namespace
+    min_confidence: 0.85
+    min_confidence_irreversible: 0.9
+    evidence_ttl: 2m
+    facts_ttl: 10s
+    max_open_actions: 3
+  approval_severities: [1, 2]
+  caps: []
