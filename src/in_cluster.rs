@@ -2,11 +2,11 @@
 
 use crate::wiring;
 use picket_core::config::Cluster;
-use picket_kubernetes::{ApiObjects, SecretFiles};
+use picket_kubernetes::ApiObjects;
 
 const ACCOUNT_FOLDER: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// Timeout of one call about a Secret, in real time.
-const SECRET_TIMEOUT_MS: u64 = 10_000;
+/// Timeout of one call, in real time.
+const CALL_TIMEOUT_MS: u64 = 10_000;
 
 /// Fills the keys that a cluster with `in_cluster` leaves empty.
 pub fn fill_defaults(cluster: &mut Cluster) {
@@ -50,17 +50,8 @@ pub async fn connect() -> anyhow::Result<(ApiObjects, String)> {
     fill_defaults(&mut cluster);
     let namespace = wiring::read_secret(&format!("{ACCOUNT_FOLDER}/namespace"))
         .map_err(|error| error.context("this command needs a pod with a service account"))?;
-    let objects = wiring::read_only_api_client(&cluster, SECRET_TIMEOUT_MS).await?;
+    let objects = wiring::read_only_api_client(&cluster, CALL_TIMEOUT_MS).await?;
     Ok((objects, namespace))
-}
-
-/// Returns a Secret in the pod's namespace.
-///
-/// # Errors
-/// Same as [`connect`].
-pub async fn own_secret(name: &str) -> anyhow::Result<SecretFiles> {
-    let (objects, namespace) = connect().await?;
-    Ok(SecretFiles::new(objects, &namespace, name))
 }
 
 #[cfg(test)]

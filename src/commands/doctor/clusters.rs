@@ -4,12 +4,13 @@
 
 use super::report::CheckResult;
 use super::with_timeout;
-use crate::prometheus::PrometheusConnection;
+use crate::prometheus::{AUTOMATIC_URL, PrometheusConnection};
 use crate::wiring;
 use picket_core::config::Cluster;
 use picket_core::ports::ClusterReader as _;
 use picket_kubernetes::FenceEnforcement;
 use picket_prometheus::Prometheus;
+use std::path::Path;
 
 /// Runs all checks for one cluster.
 pub async fn check_cluster(cluster: &Cluster) -> Vec<CheckResult> {
@@ -19,7 +20,10 @@ pub async fn check_cluster(cluster: &Cluster) -> Vec<CheckResult> {
         check_protected_workloads(cluster).await,
     ];
     // A cluster that is only observed has no actuator.
-    if !cluster.has_kubeconfig() || !cluster.write_token_file.is_empty() {
+    let has_actuator = !cluster.has_kubeconfig() || !cluster.write_token_file.is_empty();
+    // Among pods, only the actuator has its token.
+    let is_other_pod = cluster.in_cluster && !Path::new(&cluster.write_token_file).exists();
+    if has_actuator && !is_other_pod {
         checks.extend([
             check_write_access(cluster).await,
             check_fencing(cluster).await,
@@ -56,6 +60,11 @@ async fn check_prometheus(cluster: &Cluster) -> CheckResult {
             name,
             "reachable, but no target was scraped in the last few minutes",
             "check Status > Targets in Prometheus",
+        ),
+        Err(why) if cluster.prometheus_url == AUTOMATIC_URL => CheckResult::warning(
+            name,
+            why,
+            "name the server in prometheus_url, or set that key to \"\" if there is none",
         ),
         Err(why) => {
             CheckResult::failed(name, why, "check prometheus_url and prometheus_token_file")

@@ -37,12 +37,16 @@ pub fn check_certificates(wiring: &Wiring) -> Vec<CheckResult> {
         .cluster_names()
         .into_iter()
         .flat_map(|c| [Principal::Observer(c.clone()), Principal::Actuator(c)]);
-    let all: Vec<Principal> = [current_user(), Principal::Dashboard]
+    let mut all: Vec<Principal> = [current_user(), Principal::Dashboard]
         .into_iter()
         .chain(wiring.config.roles_beside_dashboard())
         .chain(agents)
         .chain(clusters)
         .collect();
+    // A pod has only its own certificate.
+    if wiring.config.mesh.clusters.iter().any(|one| one.in_cluster) {
+        all.truncate(1);
+    }
     let missing: Vec<String> = all
         .iter()
         .filter(|principal| wiring.coordinator_client(principal).is_err())
