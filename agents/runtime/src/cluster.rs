@@ -29,6 +29,9 @@ use std::sync::Arc;
 /// An agent proposes nothing while its newest telemetry is older than this.
 const LIVE_TELEMETRY_AGE_MAX_MS: i64 = 20_000;
 
+/// After this long without a report, the observer or its link is down.
+const OBSERVER_SILENCE_MAX_MS: i64 = 60_000;
+
 /// Requests count as degraded now if that was seen at most this long ago.
 const CURRENT_ANOMALY_AGE_MAX_MS: i64 = 20_000;
 
@@ -42,6 +45,8 @@ pub(super) struct ClusterView {
     correlators: Vec<(AgentProfile, Correlator)>,
     graph: Arc<ServiceGraph>,
     facts_cache: ClusterStateCache,
+    /// The number of the observer's last report, and when it arrived.
+    last_report: Option<(u64, Timestamp)>,
     degraded: BTreeMap<ServiceId, Timestamp>,
     worsenings: Worsenings,
     unproven: UnprovenRecoveries,
@@ -92,6 +97,7 @@ impl ClusterView {
             correlators: correlators.collect(),
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
+            last_report: None,
             degraded: BTreeMap::new(),
             worsenings: Worsenings::default(),
             unproven: UnprovenRecoveries::default(),
@@ -124,10 +130,10 @@ impl ClusterView {
     }
 
     /// Returns whether the telemetry is current, allowing for the usual report interval. In a
-    /// cluster without any, none is missing.
+    /// cluster without any, the observer's reports must be.
     pub(super) fn is_telemetry_current(&self, now: Timestamp) -> bool {
         if self.last_blind_look.is_some() && self.intake.is_without_measurements() {
-            return true;
+            return !self.is_observer_silent(now);
         }
         self.intake.is_caught_up(
             now,
@@ -138,6 +144,11 @@ impl ClusterView {
                     / 2,
             ),
         )
+    }
+
+    fn is_observer_silent(&self, now: Timestamp) -> bool {
+        self.last_report
+            .is_some_and(|(_, at)| now.since_ms(at) > OBSERVER_SILENCE_MAX_MS)
     }
 
     /// Like [`Self::is_telemetry_current`], but false in a cluster without any.
@@ -250,6 +261,10 @@ impl ClusterView {
         settings: &AgentSettings,
         now: Timestamp,
     ) -> PortResult<Vec<IncidentEvent>> {
+        let seq = self.facts().map(|facts| facts.seq);
+        if seq != self.last_report.map(|(seq, _)| seq) {
+            self.last_report = seq.map(|seq| (seq, now));
+        }
         let mut backlog = (!self.is_telemetry_current(now))
             .then(|| BacklogTicker::new(self.last_tick.map(|tick| tick.at), settings.tick_ms, now));
         let (detector, cache) = (&mut self.detector, &self.facts_cache);
@@ -322,6 +337,10 @@ impl ClusterView {
             return Vec::new();
         }
         self.last_blind_look = Some(now);
+        // That an old report shows no new crash is no evidence of a recovery.
+        if self.is_observer_silent(now) {
+            return Vec::new();
+        }
         self.correlate(Vec::new(), settings, now)
     }
 

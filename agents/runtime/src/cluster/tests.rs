@@ -134,3 +134,19 @@ async fn backlog_updates_baselines_once_per_interval() {
         memory.points.len()
     );
 }
+
+#[tokio::test]
+async fn cluster_without_telemetry_is_current_only_while_its_observer_reports() {
+    let (cluster, bus) = (ClusterName::from("east"), InMemoryBus::default());
+    let settings = AgentSettings::for_tests(&cluster);
+    let mut view = ClusterView::new(&cluster, &[], &settings);
+    for (seq, second, is_current) in [(1, 0, true), (1, 61, false), (2, 600, true)] {
+        view.facts_cache.facts = Some(Arc::new(ClusterFacts {
+            seq,
+            ..ClusterFacts::default()
+        }));
+        let now = Timestamp(second * 1000);
+        view.detect_incidents(&bus, &settings, now).await.unwrap();
+        assert_eq!(view.is_telemetry_current(now), is_current, "{second}");
+    }
+}
