@@ -8,6 +8,7 @@ use crate::unattributed::{self, UnattributedSender};
 use crate::wiring::Wiring;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
+use picket_core::membership::seat_of;
 use picket_core::ports::Coordinator as _;
 use picket_embedding::model;
 use picket_nats::JetStreamBus;
@@ -36,12 +37,16 @@ pub fn check_certificates(wiring: &Wiring) -> Vec<CheckResult> {
         .cluster_names()
         .into_iter()
         .flat_map(|c| [Principal::Observer(c.clone()), Principal::Actuator(c)]);
-    let all: Vec<Principal> = [current_user(), Principal::Dashboard]
+    let mut all: Vec<Principal> = [current_user(), Principal::Dashboard]
         .into_iter()
         .chain(wiring.config.roles_beside_dashboard())
         .chain(agents)
         .chain(clusters)
         .collect();
+    // A pod has only its own certificate.
+    if wiring.config.mesh.clusters.iter().any(|one| one.in_cluster) {
+        all.truncate(1);
+    }
     let missing: Vec<String> = all
         .iter()
         .filter(|principal| wiring.coordinator_client(principal).is_err())
@@ -82,7 +87,7 @@ pub async fn check_coordinators(wiring: &Wiring) -> Vec<CheckResult> {
         .await;
         checks.push(match asked {
             Ok(status) => {
-                let leads = if status.leader == Some(*id) {
+                let leads = if status.leader.map(seat_of) == Some(*id) {
                     ", leads"
                 } else {
                     ""
