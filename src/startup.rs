@@ -114,6 +114,13 @@ pub fn run_with_role(
     };
     // The future of a role is large, and each wrapper would hold a copy on the stack.
     let command = Box::pin(command);
+    let command = async {
+        tokio::select! {
+            biased;
+            () = crate::roles::exit_deadline(), if role.is_some() => Ok(ExitCode::SUCCESS),
+            ended = command => ended,
+        }
+    };
     let measured = async {
         let telemetry = match role {
             Some(role) => OwnTelemetry::start(&options.load_wiring()?, role)?,
@@ -125,10 +132,15 @@ pub fn run_with_role(
             None => command.await,
         }
     };
-    runtime.block_on(measured).unwrap_or_else(|error| {
+    let code = runtime.block_on(measured).unwrap_or_else(|error| {
         eprintln!("picket: {error:#}");
         ExitCode::FAILURE
-    })
+    });
+    if role.is_some() {
+        // A supervised role reads its standard input on a thread that nothing can interrupt.
+        runtime.shutdown_timeout(std::time::Duration::from_secs(5));
+    }
+    code
 }
 
 async fn record_metrics(

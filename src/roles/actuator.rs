@@ -8,7 +8,7 @@ use crate::outer_lock;
 use crate::parts;
 use crate::wiring::{Wiring, build_kubernetes_executor};
 use picket_adapters::journal::FileJournal;
-use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings, WriteGate};
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
@@ -31,6 +31,9 @@ const GITOPS_POLL_INTERVAL: Duration = Duration::from_secs(20);
 /// and weeks of actions in one cluster.
 const JOURNAL_ENTRIES_MAX: usize = 4096;
 
+/// How long an action in progress may delay the exit. Kubernetes kills a pod after 30 seconds.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(25);
+
 /// Returns the file name of a cluster's audit log.
 #[must_use]
 pub fn audit_log_file_name(cluster: &str) -> String {
@@ -51,7 +54,7 @@ pub type ProductionActuatorPorts = ActuatorPorts<
 /// Runs the actuator until it should exit.
 ///
 /// # Errors
-/// Returns an error if it cannot start.
+/// Returns an error if it cannot start, or if another actuator takes its place.
 pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     run_with_wrapped_ports(wiring, cluster, |ports| ports).await
 }
@@ -111,20 +114,45 @@ pub async fn run_with_wrapped_ports<
     let credentials = build_kubernetes_executor(known)?;
     tracing::info!(cluster, "actuator is up");
     let (stop_reports, to_publish) = tokio::sync::watch::channel(None);
+    let (gate, displaced) = (actuator.write_gate(), tokio::sync::Notify::new());
+    crate::metrics_endpoint::set_ready(true);
     let step = async || {
         let result = actuator.step(&*clock, LEDGER_WATCH_TIMEOUT_MS).await;
         if let Some(report) = actuator.take_stop_report() {
             stop_reports.send_replace(Some(report));
         }
+        if actuator.is_displaced() {
+            displaced.notify_one();
+        }
         result
     };
     tokio::select! {
-        () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
+        () = super::run_steps(STEP_INTERVAL_MS, &reporter, step) => {}
+        () = finish_action_at_shutdown(&gate) => {}
+        () = displaced.notified() => anyhow::bail!(
+            "another actuator has registered for {cluster}, so this one can no longer act; run only one"
+        ),
         () = crate::stop_report::publish_reports(wiring, cluster, to_publish) => {}
         () = reporter.poll_credentials(&credentials) => {}
         () = super::store::copy_audit_log(wiring, cluster) => {}
     }
     Ok(())
+}
+
+/// Completes when the process should exit and no action is in progress.
+async fn finish_action_at_shutdown(gate: &WriteGate) {
+    super::shutdown_signal().await;
+    let finished = async {
+        while gate.close() {
+            tokio::time::sleep(Duration::from_millis(STEP_INTERVAL_MS)).await;
+        }
+    };
+    if tokio::time::timeout(FINISH_TIMEOUT, finished)
+        .await
+        .is_err()
+    {
+        tracing::warn!("exiting during an action; the next actuator determines its result");
+    }
 }
 
 /// Logs a warning when a GitOps controller has trouble syncing Picket's commits to the cluster.

@@ -23,8 +23,10 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
 use picket_core::ports::{HealthReporter, PortError};
 use picket_core::retry::Backoff;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Set by a supervisor that holds the child's standard input open. The child exits when it is
 /// closed.
@@ -36,16 +38,44 @@ fn client_for_role(wiring: &Wiring, role: &Principal) -> anyhow::Result<Coordina
     wiring.coordinator_client(role).with_context(advice)
 }
 
+/// True once the role waits for [`shutdown_signal`], and so ends by itself.
+static ROLE_LISTENS: AtomicBool = AtomicBool::new(false);
+/// True once a signal has arrived. A listener that starts later would miss it.
+static WAS_SIGNALLED: AtomicBool = AtomicBool::new(false);
+/// How long a role may take to end. Kubernetes kills a pod after 30 seconds.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(28);
+
+/// Completes after SIGINT or SIGTERM: at once while the role is still starting, and otherwise when
+/// it has had its time to end. Poll it before the role.
+pub(crate) async fn exit_deadline() {
+    receive_signal().await;
+    WAS_SIGNALLED.store(true, Ordering::SeqCst);
+    if ROLE_LISTENS.load(Ordering::SeqCst) {
+        tokio::time::sleep(EXIT_TIMEOUT).await;
+        tracing::warn!("the role did not end within {EXIT_TIMEOUT:?}; exiting anyway");
+    }
+}
+
+async fn receive_signal() {
+    let mut terminate = match signal(SignalKind::terminate()) {
+        Ok(signal) => signal,
+        Err(error) => {
+            tracing::error!(%error, "cannot listen for SIGTERM");
+            return std::future::pending().await;
+        }
+    };
+    tokio::select! {
+        _ = tokio::signal::ctrl_c() => {}
+        _ = terminate.recv() => {}
+    }
+}
+
 /// Completes when the process should exit: on SIGINT or SIGTERM, or when its supervisor is gone.
 pub async fn shutdown_signal() {
-    let mut terminate =
-        match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
-            Ok(signal) => signal,
-            Err(error) => {
-                tracing::error!(%error, "cannot listen for SIGTERM");
-                return std::future::pending().await;
-            }
-        };
+    ROLE_LISTENS.store(true, Ordering::SeqCst);
+    if WAS_SIGNALLED.load(Ordering::SeqCst) {
+        return;
+    }
     let supervisor_gone = async {
         if std::env::var_os(SUPERVISED_VARIABLE).is_none() {
             return std::future::pending().await;
@@ -55,8 +85,7 @@ pub async fn shutdown_signal() {
         _ = tokio::io::stdin().read(&mut byte).await;
     };
     tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminate.recv() => {}
+        () = receive_signal() => {}
         () = supervisor_gone => {}
     }
 }
@@ -66,25 +95,27 @@ pub async fn shutdown_signal() {
 pub async fn run_steps_until_shutdown(
     every_ms: u64,
     reporter: &dyn HealthReporter,
+    step: impl AsyncFnMut() -> Result<(), PortError>,
+) {
+    tokio::select! {
+        () = shutdown_signal() => {}
+        () = run_steps(every_ms, reporter, step) => {}
+    }
+}
+
+/// Same as [`run_steps_until_shutdown`], but runs until it is dropped.
+async fn run_steps(
+    every_ms: u64,
+    reporter: &dyn HealthReporter,
     mut step: impl AsyncFnMut() -> Result<(), PortError>,
 ) {
     let mut backoff = StepBackoff::new(every_ms);
-    let end = shutdown_signal();
-    tokio::pin!(end);
     loop {
-        let pause = tokio::select! {
-            () = &mut end => return,
-            done = step() => {
-                let result = if done.is_ok() { "ok" } else { "failed" };
-                metrics::counter!("picket_steps_total", "result" => result).increment(1);
-                reporter.record_step(done.as_ref().copied());
-                backoff.pause_after(done)
-            }
-        };
-        tokio::select! {
-            () = &mut end => return,
-            () = tokio::time::sleep(pause) => {}
-        }
+        let done = step().await;
+        let result = if done.is_ok() { "ok" } else { "failed" };
+        metrics::counter!("picket_steps_total", "result" => result).increment(1);
+        reporter.record_step(done.as_ref().copied());
+        tokio::time::sleep(backoff.pause_after(done)).await;
     }
 }
 

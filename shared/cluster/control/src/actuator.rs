@@ -10,8 +10,10 @@ mod retention;
 #[cfg(test)]
 mod tests;
 mod write;
+mod write_gate;
 
 pub use outer_locks::OuterLockConfig;
+pub use write_gate::WriteGate;
 
 use cleanup::CleanupQueue;
 use ed25519_dalek::VerifyingKey;
@@ -31,6 +33,7 @@ use picket_core::time::Timestamp;
 use picket_core::topics::StopReport;
 use retention::RetainedEntries;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The settings of an actuator.
 #[derive(Clone, Debug)]
@@ -93,6 +96,8 @@ pub struct Actuator<C, X, A, J, L> {
     /// Finished claims that stay in the journal until a coordinator backup contains their result.
     retained: RetainedEntries,
     stop_report: Option<StopReport>,
+    gate: Arc<WriteGate>,
+    is_displaced: bool,
 }
 
 /// The actuator's current registration with the coordinator, without which it cannot claim permits.
@@ -178,11 +183,23 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             unfenced: BTreeMap::new(),
             retained: RetainedEntries::new(),
             stop_report: None,
+            gate: Arc::default(),
+            is_displaced: false,
         }
     }
 
     pub const fn ports(&self) -> &ActuatorPorts<C, X, A, J> {
         &self.ports
+    }
+
+    pub fn write_gate(&self) -> Arc<WriteGate> {
+        self.gate.clone()
+    }
+
+    /// Returns true once another actuator has registered for this cluster. The coordinator then
+    /// refuses every claim of this one.
+    pub const fn is_displaced(&self) -> bool {
+        self.is_displaced
     }
 
     /// Runs one round: registers if needed, determines whether the writes of earlier claims landed,
@@ -198,6 +215,7 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         wait_ms: u64,
     ) -> PortResult<()> {
         let status = self.ports.coordinator.status().await?;
+        self.check_registration(&status)?;
         self.cleanup.begin_step();
         self.remove_backed_up_journal_entries(&status).await?;
         let epoch = self.ensure_registered(&status, clock).await?;
@@ -216,13 +234,34 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         // A permit that cannot be claimed yet, for example because checks are pending or its target
         // is unavailable, does not delay others. Permits that had to wait before come last.
         permits.sort_by_key(|pending| self.late.contains(&pending.permit.body.entry));
+        let gate = self.write_gate();
         for pending in permits {
-            acted = acted.and(self.claim_and_execute(epoch, &pending, clock).await);
+            let action = Box::pin(self.claim_and_execute(epoch, &pending, clock));
+            acted = acted.and(gate.pass(action).await.unwrap_or(Ok(())));
         }
         self.late.retain(|entry| self.permits.contains_key(entry));
         let recovered = self.recover_claims(epoch, clock).await;
         self.clean_up_one_cancelled_action(&status, clock).await;
         proven.and(recovered).and(fenced).and(acted)
+    }
+
+    /// Refuses a group that a restore has replaced, and notices a newer actuator.
+    fn check_registration(&mut self, status: &CoordinatorStatus) -> PortResult<()> {
+        let Some(own) = self.registration else {
+            return Ok(());
+        };
+        if status.restore_epoch < own.restore_epoch {
+            let why = format!(
+                "a node with restore epoch {} answered, but the group has epoch {}: stop the nodes \
+                 of the lost group",
+                status.restore_epoch, own.restore_epoch
+            );
+            return Err(PortError::refused("the coordinator", why));
+        }
+        let newest = status.actuator_epochs.get(&self.settings.cluster);
+        self.is_displaced = status.restore_epoch == own.restore_epoch
+            && newest.is_some_and(|epoch| *epoch > own.epoch);
+        Ok(())
     }
 
     /// Returns the actuator's epoch. Registers with the coordinator first if the actuator has not

@@ -2,6 +2,7 @@
 //! journal on disk.
 
 mod conflicts;
+mod ending;
 mod fencing;
 mod locking;
 mod repeated_permits;
