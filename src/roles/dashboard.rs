@@ -74,6 +74,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     let page = dashboard
         .with_component_health(health.clone(), Arc::new(reporter))
         .run(mesh, wiring.clock_fn(), super::shutdown_signal());
+    crate::metrics_endpoint::set_ready(true);
     let (page, embedded) = tokio::join!(page, embedded.run(wiring, bus, health));
     page?;
     embedded

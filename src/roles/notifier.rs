@@ -2,6 +2,7 @@
 //! holds no user's key.
 
 mod duty;
+mod handover;
 
 use super::chat;
 use crate::election::Candidate;
@@ -29,6 +30,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let settings = side_files::read_chat_settings(&wiring.config)?;
     if settings.is_off() {
         tracing::info!("orchestration.chatops has no channel, so there is nothing to send");
+        crate::metrics_endpoint::set_ready(true);
         super::shutdown_signal().await;
         return Ok(());
     }
@@ -40,6 +42,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let client = super::client_for_role(wiring, &Principal::Notifier)?;
     let mut candidate = Candidate::new(client.clone(), &Principal::Notifier);
     let (announce, on_duty) = watch::channel(false);
+    crate::metrics_endpoint::set_ready(true);
     let ended = tokio::select! {
         () = duty::follow_election(&mut candidate, &folder, &announce) => Ok(()),
         ended = send_while_on_duty(wiring, &settings, &client, on_duty) => ended,
@@ -56,13 +59,16 @@ async fn send_while_on_duty(
 ) -> anyhow::Result<()> {
     let bus = wiring.connect_bus().await?;
     let health = parts::watch_health_reports(wiring, bus.clone(), client.clone());
+    let folder = wiring.ensure_data_dir(chat::FOLDER)?;
     let shutdown = super::shutdown_signal().boxed().shared();
     loop {
         tokio::select! {
             biased;
             () = shutdown.clone() => return Ok(()),
             () = wait_for_duty(&mut on_duty, true) => {}
+            never = handover::forward_clicks(&bus, &settings.slack.listen) => match never {},
         }
+        handover::take_over(&bus, &folder).await;
         // Each turn reads the folder again, because another notifier may have written to it.
         let service = chat::open(wiring, settings, vouching_clients(settings, client)).await?;
         let own = Principal::Notifier;
@@ -74,7 +80,11 @@ async fn send_while_on_duty(
                 () = wait_for_duty(on_duty, false) => {}
             }
         };
-        service.run(client.clone(), end_of_turn).await?;
+        tokio::select! {
+            ended = service.run(client.clone(), end_of_turn) => ended?,
+            never = handover::keep_publishing(&bus, &folder) => match never {},
+        }
+        handover::publish_once(&bus, &folder).await;
     }
 }
 

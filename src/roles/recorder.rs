@@ -24,6 +24,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let identity = TlsIdentity::read(wiring.pki_dir(), &Principal::Recorder)?;
     let bus = wiring.connect_bus().await?;
     let reporter = parts::health_reporter(wiring, Part::Recorder, Some(bus.clone()));
+    crate::metrics_endpoint::set_ready(true);
     store::run(wiring, place, identity, &bus, &ledger, &reporter).await;
     Ok(())
 }

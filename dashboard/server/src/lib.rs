@@ -254,7 +254,7 @@ impl Dashboard {
             refresh: Notify::new(),
             refresh_inventory: Notify::new(),
             closing: watch::Sender::new(false),
-            feeds: Feeds::new(u64::try_from(clock().0).unwrap_or(0)),
+            feeds: Feeds::with_random_ids(),
             streams: Arc::new(Semaphore::new(EVENT_STREAMS_MAX)),
             long_work: Arc::new(Semaphore::new(LONG_WORK_MAX)),
             clock,

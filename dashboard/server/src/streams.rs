@@ -12,6 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures::{StreamExt as _, stream};
 use picket_core::access::Access;
 use std::convert::Infallible;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -34,11 +35,12 @@ struct FeedList {
 }
 
 impl Feeds {
-    /// Pass the current time, so that the event ids of an earlier process are not accepted.
-    pub const fn new(now_ms: u64) -> Self {
+    /// Begins at a random number, so that the event ids of another replica or of an earlier process
+    /// are not accepted.
+    pub fn with_random_ids() -> Self {
         Self(Mutex::new(FeedList {
             feeds: Vec::new(),
-            next_first: now_ms,
+            next_first: RandomState::new().hash_one(0_u8) >> 12,
         }))
     }
 

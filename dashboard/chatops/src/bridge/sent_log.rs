@@ -264,7 +264,10 @@ fn file_unavailable_error(path: &Path, why: &std::io::Error) -> PortError {
 }
 
 /// Replaces a file atomically: after a crash, it has either the old or the new content.
-pub(crate) fn replace_file_atomically(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+///
+/// # Errors
+/// Returns an error if the folder cannot be written.
+pub fn replace_file_atomically(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     // Notifiers that share the folder all send while the coordinator has no quorum.
     let new = path.with_extension(format!("{:08x}.new", rand::random::<u32>()));
     let mut file = File::create(&new)?;
