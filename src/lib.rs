@@ -2,6 +2,7 @@
 //! and each command.
 
 pub mod agent_program;
+pub mod backup_series;
 pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;

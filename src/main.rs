@@ -52,18 +52,7 @@ enum Command {
         replay: bool,
     },
     /// Run a coordinator node.
-    Coordinator {
-        /// Id of the node in mesh.coordinators.
-        #[arg(long)]
-        id: u64,
-        /// Join an existing group (see `picket member add`) instead of creating one.
-        #[arg(long)]
-        join: bool,
-        /// Length of a day in the requirements for promoting an agent, in seconds. Allowed only
-        /// with the demonstration CA.
-        #[arg(long, hide = true)]
-        compressed_day_s: Option<f64>,
-    },
+    Coordinator(roles::coordinator::CoordinatorOptions),
     /// Run an actuator, which executes permitted actions in one cluster.
     Actuator {
         /// Name of the cluster in mesh.clusters.
@@ -157,7 +146,7 @@ enum Command {
     /// List, reset and retire clusters.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Save the coordinator's state in a file.
+    /// Save the coordinator's state in a file, a folder or an S3 bucket.
     Backup(backup::BackupOptions),
     /// Restore the coordinator from a backup, or show the progress of a restore.
     Restore(backup::RestoreOptions),
@@ -202,7 +191,7 @@ impl Command {
             Self::SignIn => "sign-in",
             Self::Observer { .. } => "observer",
             Self::Agent { command: None, .. } => "agent",
-            Self::Coordinator { .. } => "coordinator",
+            Self::Coordinator(_) => "coordinator",
             Self::Actuator { .. } => "actuator",
             Self::Dashboard { .. } => "dashboard",
             Self::Notifier => "notifier",
@@ -313,11 +302,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
             let kinds: Vec<_> = AgentKind::ALL.into_iter().filter(is_selected).collect();
             roles::agent::run(&wiring()?, &kinds, replay).await?;
         }
-        Command::Coordinator {
-            id,
-            join,
-            compressed_day_s,
-        } => roles::coordinator::run(&wiring()?, id, join, compressed_day_s).await?,
+        Command::Coordinator(options) => roles::coordinator::run(&wiring()?, &options).await?,
         Command::Actuator { cluster } => roles::actuator::run(&wiring()?, &cluster).await?,
         Command::Dashboard { person } => roles::dashboard::run(&wiring()?, &person).await?,
         Command::Notifier => roles::notifier::run(&wiring()?).await?,

@@ -17,7 +17,7 @@ use openraft::BasicNode;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{InitializeError, RaftError};
 use picket_core::ids::Principal;
-use picket_core::membership::{MemberChange, seat_of};
+use picket_core::membership::{MemberChange, MemberRole, seat_of};
 use picket_core::time::Clock;
 use picket_state_machine::{Settings, SettingsError};
 use std::collections::BTreeMap;
@@ -289,6 +289,14 @@ impl NodeHandle {
         api::reads::wait_for_read_index(&self.node, "readiness check")
             .await
             .is_ok()
+    }
+
+    /// Returns true if the newest membership that this node knows gives it a vote.
+    #[must_use]
+    pub fn is_voter(&self) -> bool {
+        let view = membership::members_view(self.node());
+        let own = view.member(self.node.id);
+        own.is_some_and(|member| member.role == MemberRole::Voter)
     }
 
     /// Raft handle, for metrics and tests.

@@ -2,22 +2,31 @@
 //! coordinator group from it.
 
 use super::{current_user, user_client};
-use crate::roles;
 use crate::wiring::Wiring;
+use crate::{backup_series, roles};
 use anyhow::{Context as _, bail};
 use picket_coordinator::backup::{self, Backup, NewGroupOptions};
 use picket_coordinator::pki;
 use picket_coordinator::tls::TlsIdentity;
 use picket_core::coordination::{Command, CoordinatorStatus};
+use picket_core::ids::Principal;
 use picket_core::ports::Coordinator as _;
 use picket_core::restore::RestoreView;
 use std::path::PathBuf;
 
-/// Save the coordinator's state to a file.
+/// Save the coordinator's state in a file, a folder or an S3 bucket.
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupOptions {
     /// File to write. An existing file is replaced only when the new backup is complete.
-    file: PathBuf,
+    #[arg(required_unless_present = "to")]
+    file: Option<PathBuf>,
+    /// Write picket-TIME.backup and latest.backup to this folder or to s3://BUCKET/PREFIX. Uses the
+    /// certificate `backup` if mesh.pki_dir has it.
+    #[arg(long, conflicts_with = "file", value_name = "PLACE")]
+    to: Option<PathBuf>,
+    /// Keep only this many backups in the folder of --to.
+    #[arg(long, conflicts_with = "file", value_parser = clap::value_parser!(u32).range(1..))]
+    keep: Option<u32>,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -30,15 +39,27 @@ pub struct BackupOptions {
 /// Returns an error if no node provides a backup, if it arrives damaged, or if the file cannot be
 /// written.
 pub async fn back_up(wiring: &Wiring, options: &BackupOptions) -> anyhow::Result<()> {
-    let bytes = user_client(wiring)?.backup().await?;
-    let head = Backup::from_bytes(&options.file, &bytes)
+    let place = options.to.as_ref().or(options.file.as_ref());
+    let place = place.context("a file or --to is required")?;
+    let client = if options.to.is_some() && wiring.pki_dir().join("backup.key").exists() {
+        wiring.coordinator_client(&Principal::Backup)?
+    } else {
+        user_client(wiring)?
+    };
+    let bytes = client.backup().await?;
+    let head = Backup::from_bytes(place, &bytes)
         .context("the coordinator sent an invalid backup, which was not saved")?
         .head;
-    backup::save(&options.file, &bytes)?;
+    let file = if options.to.is_some() {
+        backup_series::add(place, head.taken_at, &bytes, options.keep).await?
+    } else {
+        backup::save(place, &bytes)?;
+        place.clone()
+    };
     // Tell the coordinator only after the file is saved, because actuators then delete the journal
     // records that the backup covers.
-    super::submit_as_user(
-        wiring,
+    super::submit_with_client(
+        &client,
         Command::BackupTaken {
             revision: head.revision,
         },
@@ -47,17 +68,17 @@ pub async fn back_up(wiring: &Wiring, options: &BackupOptions) -> anyhow::Result
     .with_context(|| {
         format!(
             "{} was saved, but the coordinator has not recorded it: take another backup",
-            options.file.display()
+            file.display()
         )
     })?;
     if options.json {
         return super::print_json(
-            &serde_json::json!({ "file": options.file, "bytes": bytes.len(), "head": head }),
+            &serde_json::json!({ "file": file, "bytes": bytes.len(), "head": head }),
         );
     }
     println!(
         "{}: everything up to revision {}, {} bytes, cluster {}",
-        options.file.display(),
+        file.display(),
         head.revision,
         bytes.len(),
         head.cluster_id
@@ -71,7 +92,7 @@ pub async fn back_up(wiring: &Wiring, options: &BackupOptions) -> anyhow::Result
 pub struct RestoreOptions {
     #[command(subcommand)]
     command: Option<RestoreCommand>,
-    /// Backup file to restore. The new group starts with one node; add more with
+    /// Backup to restore, a file or s3://BUCKET/KEY. The new group starts with one node; add more with
     /// `picket member add`.
     #[arg(required = true)]
     file: Option<PathBuf>,
@@ -91,6 +112,9 @@ pub struct RestoreOptions {
     /// different CA.
     #[arg(long, value_name = "CLUSTER_ID")]
     from_cluster: Option<String>,
+    /// Keep the key that signs permits, so that actuators need no new file.
+    #[arg(long)]
+    keep_permit_key: bool,
     /// Print JSON.
     #[arg(long, global = true)]
     json: bool,
@@ -132,11 +156,11 @@ pub async fn restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Resul
             .await?;
             print_status(&user_client(wiring)?.status().await?, options.json)
         }
-        None => start_restore(wiring, options),
+        None => start_restore(wiring, options).await,
     }
 }
 
-fn start_restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
+async fn start_restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()> {
     let (Some(file), Some(id)) = (&options.file, options.id) else {
         bail!("a backup file and --id are required")
     };
@@ -167,9 +191,10 @@ fn start_restore(wiring: &Wiring, options: &RestoreOptions) -> anyhow::Result<()
         by,
         restore_epoch: options.restore_epoch,
         from_cluster: options.from_cluster.clone(),
+        keeps_permit_key: options.keep_permit_key,
         at: wiring.clock_fn()(),
     };
-    let founded = backup::restore(backup::read(file)?, &group)
+    let founded = backup::restore(backup_series::read(file).await?, &group)
         .with_context(|| format!("nothing was restored from {}", file.display()))?;
     if options.json {
         return super::print_json(&founded);

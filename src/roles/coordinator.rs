@@ -1,17 +1,85 @@
 //! `picket coordinator`: one Raft node of the coordinator.
 
 use crate::wiring::Wiring;
+use crate::{backup_series, in_cluster, metrics_endpoint};
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_adapters::work_report::record_last_success;
-use picket_coordinator::{NodeConfig, NodeHandle, RaftTimers, pki, serve};
+use picket_coordinator::seat::Seat;
+use picket_coordinator::{NodeConfig, NodeHandle, RaftTimers, pki};
 use picket_core::config::Config;
+use picket_core::membership::seat_of;
 use picket_core::parts::Part;
+use picket_kubernetes::claim_founding;
 use picket_state_machine::Settings;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
+use tokio::net::TcpListener;
 
 /// Real time between two checks whether the node serves clients.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Run a coordinator node.
+#[derive(Clone, Debug, clap::Args)]
+pub struct CoordinatorOptions {
+    /// Id of the node in mesh.coordinators.
+    #[arg(long, required_unless_present = "pod")]
+    id: Option<u64>,
+    /// Name of this pod, in place of --id. The node is the one whose host name begins with it. It
+    /// listens on all IPv4 addresses, and records the founding of the group in a Lease.
+    #[arg(long, conflicts_with = "id", value_name = "NAME")]
+    pod: Option<String>,
+    /// Address to listen on. Defaults to the node's address in mesh.coordinators.
+    #[arg(long, value_name = "ADDR")]
+    listen: Option<String>,
+    /// Join an existing group (see `picket member add`) instead of creating one.
+    #[arg(long)]
+    join: bool,
+    /// Start a new group from this backup, a file or s3://BUCKET/KEY. Give it to every node. Each
+    /// moves its older data away, once per --restore-epoch.
+    #[arg(
+        long,
+        requires = "restore_epoch",
+        conflicts_with = "join",
+        value_name = "BACKUP"
+    )]
+    restore_from: Option<PathBuf>,
+    /// Number of the restore: 1 for the first, and higher for each later one.
+    #[arg(long, requires = "restore_from", value_parser = clap::value_parser!(u64).range(1..))]
+    restore_epoch: Option<u64>,
+    /// Length of a day in the requirements for promoting an agent, in seconds. Allowed only
+    /// with the demonstration CA.
+    #[arg(long, hide = true)]
+    compressed_day_s: Option<f64>,
+}
+
+impl CoordinatorOptions {
+    /// Returns the node's entry in `mesh.coordinators`, and the address to listen on.
+    fn locate(&self, seats: &BTreeMap<u64, String>) -> anyhow::Result<(u64, String)> {
+        let (seat, address) = match (self.id, self.pod.as_deref()) {
+            (Some(id), _) => {
+                let address = seats.get(&id).cloned();
+                (
+                    id,
+                    address.with_context(|| format!("mesh.coordinators has no node {id}"))?,
+                )
+            }
+            (None, pod) => {
+                let (seat, address) = seats
+                    .iter()
+                    .find(|(_, address)| address.split(['.', ':']).next() == pod)
+                    .with_context(|| {
+                        let pod = pod.unwrap_or_default();
+                        format!("no host name in mesh.coordinators begins with `{pod}`")
+                    })?;
+                let port = address.rsplit(':').next().unwrap_or_default();
+                (*seat, format!("0.0.0.0:{port}"))
+            }
+        };
+        Ok((seat, self.listen.clone().unwrap_or(address)))
+    }
+}
 
 /// Returns the settings of the state machine from the configuration.
 #[must_use]
@@ -63,46 +131,72 @@ pub fn set_day_length(settings: &mut Settings, day_s: f64) {
     settings.hour_ms = settings.episode_ms / 24;
 }
 
-/// Updates the node's health metrics until the future is dropped. Other components learn the node's
-/// state from the leader, so it sends no reports itself.
-async fn update_health_metrics(node: &NodeHandle) {
+/// Updates the node's health metrics and its readiness until the future is dropped. Other
+/// components learn the node's state from the leader, so it sends no reports itself.
+async fn update_health(node: &NodeHandle) {
+    let id = seat_of(node.id());
     let mut ticks = tokio::time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        if node.is_serving().await {
-            record_last_success(&Part::Coordinator { id: node.id() }, wall_clock());
+        let is_serving = node.is_serving().await;
+        if is_serving {
+            record_last_success(&Part::Coordinator { id }, wall_clock());
         }
+        // A rolling upgrade must not stop the next node before this one can stand in for it.
+        metrics_endpoint::set_ready(is_serving && node.is_voter());
     }
 }
 
-/// Runs node `id` until it should exit. The first node in the configuration founds the group,
-/// unless `join` is set.
+/// Runs a node until it should exit.
 ///
 /// # Errors
 /// Returns an error if the node cannot start, or if Raft stops by itself.
-pub async fn run(
+pub async fn run(wiring: &Wiring, options: &CoordinatorOptions) -> anyhow::Result<()> {
+    let end = super::shutdown_signal();
+    tokio::pin!(end);
+    let (seat, node) = tokio::select! {
+        () = &mut end => return Ok(()),
+        started = start(wiring, options) => started?,
+    };
+    let id = node.id();
+    let working = async {
+        let health = async {
+            update_health(&node).await;
+            Ok(())
+        };
+        tokio::try_join!(seat.ask_for_vote(&node), health)
+    };
+    tokio::select! {
+        () = end => {}
+        Err(error) = working => return Err(error.into()),
+        why = node.wait_for_raft_failure() => anyhow::bail!("node {id} stopped serving: {why}; check its disk and restart it"),
+    }
+    node.hand_over().await;
+    node.shutdown().await;
+    Ok(())
+}
+
+/// Opens the node's data, or waits until it has joined or founded a group.
+async fn start(
     wiring: &Wiring,
-    id: u64,
-    join: bool,
-    compressed_day_s: Option<f64>,
-) -> anyhow::Result<()> {
+    options: &CoordinatorOptions,
+) -> anyhow::Result<(Seat, NodeHandle)> {
     let peers = wiring.config.mesh.coordinators.clone();
-    let listen = peers
-        .get(&id)
-        .with_context(|| format!("mesh.coordinators has no node {id}"))?
-        .clone();
+    let (id, listen) = options.locate(&peers)?;
     let demonstration = pki::is_demonstration_ca(&wiring.read_ca_pem()?)?;
     let mut settings = state_machine_settings(&wiring.config, demonstration);
-    if let Some(day_s) = compressed_day_s {
+    if let Some(day_s) = options.compressed_day_s {
         anyhow::ensure!(
             demonstration && day_s >= 1.0,
             "--compressed-day-s requires the demonstration CA and must be at least 1"
         );
         set_day_length(&mut settings, day_s);
     }
-    let bootstrap = !join && peers.keys().next() == Some(&id);
-    let node = serve(NodeConfig {
+    let listener = TcpListener::bind(&listen)
+        .await
+        .with_context(|| format!("cannot listen on {listen}"))?;
+    let config = NodeConfig {
         id,
         listen,
         peers,
@@ -110,19 +204,44 @@ pub async fn run(
         pki_dir: wiring.pki_dir().to_owned(),
         settings,
         clock: wiring.clock_fn(),
-        bootstrap,
+        bootstrap: !options.join,
         timers: RaftTimers::default(),
-    })
-    .await?;
-    tracing::info!(id, address = %node.local_addr(), demonstration, "coordinator node is up");
-    tokio::select! {
-        () = super::shutdown_signal() => {
-            node.shutdown().await;
-            Ok(())
+    };
+    let epoch = options.restore_epoch.unwrap_or(0);
+    let mut seat = Seat::open(config, epoch).await?;
+    if let Some(empty) = seat.wait_for_group(&listener).await? {
+        if let Some(place) = &options.restore_from {
+            let backup = backup_series::read(place).await?;
+            seat.prepare_restore(backup, crate::commands::current_user())
+                .with_context(|| format!("nothing was restored from {}", place.display()))?;
         }
-        () = update_health_metrics(&node) => Ok(()),
-        why = node.wait_for_raft_failure() => anyhow::bail!("node {id} stopped serving: {why}; check its disk and restart it"),
+        if options.pod.is_some() {
+            record_founding(wiring, &seat.ticket().to_string(), epoch).await?;
+        }
+        seat.found(empty).await?;
     }
+    let node = seat.serve_on(listener).await?;
+    Ok((seat, node))
+}
+
+/// Empty volumes look the same at the first start and after their loss. Only a record elsewhere
+/// tells them apart.
+async fn record_founding(wiring: &Wiring, founder: &str, epoch: u64) -> anyhow::Result<()> {
+    let (server, namespace) = in_cluster::connect().await?;
+    let ca = pki::cluster_id(&wiring.read_ca_pem()?)?;
+    let name = |epoch: u64| format!("picket-group-{ca}-{epoch}");
+    // A group that is restored into a new cluster must not be followed by an empty one either.
+    if epoch > 0 {
+        claim_founding(&server, &namespace, &name(0), "restored").await?;
+    }
+    let lease = name(epoch);
+    anyhow::ensure!(
+        claim_founding(&server, &namespace, &lease, founder).await?,
+        "every coordinator has lost its data, and a second group would forget what the first did: \
+         restore a backup with a restore epoch above all earlier ones (docs/operations.md), or \
+         allow a new start with `kubectl -n {namespace} delete lease {lease}`"
+    );
+    Ok(())
 }
 
 #[cfg(test)]
@@ -131,6 +250,26 @@ mod tests {
     use picket_core::ids::AgentKind;
     use picket_core::phase::Phase;
     use picket_state_machine::State;
+
+    #[test]
+    fn pod_finds_its_seat_by_its_whole_name() {
+        let seats = [(1, "c-10.c.ops.svc:7000"), (2, "c-1.c.ops.svc:7001")];
+        let seats: BTreeMap<u64, String> = seats.map(|(id, at)| (id, at.to_owned())).into();
+        let locate = |pod: &str| {
+            let options = CoordinatorOptions {
+                id: None,
+                pod: Some(pod.to_owned()),
+                listen: None,
+                join: false,
+                restore_from: None,
+                restore_epoch: None,
+                compressed_day_s: None,
+            };
+            options.locate(&seats)
+        };
+        assert_eq!(locate("c-1").unwrap(), (2, "0.0.0.0:7001".to_owned()));
+        assert!(locate("c").unwrap_err().to_string().contains("`c`"));
+    }
 
     #[test]
     fn limits_autonomy_phase_only_if_configured() {

@@ -1,5 +1,6 @@
 //! Tests the coordinator's commands with real nodes and a real CA.
 
+mod healing;
 mod roles;
 
 use crate::run::{free_port, picket};

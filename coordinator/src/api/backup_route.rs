@@ -9,6 +9,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use picket_core::access::{Permission, Target};
+use picket_core::ids::Principal;
 use picket_state_machine::snapshot;
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ const CALL_NAME: &str = "backup";
 
 pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
     let operation = OperationDoc::get::<Vec<u8>>(
-        "Downloads the whole state as a backup file. Requires an admin.",
+        "Downloads the whole state as a backup file. Requires an admin or the certificate `backup`.",
     )
     .with_binary_response();
     vec![DocumentedRoute {
@@ -33,7 +34,7 @@ async fn download_backup(
     Caller(principal): Caller,
 ) -> Result<Response, Problem> {
     let access = reads::begin_read(&node, &principal, CALL_NAME).await?;
-    if !access.may(Permission::Administer, &Target::mesh()) {
+    if principal != Principal::Backup && !access.may(Permission::Administer, &Target::mesh()) {
         return Err(Problem::forbidden(
             CALL_NAME,
             format!("{principal} may not take a backup: this requires an admin"),

@@ -64,7 +64,9 @@ async fn answer_first_frame(
         }
         (call_kind::GREET, _) => codec::decode_exact::<Greeting>(&body)
             .map_err(|e| format!("the greeting does not parse: {e}"))
-            .and_then(|greeting| check_greeting(node, principal, &greeting).map(|()| greeting.from)),
+            .and_then(|greeting| {
+                check_greeting(node, principal, &greeting).map(|()| greeting.from)
+            }),
         (other, _) => Err(format!(
             "expected a greeting as the first frame, got kind {other}"
         )),

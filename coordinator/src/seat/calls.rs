@@ -45,7 +45,10 @@ pub(crate) struct Admission {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SeatAnswer {
     /// This node has no data either.
-    Empty { ticket: u64, restore_epoch: u64 },
+    Empty {
+        ticket: u64,
+        restore_epoch: u64,
+    },
     Admitted(Admission),
     /// The caller should ask again, for this reason.
     Wait(String),

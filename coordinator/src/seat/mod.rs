@@ -20,7 +20,6 @@ use crate::tls::TlsIdentity;
 use calls::{Enquiry, SeatAnswer, SeatRequest};
 use folder::SeatRecord;
 use picket_core::ids::Principal;
-use picket_core::membership::MemberRole;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -200,8 +199,8 @@ impl Seat {
         let enquiry = Enquiry::new(&self.config, &self.identity()?, &request)?;
         let mut patience = Patience::default();
         loop {
-            let view = members_view(node);
-            let is_voter = view.member(id).is_some_and(|m| m.role == MemberRole::Voter);
+            // In this order, because the change that gives the vote begins as a joint one.
+            let (is_voter, view) = (handle.is_voter(), members_view(node));
             if is_voter && !view.is_joint {
                 return Ok(());
             }

@@ -1,10 +1,12 @@
 //! Tests how a node handles a damaged log on disk.
 
-use crate::group::{TestCluster, acquire_lease, scope};
+use crate::group::{TEST_TIMEOUT, TestCluster, acquire_lease, scope};
+use picket_coordinator::seat::Seat;
 use picket_core::ports::Coordinator as _;
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::PathBuf;
+use tokio::net::TcpListener;
 
 fn newest_segment(group: &TestCluster, id: u64) -> PathBuf {
     let files = fs::read_dir(group.data_dir(id))
@@ -62,11 +64,24 @@ async fn damage_in_the_middle_of_the_log_keeps_the_node_from_starting() {
         error.contains(&path.display().to_string()) && error.contains("at byte 0"),
         "{error}"
     );
-    // The other two nodes keep serving. With an empty data directory, the node catches up from
-    // them.
+    // The other two nodes keep serving. With an empty data directory, the node takes their
+    // settings and a new id, because it has forgotten its votes.
     acquire_lease(&client, "r9", "scope-9").await.unwrap();
     fs::remove_dir_all(group.data_dir(3)).unwrap();
-    group.restart(3).await.unwrap();
+    let mut config = group.node_config(3);
+    config.bootstrap = true;
+    config.settings.queue_ttl_ms += 1;
+    let listener = TcpListener::bind(&config.listen).await.unwrap();
+    let healing = async {
+        let mut seat = Seat::open(config, 0).await.unwrap();
+        assert!(seat.wait_for_group(&listener).await.unwrap().is_none());
+        let node = seat.serve_on(listener).await.unwrap();
+        seat.ask_for_vote(&node).await.unwrap();
+        node
+    };
+    let node = tokio::time::timeout(TEST_TIMEOUT, healing).await.unwrap();
+    assert!(node.id() != 3 && node.is_voter());
+    group.nodes.insert(3, node);
     assert_eq!(
         group
             .human_client(&[3])

@@ -427,7 +427,9 @@ impl HealthTracker {
         self.expected.retain(is_member);
         self.latest.retain(|part, _| is_member(part));
         for member in &view.members {
-            let part = Part::Coordinator { id: seat_of(member.id) };
+            let part = Part::Coordinator {
+                id: seat_of(member.id),
+            };
             self.expected.insert(part.clone());
             let Some(ago_ms) = member.answered_ms_ago else {
                 continue;

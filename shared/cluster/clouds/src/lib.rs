@@ -32,6 +32,8 @@ mod aws;
 #[cfg(feature = "azure")]
 mod azure;
 
+#[cfg(feature = "aws")]
+pub use aws::S3Client;
 pub use clock::{Clock, SystemClock};
 pub use error::CloudError;
 pub use executor::CloudExecutor;

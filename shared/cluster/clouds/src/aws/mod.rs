@@ -19,12 +19,14 @@ mod horizon;
 mod read_lag;
 mod reading;
 mod resource;
+mod s3;
 mod sign;
 mod sources;
 mod stamp;
 mod xml;
 
 pub(crate) use executor::{AwsConnection, AwsTarget};
+pub use s3::S3Client;
 
 /// Encodes parameters as a form, the body of requests in the Query protocol.
 fn encode_form(pairs: &[(&str, &str)]) -> String {

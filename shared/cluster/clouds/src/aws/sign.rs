@@ -2,7 +2,9 @@
 
 use super::credentials::AccessKeys;
 use aws_credential_types::Credentials;
-use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
+use aws_sigv4::http_request::{
+    PayloadChecksumKind, SignableBody, SignableRequest, SigningSettings, sign,
+};
 use aws_sigv4::sign::v4;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -37,12 +39,16 @@ pub(super) fn signature_headers(
         Credentials::new(keys.id.clone(), keys.secret.expose(), token, None, "picket").into();
     let time = UNIX_EPOCH
         + Duration::from_secs(u64::try_from(scope.at_s).map_err(|_| "the clock is before 1970")?);
+    let mut settings = SigningSettings::default();
+    if scope.service == "s3" {
+        settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
+    }
     let parameters = v4::SigningParams::builder()
         .identity(&identity)
         .region(scope.region)
         .name(scope.service)
         .time(time)
-        .settings(SigningSettings::default())
+        .settings(settings)
         .build()
         .map_err(|e| e.to_string())?
         .into();

@@ -99,6 +99,10 @@ impl CredentialsFetcher {
         Ok(Self { http, source })
     }
 
+    pub(super) const fn uses_instance(&self) -> bool {
+        matches!(self.source, CredentialsSource::Instance { .. })
+    }
+
     /// Fetches new credentials.
     pub(super) async fn fetch(&self) -> Result<AccessKeys, String> {
         match &self.source {

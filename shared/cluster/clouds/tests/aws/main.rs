@@ -12,6 +12,7 @@ mod moto;
 mod proxy;
 mod races;
 mod refusals;
+mod s3;
 mod service_behaviour;
 
 use fixture::{ACTION_KINDS, MockAws};
