@@ -4,6 +4,7 @@
 pub mod agent_program;
 pub mod backup_series;
 mod bus_marker;
+pub mod cap_pages;
 pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;
