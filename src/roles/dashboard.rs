@@ -59,7 +59,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         ));
         human = Some(client);
     }
-    let bus = wiring.connect_bus().await?;
+    let bus = wiring.start_bus().await?;
     if let Some(sign_in) = sign_in {
         let relay = crate::relay::router(sign_in, reader.clone(), bus.clone());
         dashboard = dashboard.with_routes(relay);

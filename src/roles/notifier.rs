@@ -57,7 +57,7 @@ async fn send_while_on_duty(
     client: &CoordinatorClient,
     mut on_duty: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let bus = wiring.connect_bus().await?;
+    let bus = wiring.start_bus().await?;
     let health = parts::watch_health_reports(wiring, bus.clone(), client.clone());
     let folder = wiring.ensure_data_dir(chat::FOLDER)?;
     let shutdown = super::shutdown_signal().boxed().shared();
