@@ -2,6 +2,7 @@
 //! and each command.
 
 pub mod agent_program;
+pub mod backup_series;
 mod bus_marker;
 pub mod cap_pages;
 pub mod cluster_executor;
