@@ -65,6 +65,8 @@ enum Command {
         #[arg(long, default_value = DEFAULT_USER)]
         person: String,
     },
+    /// Run the hub's endpoint, to which joined clusters connect.
+    Hub,
     /// Run the sign-in process, which checks who the dashboard's users are.
     SignIn,
     /// Run a notifier, which sends chat messages and pages. Several elect the one that sends.
@@ -143,7 +145,7 @@ enum Command {
     /// Show and change limits, approvals, freezes and rules.
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
-    /// List, reset and retire clusters.
+    /// Add, list, cap and remove clusters.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Save the coordinator's state in a file, a folder or an S3 bucket.
@@ -188,6 +190,7 @@ impl Command {
     const fn role(&self) -> Option<&'static str> {
         Some(match self {
             Self::Gateway(_) => "gateway",
+            Self::Hub => "hub",
             Self::SignIn => "sign-in",
             Self::Observer { .. } => "observer",
             Self::Agent { command: None, .. } => "agent",
@@ -305,6 +308,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Coordinator(options) => roles::coordinator::run(&wiring()?, &options).await?,
         Command::Actuator { cluster } => roles::actuator::run(&wiring()?, &cluster).await?,
         Command::Dashboard { person } => roles::dashboard::run(&wiring()?, &person).await?,
+        Command::Hub => roles::hub::run(&wiring()?).await?,
         Command::Notifier => roles::notifier::run(&wiring()?).await?,
         Command::Recorder => roles::recorder::run(&wiring()?).await?,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,

@@ -1,15 +1,17 @@
 //! Publishes this component's health reports and receives those of the other components.
 
+use crate::link::ClusterBus;
 use crate::side_files;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
 use picket_adapters::work_report::{BusProgressReporter, record_last_success};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::{Config, SeparableRole};
+use picket_core::ids::Principal;
 use picket_core::parts::{
     ComponentHealthProvider, HealthTracker, Part, PartHealth, PartReport, PartState,
 };
-use picket_core::ports::{Bus as _, PortError, PortResult};
+use picket_core::ports::{Bus, Coordinator as _, PortError, PortResult};
 use picket_nats::JetStreamBus;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,6 +55,9 @@ pub fn expected_components(config: &Config) -> BTreeSet<Part> {
     if config.runs_separately(SeparableRole::Recorder) {
         parts.insert(Part::Recorder);
     }
+    if !config.hub.address.is_empty() {
+        parts.insert(Part::Hub);
+    }
     parts
 }
 
@@ -64,15 +69,31 @@ pub fn health_reporter(
     part: Part,
     bus: Option<JetStreamBus>,
 ) -> BusProgressReporter {
-    let mesh = Arc::new(wiring.config.mesh.clone());
+    if let Some(bus) = bus {
+        return report_on(part, bus);
+    }
+    let role = match &part {
+        Part::Actuator { cluster } => Principal::Actuator(cluster.clone()),
+        _ => Principal::Gateway,
+    };
+    let shared = Arc::new((wiring.clone(), role));
     BusProgressReporter::start(part, process_instance_id(), move || {
-        let (bus, mesh) = (bus.clone(), mesh.clone());
+        let shared = shared.clone();
         async move {
-            match bus {
-                Some(bus) => Ok(bus),
-                None => JetStreamBus::connect_with(&mesh.nats_url, &mesh.nats).await,
-            }
+            let connected = ClusterBus::connect(&shared.0, &shared.1).await;
+            connected.map_err(|error| PortError::Unavailable {
+                what: "the bus".to_owned(),
+                why: format!("{error:#}"),
+            })
         }
+    })
+}
+
+/// Returns a reporter for the component `part` that uses this bus.
+#[must_use]
+pub fn report_on<B: Bus + Clone + 'static>(part: Part, bus: B) -> BusProgressReporter {
+    BusProgressReporter::start(part, process_instance_id(), move || {
+        std::future::ready(Ok(bus.clone()))
     })
 }
 
@@ -98,14 +119,18 @@ pub fn watch_health_reports(
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         while !sender.is_closed() {
             ticks.tick().await;
-            let (reports, members) = tokio::join!(
+            let (reports, members, status) = tokio::join!(
                 with_timeout(bus.latest(PartReport::TOPIC_PREFIX, roll.revision())),
-                with_timeout(coordinator.members())
+                with_timeout(coordinator.members()),
+                with_timeout(coordinator.status())
             );
             let now = wall_clock();
             roll.record_bus_poll(reports.ok().as_deref(), now);
             if let Ok(members) = members {
                 roll.record_members(&members, now);
+            }
+            if let Ok(status) = status {
+                roll.record_fleet(&status);
             }
             let states = roll.states(now);
             states.iter().for_each(update_health_metrics);

@@ -2,6 +2,7 @@
 //! coordinator, and read the records that the user may see.
 
 use crate::commands::incident::{parse_reason, publish_acceptance};
+use crate::link::HubDescription;
 use crate::records::{RecordQuery, Records, read_from_mesh};
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, Query, Request, State};
@@ -32,6 +33,8 @@ pub const PREFIX: &str = "/api/cli";
 pub const RECORDS: &str = "/records";
 /// Takes an [`IncidentAcceptance`].
 pub const ACCEPT_INCIDENT: &str = "/accept-incident";
+/// Returns a [`HubDescription`].
+pub const HUB: &str = "/hub";
 
 const HIDDEN_TEXT: &str = "(outside the scope of your role)";
 /// The coordinator's limit for a command.
@@ -106,6 +109,7 @@ pub fn router(
     sign_in: Arc<dyn SignIn>,
     coordinator: CoordinatorClient,
     bus: JetStreamBus,
+    hub: HubDescription,
 ) -> Router {
     let relay = Arc::new(Relay {
         sign_in,
@@ -119,6 +123,10 @@ pub fn router(
         .route(&format!("{PREFIX}/v1/{{*name}}"), get(read))
         .route(&format!("{PREFIX}{RECORDS}"), post(read_records))
         .route(&format!("{PREFIX}{ACCEPT_INCIDENT}"), post(accept_incident))
+        .route(
+            &format!("{PREFIX}{HUB}"),
+            get(move || std::future::ready(Json(hub.clone()))),
+        )
         .route_layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .route_layer(from_fn_with_state(relay.clone(), act_as_user))
         .with_state(relay)

@@ -127,6 +127,9 @@ pub fn run_with_role(
             None => None,
         };
         record_metrics(options.metrics_listen, telemetry).await?;
+        if role.is_some() {
+            crate::certificates::keep_current(options.load_wiring()?.pki_dir().to_owned());
+        }
         match telemetry {
             Some(telemetry) => telemetry.export_during(command).await,
             None => command.await,

@@ -2,8 +2,9 @@
 //! has no write access. Actuators send these reports over the bus. The emergency stop itself does
 //! not depend on them.
 
+use crate::link::ClusterBus;
 use crate::wiring::Wiring;
-use picket_core::ids::ClusterName;
+use picket_core::ids::{ClusterName, Principal};
 use picket_core::ports::Bus;
 use picket_core::topics::{self, StopReport};
 use std::time::Duration;
@@ -23,9 +24,13 @@ pub async fn publish_reports(
     mut reports: watch::Receiver<Option<StopReport>>,
 ) {
     let topic = topics::stop_report_topic(&cluster.into());
+    let role = Principal::Actuator(cluster.into());
     while reports.changed().await.is_ok() {
         let value = serde_json::to_vec(&*reports.borrow_and_update());
-        let put = async { anyhow::Ok(wiring.connect_bus().await?.put(&topic, value?).await?) };
+        let put = async {
+            let bus = ClusterBus::connect(wiring, &role).await?;
+            anyhow::Ok(bus.put(&topic, value?).await?)
+        };
         let sent = timeout(REPORT_TIMEOUT, put).await;
         if let Err(error) = sent.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             tracing::warn!("cannot publish the report on STOP: {error:#}");

@@ -93,6 +93,10 @@ impl Wiring {
         principal: &Principal,
         endpoints: &[String],
     ) -> anyhow::Result<CoordinatorClient> {
+        if self.config.hub.is_joined() {
+            let tls = crate::link::tls_of(self, principal)?;
+            return Ok(CoordinatorClient::through_hub(tls, &self.config.hub.join)?);
+        }
         let configured = || self.config.mesh.coordinators.values().cloned().collect();
         let endpoints = if endpoints.is_empty() {
             configured()

@@ -1,4 +1,4 @@
-//! `picket pki init | issue | gateway-tls`.
+//! `picket pki init | issue | renew | gateway-tls`.
 
 use picket_coordinator::pki;
 use picket_core::config::SANDBOX_PREFIX;
@@ -38,11 +38,22 @@ pub enum PkiCommand {
         /// Directory created by `picket pki init`. Must contain ca.key.
         dir: PathBuf,
         /// Identities to issue certificates for: node:N, human:NAME, observer:CLUSTER,
-        /// actuator:CLUSTER, agent:NAME, dashboard, gateway, sign-in, notifier, recorder.
+        /// actuator:CLUSTER, agent:NAME, dashboard, gateway, hub, sign-in, notifier, recorder.
         #[arg(required = true)]
         principals: Vec<Principal>,
         /// Comma-separated host names and IP addresses of the coordinator nodes.
         #[arg(long, value_delimiter = ',', default_value = "localhost,127.0.0.1")]
+        hosts: Vec<String>,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Renew the certificates that are past a third of their life. Running roles need no restart.
+    Renew {
+        /// Directory created by `picket pki init`. Must contain ca.key.
+        dir: PathBuf,
+        /// Comma-separated host names and IP addresses to add to the certificates of the nodes.
+        #[arg(long, value_delimiter = ',')]
         hosts: Vec<String>,
         /// Print JSON.
         #[arg(long)]
@@ -119,6 +130,9 @@ pub async fn run(command: &PkiCommand) -> anyhow::Result<()> {
                         "; keep token-signing.key only with the sign-in process, and copy \
                          token-verify.pub to every coordinator node"
                     }
+                    Principal::Hub => {
+                        "; it also needs issuer.pem, issuer.key and permit-verify.pub"
+                    }
                     _ => "",
                 };
                 format!(
@@ -136,6 +150,24 @@ pub async fn run(command: &PkiCommand) -> anyhow::Result<()> {
             )
         }
         PkiCommand::Secrets(options) => return super::pki_secrets::run(options).await,
+        PkiCommand::Renew { dir, hosts, json } => {
+            anyhow::ensure!(
+                dir.join("ca.key").exists(),
+                "{} has no ca.key",
+                dir.display()
+            );
+            let renewed = pki::renew(dir, hosts, std::time::SystemTime::now())?;
+            let stems: Vec<_> = renewed.iter().map(Principal::file_stem).collect();
+            let message = if stems.is_empty() {
+                "no certificate is due".to_owned()
+            } else {
+                format!(
+                    "renewed {}; copy each .pem file to its role",
+                    stems.join(", ")
+                )
+            };
+            (dir, json, stems, message)
+        }
         PkiCommand::GatewayTls { dir, hosts, json } => {
             pki::issue_gateway_tls(dir, hosts)?;
             let message = format!(

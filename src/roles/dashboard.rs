@@ -61,7 +61,8 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     }
     let bus = wiring.start_bus().await?;
     if let Some(sign_in) = sign_in {
-        let relay = crate::relay::router(sign_in, reader.clone(), bus.clone());
+        let hub = crate::link::HubDescription::of(wiring)?;
+        let relay = crate::relay::router(sign_in, reader.clone(), bus.clone(), hub);
         dashboard = dashboard.with_routes(relay);
     }
     let health = parts::watch_health_reports(wiring, bus.clone(), reader.clone());

@@ -1,9 +1,11 @@
 //! `picket gateway`: receives OTLP and webhooks, and publishes them on JetStream.
 
+use crate::link::ClusterBus;
 use crate::parts;
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::config::ProbeDepth;
+use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::ports::{HealthReporter, PortError, PortResult, TelemetryIngestor};
 use picket_core::signal::SignalBatch;
@@ -92,11 +94,22 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
         tls: options.load_certificate()?,
         clock: wiring.clock,
     };
-    let bus = wiring.connect_bus().await?;
-    let reporter = parts::health_reporter(wiring, Part::Gateway, Some(bus.clone()));
-    let ingestor = BusIngestor::new(Arc::new(bus), wiring.config.gateway.buffer_batches_max);
+    let bus = ClusterBus::start(wiring, &Principal::Gateway).await?;
+    let part = match mesh
+        .clusters
+        .first()
+        .filter(|_| wiring.config.hub.is_joined())
+    {
+        Some(own) => Part::ClusterGateway {
+            cluster: own.name.as_str().into(),
+        },
+        None => Part::Gateway,
+    };
+    let reporter = parts::report_on(part, bus.clone());
+    let batches_max = wiring.config.gateway.buffer_batches_max;
+    let buffer = BusIngestor::new(Arc::new(bus.clone()), batches_max);
     let reported = Arc::new(ReportingIngestor {
-        ingestor,
+        ingestor: LinkedIngestor { bus, buffer },
         reporter,
         requests: AtomicU64::new(0),
     });
@@ -107,6 +120,7 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
              OBI or Beyla to this gateway"
         );
     }
+    crate::metrics_endpoint::set_ready(true);
     tracing::info!(grpc = %gateway.grpc_addr, http = %gateway.http_addr, tls = options.tls_cert.is_some(), "gateway is up");
     tokio::select! {
         () = super::shutdown_signal() => {}
@@ -114,6 +128,22 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     }
     gateway.shutdown().await;
     Ok(())
+}
+
+/// Fails at once while the link to the hub is down. Senders then get 503, and do not fill the
+/// buffer. The health reports keep trying the link, and so notice its return.
+struct LinkedIngestor {
+    bus: ClusterBus,
+    buffer: BusIngestor<ClusterBus>,
+}
+
+impl TelemetryIngestor for LinkedIngestor {
+    async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
+        match self.bus.outage() {
+            Some(error) => Err(error),
+            None => self.buffer.ingest(batches).await,
+        }
+    }
 }
 
 /// Wraps an ingestor and reports the result of each request as the gateway's health. While no

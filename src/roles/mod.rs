@@ -8,6 +8,7 @@ pub mod coordinator;
 pub mod dashboard;
 mod embedded;
 pub mod gateway;
+pub mod hub;
 pub mod notifier;
 pub mod observer;
 pub mod pager;

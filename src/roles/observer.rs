@@ -4,6 +4,7 @@
 use super::pager::Pager;
 use crate::bus_marker::BusMarker;
 use crate::counted::InstrumentedPort;
+use crate::link::ClusterBus;
 use crate::observer_reader::ObserverReader;
 use crate::prometheus::PrometheusConnection;
 use crate::wiring::Wiring;
@@ -39,15 +40,14 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         monitor_window_ms: config.safety.remediation.post_action_monitor_window.ms(),
         detection: wiring.detection_settings(),
     };
-    let coordinator =
-        InstrumentedPort(wiring.coordinator_client(&Principal::Observer(cluster.into()))?);
-    let bus = wiring.start_bus().await?;
-    let reporter = parts::health_reporter(
-        wiring,
+    let role = Principal::Observer(cluster.into());
+    let coordinator = InstrumentedPort(wiring.coordinator_client(&role)?);
+    let bus = ClusterBus::start(wiring, &role).await?;
+    let reporter = parts::report_on(
         Part::Observer {
             cluster: cluster.into(),
         },
-        Some(bus.clone()),
+        bus.clone(),
     );
     let reader = ObserverReader::new(wiring, configured).await?;
     // Use a separate task, so that a slow Prometheus cannot delay the observer.
@@ -66,7 +66,9 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         ))
     });
     let pager = InstrumentedPort(Pager::new(&config.mesh.page_url));
-    let paging = tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager));
+    // The hub sends the pages of a joined cluster.
+    let paging = (!config.hub.is_joined())
+        .then(|| tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager)));
     let objects = Some(reader.object_source());
     let mut observer =
         Observer::new(settings, bus.clone(), coordinator, reader).with_objects(objects);
@@ -83,7 +85,9 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         Ok(())
     })
     .await;
-    paging.abort();
+    if let Some(paging) = paging {
+        paging.abort();
+    }
     if let Some(metrics) = metrics {
         metrics.abort();
     }

@@ -161,10 +161,11 @@ pub fn mark_unknown_freshness(
     };
     let all = polled.coordinator.is_old || polled.bus.is_old || is_down(&Part::Gateway);
     for cluster in &mut freshness.clusters {
-        cluster.unknown = all
-            || is_down(&Part::Observer {
-                cluster: cluster.cluster.as_str().into(),
-            });
+        let name = || cluster.cluster.as_str().into();
+        let is_unknown = all
+            || is_down(&Part::Observer { cluster: name() })
+            || is_down(&Part::ClusterGateway { cluster: name() });
+        cluster.unknown = is_unknown;
     }
     freshness
 }

@@ -52,7 +52,9 @@ impl View {
             senders.retain(|one| access.sees(&Target::cluster(&one.cluster.as_str().into())));
         }
         polled.parts.retain(|state| match &state.part {
-            Part::Observer { cluster } | Part::Actuator { cluster } => access.sees_cluster(cluster),
+            Part::Observer { cluster }
+            | Part::Actuator { cluster }
+            | Part::ClusterGateway { cluster } => access.sees_cluster(cluster),
             Part::Agent { kind } => access.sees_agent(*kind),
             _ => true,
         });
@@ -136,10 +138,7 @@ impl View {
             self.polled
                 .parts
                 .iter()
-                .filter_map(|state| match &state.part {
-                    Part::Observer { cluster } | Part::Actuator { cluster } => Some(cluster),
-                    _ => None,
-                }),
+                .filter_map(|state| state.part.cluster()),
         );
         names
     }

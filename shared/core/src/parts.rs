@@ -4,7 +4,8 @@
 //! timer, so a component that hangs reports nothing. A listener collects the reports in a
 //! [`HealthTracker`]. All times are real wall-clock times.
 
-use crate::ids::{AgentKind, ClusterName};
+use crate::coordination::CoordinatorStatus;
+use crate::ids::{AgentKind, ClusterName, Principal};
 use crate::membership::{MembersView, seat_of};
 use crate::ports::{PortError, TopicValue};
 use crate::signal::sanitize_subject_token;
@@ -24,6 +25,8 @@ pub const BUS_SILENT_AFTER_MS: i64 = 10_000;
 /// How long a silent component that is not in the configuration stays listed. It was probably
 /// stopped on purpose.
 const UNCONFIGURED_COMPONENT_EXPIRY_MS: i64 = 3_600_000;
+/// How long the components of a cluster that has just joined may take to start.
+const START_AFTER_JOINING_MS: i64 = 300_000;
 /// Maximum length of the reason in a report.
 const FAILURE_REASON_CHARS_MAX: usize = 300;
 
@@ -58,9 +61,37 @@ pub enum Part {
     Chat,
     /// The recorder, if it is a process of its own.
     Recorder,
+    /// The hub's endpoint for joined clusters.
+    Hub,
+    /// The gateway of a joined cluster.
+    ClusterGateway {
+        cluster: ClusterName,
+    },
 }
 
 impl Part {
+    /// Returns the component that has a role's certificate in a joined cluster.
+    #[must_use]
+    pub fn of_joined(cluster: &ClusterName, role: &Principal) -> Self {
+        let cluster = cluster.clone();
+        match role {
+            Principal::Observer(_) => Self::Observer { cluster },
+            Principal::Actuator(_) => Self::Actuator { cluster },
+            _ => Self::ClusterGateway { cluster },
+        }
+    }
+
+    /// Returns the cluster, if the component works for only one.
+    #[must_use]
+    pub const fn cluster(&self) -> Option<&ClusterName> {
+        match self {
+            Self::Observer { cluster }
+            | Self::Actuator { cluster }
+            | Self::ClusterGateway { cluster } => Some(cluster),
+            _ => None,
+        }
+    }
+
     /// Returns the display name: `observer of east`.
     #[must_use]
     pub fn title(&self) -> String {
@@ -83,6 +114,8 @@ impl Part {
             Self::Dashboard => "dashboard".to_owned(),
             Self::Chat => "chat".to_owned(),
             Self::Recorder => "recorder".to_owned(),
+            Self::Hub => "hub's endpoint".to_owned(),
+            Self::ClusterGateway { cluster } => format!("gateway of {cluster}"),
         }
     }
 
@@ -112,6 +145,8 @@ impl Part {
             Self::Dashboard => "the web UI and its controls are unavailable".to_owned(),
             Self::Chat => "no messages or approval requests are sent to chat".to_owned(),
             Self::Recorder => "past incidents and decisions may be missing".to_owned(),
+            Self::Hub => "joined clusters are cut off".to_owned(),
+            Self::ClusterGateway { cluster } => format!("no new telemetry arrives from {cluster}"),
         }
     }
 
@@ -143,6 +178,8 @@ impl fmt::Display for Part {
             Self::Dashboard => f.write_str("dashboard"),
             Self::Chat => f.write_str("chat"),
             Self::Recorder => f.write_str("recorder"),
+            Self::Hub => f.write_str("hub"),
+            Self::ClusterGateway { cluster } => write!(f, "gateway-{cluster}"),
         }
     }
 }
@@ -333,6 +370,7 @@ pub fn format_duration_ms(ms: i64) -> String {
 #[derive(Clone, Debug)]
 pub struct HealthTracker {
     expected: BTreeSet<Part>,
+    joined: BTreeSet<ClusterName>,
     /// The last report of each component, with its times on the listener's clock.
     latest: BTreeMap<Part, PartReport>,
     /// When listening started. A component can only be missing if it had enough time since then to
@@ -351,6 +389,7 @@ impl HealthTracker {
     pub const fn new(expected: BTreeSet<Part>, listening_since: Timestamp) -> Self {
         Self {
             expected,
+            joined: BTreeSet::new(),
             latest: BTreeMap::new(),
             listening_since,
             bus_answered_at: None,
@@ -445,6 +484,31 @@ impl HealthTracker {
                     },
                 );
             }
+        }
+    }
+
+    /// Expects the observer of each joined cluster, and its actuator once it has had one. Forgets
+    /// the components of removed clusters.
+    pub fn record_fleet(&mut self, status: &CoordinatorStatus) {
+        let fleet = &status.fleet;
+        let mut removed = std::mem::take(&mut self.joined);
+        removed.retain(|cluster| fleet.keys_of(cluster).is_none());
+        let stays = |part: &Part| part.cluster().is_none_or(|name| !removed.contains(name));
+        self.expected.retain(stays);
+        self.latest.retain(|part, _| stays(part));
+        for (cluster, member) in fleet.members.iter().filter(|(_, one)| one.keys.is_some()) {
+            self.joined.insert(cluster.clone());
+            if status.now.since_ms(member.since) < START_AFTER_JOINING_MS {
+                continue;
+            }
+            let has_actuator = status
+                .actuator_epochs
+                .get(cluster)
+                .is_some_and(|epoch| *epoch > 0);
+            let name = || cluster.clone();
+            self.expected.insert(Part::Observer { cluster: name() });
+            self.expected
+                .extend(has_actuator.then(|| Part::Actuator { cluster: name() }));
         }
     }
 

@@ -105,7 +105,8 @@ fn start_command(config: &Config, part: &Part) -> String {
         Part::Actuator { cluster } => format!("picket actuator --cluster {cluster}"),
         Part::Agent { kind } if !kind.is_built_in() => format!("the {kind} agent's own program"),
         Part::Agent { kind } => format!("picket agent --kind {kind}"),
-        Part::Gateway => "picket gateway".to_owned(),
+        Part::Gateway | Part::ClusterGateway { .. } => "picket gateway".to_owned(),
+        Part::Hub => "picket hub".to_owned(),
         Part::Recorder => "picket recorder".to_owned(),
         Part::Chat if config.runs_separately(SeparableRole::Notifier) => {
             "picket notifier".to_owned()

@@ -1,11 +1,13 @@
 //! Copies an actuator's audit log to the store.
 
-use super::client::{retry, send_records};
+use super::client::{retry, split_into_messages};
+use crate::link::ClusterBus;
 use crate::roles::actuator::audit_log_file_name;
 use crate::wiring::Wiring;
+use picket_core::ids::Principal;
 use picket_core::ports::AuditLog as _;
 use picket_sqlite::SqliteAuditLog;
-use picket_store::{RedactedAuditRecord, StoreRequest};
+use picket_store::RedactedAuditRecord;
 use std::time::Duration;
 
 const TASK_DESCRIPTION: &str = "copy audit records to the store";
@@ -16,12 +18,13 @@ const RECORDS_PER_READ: usize = 50;
 /// Copies the actuator's audit records to the store and never returns. It opens its own
 /// connections, so that actions do not depend on the bus or the store.
 pub async fn copy_audit_log(wiring: &Wiring, cluster: &str) {
+    let role = Principal::Actuator(cluster.into());
     let open = || async {
         let file = wiring
             .ensure_data_dir("audit")?
             .join(audit_log_file_name(cluster));
         Ok((
-            wiring.connect_bus().await?,
+            ClusterBus::connect(wiring, &role).await?,
             SqliteAuditLog::open(file).await?,
         ))
     };
@@ -36,10 +39,9 @@ pub async fn copy_audit_log(wiring: &Wiring, cluster: &str) {
         };
         next = last.seq + 1;
         let copy = |record| RedactedAuditRecord::from_record(cluster.into(), record);
-        let copies = records.into_iter().map(copy).collect();
-        send_records(&bus, TASK_DESCRIPTION, copies, |records| {
-            StoreRequest::PutAudit { records }
-        })
-        .await;
+        let copies: Vec<_> = records.into_iter().map(copy).collect();
+        for part in split_into_messages(TASK_DESCRIPTION, copies) {
+            retry(TASK_DESCRIPTION, || bus.store_audit(&part)).await;
+        }
     }
 }

@@ -89,7 +89,7 @@ pub async fn send_records<T: Serialize>(
 }
 
 /// Splits records into parts that fit into a message.
-fn split_into_messages<T: Serialize>(purpose: &str, records: Vec<T>) -> Vec<Vec<T>> {
+pub(super) fn split_into_messages<T: Serialize>(purpose: &str, records: Vec<T>) -> Vec<Vec<T>> {
     let (mut parts, mut room) = (Vec::<Vec<T>>::new(), 0);
     for record in records {
         let bytes = serde_json::to_vec(&record).map_or(0, |text| text.len()) + 1;

@@ -14,7 +14,7 @@ use picket_core::coordination::Command;
 use picket_core::graph::CallEdge;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::parts::Part;
+use picket_core::parts::format_duration_ms;
 use picket_core::phase::Phase;
 use picket_core::telemetry_coverage::ServiceCoverage;
 use picket_core::topics::{PublishedService, graph_topic};
@@ -24,6 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// An older report of the coverage says nothing about the present.
 const COVERAGE_AGE_MAX_MS: i64 = 10 * 60_000;
+/// A restart of the observer leaves a shorter gap.
+const GAP_MIN_MS: i64 = 30_000;
 const MISSING_NAMES_MAX: usize = 20;
 
 fn workloads<'a>(view: &'a View, cluster: &ClusterName) -> Vec<&'a PublishedService> {
@@ -236,13 +238,22 @@ fn describe_health(view: &View, cluster: &Cluster, fresh_within_ms: i64) -> (Ton
     }
 }
 
+/// Describes the silence of a joined cluster whose last report has this age.
+fn describe_gap(age_ms: i64) -> Option<String> {
+    (age_ms >= GAP_MIN_MS).then(|| {
+        format!(
+            "No report has arrived for {}: the link to the hub or the observer is down. Picket \
+             starts no action here, and takes the gap as evidence of nothing.",
+            format_duration_ms(age_ms)
+        )
+    })
+}
+
 fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
     let (workloads, target) = (workloads(view, name), Target::cluster(name));
     let degraded = workloads.iter().filter_map(|one| one.facts.as_ref());
     let mut parts = view.polled.parts.clone();
-    parts.retain(|state| {
-        matches!(&state.part, Part::Observer { cluster } | Part::Actuator { cluster } if cluster == name)
-    });
+    parts.retain(|state| state.part.cluster() == Some(name));
     let breaker = view.status().and_then(|status| status.breakers.get(name));
     let (mut grants, mut observes) = (Vec::new(), false);
     for (agent, phase) in view.status().into_iter().flat_map(|status| &status.phases) {
@@ -293,6 +304,23 @@ fn describe(view: &View, name: &ClusterName, freshness: &Freshness) -> Cluster {
         ..Cluster::default()
     };
     (cluster.tone, cluster.sentence) = describe_health(view, &cluster, freshness.fresh_within_ms);
+    let fleet = view.status().map(|status| &status.fleet);
+    // Without the coordinator, the age of the last report is unknown.
+    let is_joined =
+        !view.polled.coordinator.is_old && fleet.is_some_and(|fleet| fleet.keys_of(name).is_some());
+    let age_ms = view
+        .status()
+        .and_then(|status| status.facts_age_ms.get(name));
+    if let Some(gap) = age_ms
+        .and_then(|ms| describe_gap(*ms))
+        .filter(|_| is_joined)
+    {
+        (cluster.tone, cluster.sentence) = (Tone::Asks, gap);
+    }
+    if let Some(cap) = fleet.and_then(|fleet| fleet.caps.get(name)) {
+        let sentence = format!(" Agents are capped at {} here: {}.", cap.at_most, cap.why);
+        cluster.sentence.push_str(&sentence);
+    }
     cluster
 }
 

@@ -2,6 +2,7 @@
 
 mod collector;
 mod duration;
+mod hub;
 mod locks;
 mod mesh;
 mod models;
@@ -14,6 +15,7 @@ mod timing;
 mod validate;
 
 pub use duration::Span;
+pub use hub::HubSettings;
 pub use locks::{
     DistributedLocks, EtcdClient, EtcdServers, LockProvider, RedisServer, ServerAccess,
 };
@@ -64,6 +66,9 @@ section! {
         /// How users sign in to the dashboard.
         #[serde(skip_serializing_if = "SignInSettings::is_default")]
         sign_in: SignInSettings = SignInSettings::default(),
+        /// The link between a hub and the clusters that have joined it.
+        #[serde(skip_serializing_if = "HubSettings::is_default")]
+        hub: HubSettings = HubSettings::default(),
         /// Addresses and credentials of Picket's components.
         mesh: Mesh = Mesh::default(),
     }

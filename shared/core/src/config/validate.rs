@@ -228,6 +228,7 @@ impl Config {
         found.extend(self.observability.collector_problem(&self.mesh));
         found.extend(self.mesh.nats.problems());
         found.extend(self.mesh.sandbox_problem());
+        found.extend(self.hub.problems(&self.mesh));
         found.extend(self.sign_in.problems(&self.mesh));
         self.diagnostics.models.check(&mut found);
         self.timing.check(

@@ -1,0 +1,38 @@
+//! `picket hub`: the one port to which joined clusters connect.
+
+use crate::hub::{self, Hub};
+use crate::parts;
+use crate::wiring::Wiring;
+use anyhow::Context as _;
+use picket_coordinator::pki::{self, ClusterIssuer};
+use picket_core::ids::Principal;
+use picket_core::parts::Part;
+use tokio::net::TcpListener;
+
+/// Real time between two reads of the list of clusters, and so the delay of a revocation.
+const STEP_INTERVAL_MS: u64 = 1_000;
+
+/// Runs the endpoint until it should exit.
+///
+/// # Errors
+/// Returns an error if it cannot start.
+pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
+    let coordinator = super::client_for_role(wiring, &Principal::Hub)?;
+    // Fail now, and not when the first cluster joins.
+    ClusterIssuer::read(wiring.pki_dir())?;
+    pki::read_verifying_key(wiring.pki_dir())?;
+    let listen = wiring.config.hub.listen.as_str();
+    let listener = TcpListener::bind(listen)
+        .await
+        .with_context(|| format!("hub.listen: cannot listen on {listen}"))?;
+    let bus = wiring.start_bus().await?;
+    let reporter = parts::health_reporter(wiring, Part::Hub, Some(bus.clone()));
+    let endpoint = Hub::new(wiring, bus, coordinator);
+    tracing::info!(listen, "the hub's endpoint is up");
+    crate::metrics_endpoint::set_ready(true);
+    let step = async || endpoint.follow_fleet().await;
+    tokio::select! {
+        () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => Ok(()),
+        ended = hub::serve(endpoint.clone(), listener) => ended,
+    }
+}
