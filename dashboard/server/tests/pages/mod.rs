@@ -327,7 +327,8 @@ async fn names_with_markup_or_formulas_stay_text() {
     );
     let (_, text) = send_request(&running, "GET /api/audit/export.csv", "", "").await;
     assert!(text.contains("content-disposition: attachment"), "{text}");
-    for cell in [",'=1+1,", ",' @SUM(A1),", ",\"'\t-2+3\",", ",\"x;=1+1\","] {
+    // The store has replaced the tab with a space.
+    for cell in [",'=1+1,", ",' @SUM(A1),", ",' -2+3,", ",\"x;=1+1\","] {
         assert!(text.contains(cell), "{cell}: {text}");
     }
     running.shut_down().await;
