@@ -113,8 +113,11 @@ async fn update_secrets(
     if write_if_changed(&whole, stored.as_ref(), &files).await? {
         written.push(options.secret.clone());
     }
-    issued?;
+    if !files.contains_key("ca.pem") {
+        return issued.map(|()| written);
+    }
 
+    // After a wrong token, the roles still get the certificates that were renewed.
     for (copy, stored) in copies {
         let mut own = Files::new();
         for name in &copy.files {
@@ -125,7 +128,7 @@ async fn update_secrets(
             written.push(copy.name.clone());
         }
     }
-    Ok(written)
+    issued.map(|()| written)
 }
 
 async fn issue_certificates(

@@ -81,9 +81,9 @@ jetstream { store_dir: /data, max_file_store: {{ .Values.nats.maxFileStore }}, m
 authorization {
   users: [
     { user: picket, password: $PICKET_PASSWORD }
-    # An agent must not write the evidence that its actions are graded by.
+    # An agent must not write the evidence that its actions are graded by, nor suppress a page.
     { user: agent, password: $AGENT_PASSWORD, permissions: { publish: { deny: [
-      "telemetry.>", "replay.>",
+      "telemetry.>", "replay.>", "topics.grade.>", "topics.notifier.>", "topics.prometheus.>", "topics.stop.>",
       "topics.inventory.>", "topics.facts.>", "topics.service.>", "topics.names.>", "topics.graph.>",
       "$JS.API.STREAM.UPDATE.>", "$JS.API.STREAM.DELETE.>", "$JS.API.STREAM.PURGE.>", "$JS.API.STREAM.MSG.DELETE.>"
     ] } } }
