@@ -2,13 +2,19 @@
 //! and each command.
 
 pub mod agent_program;
+pub mod backup_series;
+mod bus_marker;
+pub mod cap_pages;
+mod certificates;
 pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;
 pub mod counted;
 pub mod election;
+pub mod hub;
 pub mod in_cluster;
 pub mod lab;
+pub mod link;
 pub mod local_mesh;
 pub mod log_limit;
 pub mod login;

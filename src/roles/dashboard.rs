@@ -59,9 +59,10 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         ));
         human = Some(client);
     }
-    let bus = wiring.connect_bus().await?;
+    let bus = wiring.start_bus().await?;
     if let Some(sign_in) = sign_in {
-        let relay = crate::relay::router(sign_in, reader.clone(), bus.clone());
+        let hub = crate::link::HubDescription::of(wiring)?;
+        let relay = crate::relay::router(sign_in, reader.clone(), bus.clone(), hub);
         dashboard = dashboard.with_routes(relay);
     }
     let health = parts::watch_health_reports(wiring, bus.clone(), reader.clone());
@@ -74,6 +75,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     let page = dashboard
         .with_component_health(health.clone(), Arc::new(reporter))
         .run(mesh, wiring.clock_fn(), super::shutdown_signal());
+    crate::metrics_endpoint::set_ready(true);
     let (page, embedded) = tokio::join!(page, embedded.run(wiring, bus, health));
     page?;
     embedded

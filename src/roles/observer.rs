@@ -2,7 +2,9 @@
 //! the results of actions there.
 
 use super::pager::Pager;
+use crate::bus_marker::BusMarker;
 use crate::counted::InstrumentedPort;
+use crate::link::ClusterBus;
 use crate::observer_reader::ObserverReader;
 use crate::prometheus::PrometheusConnection;
 use crate::wiring::Wiring;
@@ -10,10 +12,14 @@ use crate::{pages, parts};
 use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
+use picket_core::topics;
 use picket_detection::exporters::raw_queried_series_names;
+use std::time::{Duration, Instant};
 
 /// Real time between two iterations of the observer's loop.
 const STEP_INTERVAL_MS: u64 = 250;
+/// Real time after each step in which old telemetry is read. It leaves the facts fresh.
+const BACKLOG_TIME: Duration = Duration::from_secs(1);
 
 /// Runs the observer until it should exit.
 ///
@@ -34,15 +40,14 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         monitor_window_ms: config.safety.remediation.post_action_monitor_window.ms(),
         detection: wiring.detection_settings(),
     };
-    let coordinator =
-        InstrumentedPort(wiring.coordinator_client(&Principal::Observer(cluster.into()))?);
-    let bus = wiring.connect_bus().await?;
-    let reporter = parts::health_reporter(
-        wiring,
+    let role = Principal::Observer(cluster.into());
+    let coordinator = InstrumentedPort(wiring.coordinator_client(&role)?);
+    let bus = ClusterBus::start(wiring, &role).await?;
+    let reporter = parts::report_on(
         Part::Observer {
             cluster: cluster.into(),
         },
-        Some(bus.clone()),
+        bus.clone(),
     );
     let reader = ObserverReader::new(wiring, configured).await?;
     // Use a separate task, so that a slow Prometheus cannot delay the observer.
@@ -61,15 +66,28 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         ))
     });
     let pager = InstrumentedPort(Pager::new(&config.mesh.page_url));
-    let paging = tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager));
+    // The hub sends the pages of a joined cluster.
+    let paging = (!config.hub.is_joined())
+        .then(|| tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager)));
     let objects = Some(reader.object_source());
-    let mut observer = Observer::new(settings, bus, coordinator, reader).with_objects(objects);
+    let mut observer =
+        Observer::new(settings, bus.clone(), coordinator, reader).with_objects(objects);
+    let mut marker = BusMarker::new(topics::marker_topic(&cluster.into()));
+    crate::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
     super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, async || {
-        observer.step(wiring.clock.now()).await
+        if marker.shows_loss(&bus).await? {
+            observer.forget_published();
+        }
+        observer.step(wiring.clock.now()).await?;
+        let until = Instant::now() + BACKLOG_TIME.div_f64(wiring.clock.speed());
+        while Instant::now() < until && observer.read_backlog(wiring.clock.now()).await? {}
+        Ok(())
     })
     .await;
-    paging.abort();
+    if let Some(paging) = paging {
+        paging.abort();
+    }
     if let Some(metrics) = metrics {
         metrics.abort();
     }
