@@ -27,7 +27,7 @@ WARM_UP_S = 330
 IDLE_WORKLOADS = 50
 # Start-up work, such as embedding the runbooks, is over by then.
 SETTLING_S = 120
-IDLE_S = 300
+IDLE_S = 180
 OUTAGE_S = 600
 ROUND_TRIP_S = 0.1
 MANY_WORKLOADS = 2000
@@ -198,7 +198,7 @@ def restore(fleet: Fleet) -> None:
 
     hub.lose_volume(f"{NAME}-coordinator-0")
     fleet.say("the only coordinator has lost its volume")
-    hub.upgrade({"restore": {"from": "/backups/latest.backup", "epoch": 1}})
+    hub.upgrade({"restore": {"from": "/backups/latest.backup", "epoch": 1}}, "--no-hooks")
     hub.kubectl("delete", "pod", "--selector=app.kubernetes.io/component=coordinator")
     hub.wait_until_ready()
 
@@ -229,8 +229,8 @@ def outage(fleet: Fleet) -> None:
     request = fleet.wait_for_request(joined, "fault")
 
     def shows_gap() -> bool:
-        (cluster,) = (one for one in admin.get("clusters")["clusters"] if one["name"] == joined.cluster)
-        return cluster.get("gap_since") is not None
+        (cluster,) = (one for one in admin.get("clusters") if one["name"] == joined.cluster)
+        return bool(cluster["sentence"].startswith("No report has arrived"))
 
     fleet.check(joined.gateway_status() == 200 and not shows_gap(), "the link does not work before the outage")
     with link.dropping():

@@ -58,8 +58,8 @@ class Release:
         options = [self.values_option(IMAGES), self.values_option(values), *arguments]
         self.helm("install", NAME, CHART, f"--timeout={READY_TIMEOUT_S}s", *options)
 
-    def upgrade(self, values: Json) -> None:
-        options = ["--reuse-values", self.values_option(values)]
+    def upgrade(self, values: Json, *arguments: str) -> None:
+        options = ["--reuse-values", self.values_option(values), *arguments]
         self.helm("upgrade", NAME, CHART, f"--timeout={READY_TIMEOUT_S}s", *options)
 
     def pods(self, component: str = "") -> list[Json]:
