@@ -79,7 +79,12 @@ pub fn belongs_to(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool {
 }
 
 pub fn may_write(who: &ClusterIdentity, topic: &str, value: &[u8]) -> bool {
-    let part = Part::of_joined(&who.cluster, &who.role);
+    let cluster = who.cluster.clone();
+    let part = match who.role {
+        Principal::Observer(_) => Part::Observer { cluster },
+        Principal::Actuator(_) => Part::Actuator { cluster },
+        _ => Part::ClusterGateway { cluster },
+    };
     if topic == part.topic() {
         return holds(value, |report: PartReport| report.part == part);
     }

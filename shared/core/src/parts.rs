@@ -5,7 +5,7 @@
 //! [`HealthTracker`]. All times are real wall-clock times.
 
 use crate::coordination::CoordinatorStatus;
-use crate::ids::{AgentKind, ClusterName, Principal};
+use crate::ids::{AgentKind, ClusterName};
 use crate::membership::{MembersView, seat_of};
 use crate::ports::{PortError, TopicValue};
 use crate::signal::sanitize_subject_token;
@@ -70,17 +70,6 @@ pub enum Part {
 }
 
 impl Part {
-    /// Returns the component that has a role's certificate in a joined cluster.
-    #[must_use]
-    pub fn of_joined(cluster: &ClusterName, role: &Principal) -> Self {
-        let cluster = cluster.clone();
-        match role {
-            Principal::Observer(_) => Self::Observer { cluster },
-            Principal::Actuator(_) => Self::Actuator { cluster },
-            _ => Self::ClusterGateway { cluster },
-        }
-    }
-
     /// Returns the cluster, if the component works for only one.
     #[must_use]
     pub const fn cluster(&self) -> Option<&ClusterName> {
