@@ -10,6 +10,7 @@ use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, LeaseView, LedgerEntry, PhaseView, StopView, WatchPage,
 };
 use picket_core::episodes::EpisodeGroups;
+use picket_core::fleet::{Fleet, FleetMember, JoinStage};
 use picket_core::ids::{AgentKind, RequestId};
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
@@ -46,6 +47,8 @@ struct CoordinatorState {
     answered: BTreeMap<RequestId, Answer>,
     commands: Vec<Command>,
     down: bool,
+    fleet: Fleet,
+    west_age_ms: i64,
 }
 
 pub struct FakeCoordinator(Mutex<CoordinatorState>);
@@ -91,6 +94,8 @@ impl FakeCoordinator {
             answered: BTreeMap::new(),
             commands: vec![],
             down: false,
+            fleet: Fleet::default(),
+            west_age_ms: 900,
         };
         Arc::new(Self(Mutex::new(inner)))
     }
@@ -124,6 +129,21 @@ impl FakeCoordinator {
 
     pub fn set_down(&self, down: bool) {
         self.0.lock().unwrap().down = down;
+    }
+
+    /// Makes west a joined cluster whose last report has this age.
+    pub fn join_west(&self, age_ms: i64) {
+        let member = FleetMember {
+            stage: JoinStage::Joined,
+            since: now(),
+            by: "human:kim".to_owned(),
+            token_expires_at: now(),
+            keys: Some(Digest::of(b"keys")),
+            uid: String::new(),
+        };
+        let mut inner = self.0.lock().unwrap();
+        inner.fleet.members.insert("west".into(), member);
+        inner.west_age_ms = age_ms;
     }
 }
 
@@ -270,14 +290,17 @@ impl Coordinator for FakeCoordinator {
                 .collect(),
             leases: leases.collect(),
             violations: picket_core::invariants::zero_violation_counts(),
-            facts_age_ms: BTreeMap::from([("east".into(), 1200), ("west".into(), 900)]),
+            facts_age_ms: BTreeMap::from([
+                ("east".into(), 1200),
+                ("west".into(), inner.west_age_ms),
+            ]),
             breakers: BTreeMap::new(),
             leases_total: 0,
             actuator_epochs: BTreeMap::new(),
             policy_version: 0,
             backup_revision: 0,
             restore: None,
-            fleet: Default::default(),
+            fleet: inner.fleet.clone(),
         })
     }
 
