@@ -104,7 +104,8 @@ pub fn state_machine_settings(config: &Config, demonstration: bool) -> Settings 
         ),
         demonstration,
         // Release the namespace's lease while the observer grades an action. Only new actions on
-        // the same target have to wait for the grade (see "Succession" in docs/protocol.md).
+        // the same target have to wait for the grade (see "Succession" in
+        // docs/internals/protocol.md).
         lease_through_observing: false,
         permit_ttl_ms: timing.permit_ttl.ms(),
         act_deadline_ms: timing.act_deadline.ms(),

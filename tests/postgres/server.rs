@@ -48,7 +48,7 @@ fn find_bin_dir_with_extension(extension: &str) -> PathBuf {
         .chain(std::env::split_paths(&variable("PATH").unwrap_or_default()))
         .filter(|programs| programs.join("postgres").is_file())
         .find(has_extension)
-        .unwrap_or_else(|| panic!("no PostgreSQL has `{extension}`: see docs/testing.md"))
+        .unwrap_or_else(|| panic!("no PostgreSQL has `{extension}`: see docs/internals/testing.md"))
 }
 
 impl PostgresServer {

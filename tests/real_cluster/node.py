@@ -1,4 +1,4 @@
-"""Starts and stops a sealed Kubernetes cluster of one node (docs/real-cluster.md)."""
+"""Starts and stops a sealed Kubernetes cluster of one node (docs/internals/real-cluster.md)."""
 
 import argparse
 import contextlib

@@ -1,4 +1,4 @@
-"""Runs Picket against faults on real pods (docs/real-cluster.md). PICKET_BINARY names the program to test."""
+"""Tests Picket on real pods (docs/internals/real-cluster.md). PICKET_BINARY names the program to test."""
 
 import argparse
 import contextlib

@@ -39,8 +39,9 @@ enum Command {
         /// Run the randomised tests much longer. This takes hours.
         #[arg(long)]
         thorough: bool,
-        /// Run only the tests on real pods (docs/real-cluster.md). If PICKET_TEST_KUBECONFIG
-        /// names the kubeconfig of a disposable cluster, test Picket's requests to it instead.
+        /// Run only the tests on real pods (docs/internals/real-cluster.md). If
+        /// PICKET_TEST_KUBECONFIG names the kubeconfig of a disposable cluster, test Picket's
+        /// requests to it instead.
         #[arg(long, conflicts_with = "thorough")]
         real_cluster: bool,
         /// Names of the tests to run, and options such as `--number 2`. By default, all run.

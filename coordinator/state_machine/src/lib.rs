@@ -1,4 +1,4 @@
-//! The coordinator's state machine. It implements docs/protocol.md as a pure function.
+//! The coordinator's state machine. It implements docs/internals/protocol.md as a pure function.
 //!
 //! Architecture invariant: [`apply()`] reads no clock, draws no random number and does no I/O. Time
 //! is an argument and never decreases, and every map is ordered. All nodes that apply the same log

@@ -77,7 +77,7 @@ fn check_user_rules(
 }
 
 /// Decides on a proposal and records it. The checks follow the order of the table in
-/// docs/protocol.md.
+/// docs/internals/protocol.md.
 pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Ruled>) -> Reply {
     let same =
         state.entries.values().rev().find(|e| {

@@ -108,7 +108,7 @@ pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
 }
 
 /// Returns true if another action on the same target is in progress, is under observation, or may
-/// still have a write in flight (docs/protocol.md, "Succession").
+/// still have a write in flight (docs/internals/protocol.md, "Succession").
 fn target_is_busy(state: &State, entry: &Entry) -> bool {
     let service = &entry.view.work.action().service;
     state

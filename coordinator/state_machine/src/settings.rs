@@ -39,7 +39,7 @@ pub(crate) const PHASE_CAPS_MAX: usize = 64;
 /// Maximum number of change freezes in a policy.
 pub(crate) const FREEZES_MAX: usize = 64;
 
-/// The action limits, the promotion criteria and all durations of docs/protocol.md.
+/// The action limits, the promotion criteria and all durations of docs/internals/protocol.md.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
@@ -192,8 +192,8 @@ impl Default for Settings {
     }
 }
 
-/// Why settings contradict an invariant (docs/protocol.md, "Time"). The refusal of a policy stores
-/// these texts in the replicated state, so changing one needs a new rule level.
+/// Why settings contradict an invariant (docs/internals/protocol.md, "Time"). The refusal of a
+/// policy stores these texts in the replicated state, so changing one needs a new rule level.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
     #[error("the rules of {0} are {1} bytes long, {RULES_BYTES_MAX} are allowed")]

@@ -107,7 +107,7 @@ fn allowed_commands(entry: &LedgerEntry, reversibility: Reversibility, undo: boo
 }
 
 /// Explains why the entry needs an approval. The reasons and their order are those in
-/// docs/protocol.md.
+/// docs/internals/protocol.md.
 fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
     if entry.state != EntryState::AwaitingApproval {
         return String::new();

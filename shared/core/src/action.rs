@@ -83,7 +83,7 @@ impl RemediationKind {
         )
     }
 
-    /// Returns whether the action can be undone (docs/protocol.md, "Undo").
+    /// Returns whether the action can be undone (docs/internals/protocol.md, "Undo").
     #[must_use]
     pub const fn reversibility(self) -> Reversibility {
         match self {

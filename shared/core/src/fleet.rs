@@ -1,5 +1,5 @@
 //! Clusters that join with a token, and the caps on the agents' phases in single clusters
-//! (docs/protocol.md, "Clusters").
+//! (docs/internals/protocol.md, "Clusters").
 
 use crate::action::Digest;
 use crate::coordination::Command;

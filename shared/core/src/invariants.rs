@@ -1,5 +1,5 @@
-//! The invariants I1-I13 of docs/protocol.md. The model, the simulations, the tests and the runtime
-//! counters use the same names.
+//! The invariants I1-I13 of docs/internals/protocol.md. The model, the simulations, the tests and
+//! the runtime counters use the same names.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,5 @@
-//! The transition table of ledger entries (docs/protocol.md, "Ledger"). No other transitions exist
-//! (I6).
+//! The transition table of ledger entries (docs/internals/protocol.md, "Ledger"). No other
+//! transitions exist (I6).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -194,7 +194,7 @@ pub struct ForbiddenTransition {
 /// a claim that only an actuator's journal knows starts in Indeterminate.
 ///
 /// # Errors
-/// Returns [`ForbiddenTransition`] for every pair that docs/protocol.md does not list.
+/// Returns [`ForbiddenTransition`] for every pair that docs/internals/protocol.md does not list.
 pub const fn next_state(
     from: EntryState,
     event: LedgerEvent,

@@ -1,5 +1,5 @@
-//! Types for a restore from a backup (docs/protocol.md, "Restore from backup" [M13]): the journal
-//! of an actuator, and what must happen before actions can be claimed again.
+//! Types for a restore from a backup (docs/internals/protocol.md, "Restore from backup" [M13]): the
+//! journal of an actuator, and what must happen before actions can be claimed again.
 
 use crate::claim::ClaimRequest;
 use crate::ids::{ClusterName, EntryId};

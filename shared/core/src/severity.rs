@@ -1,5 +1,5 @@
 //! Computes the severity of an incident from the cluster state that the observer reports
-//! (docs/protocol.md, "Limits").
+//! (docs/internals/protocol.md, "Limits").
 
 use crate::anomaly::Symptom;
 use crate::facts::ServiceFacts;

@@ -1,9 +1,9 @@
-//! The ledger's transition table, written from docs/protocol.md, "Ledger", and not copied from
-//! the code that it checks.
+//! The ledger's transition table, written from docs/internals/protocol.md, "Ledger", and not copied
+//! from the code that it checks.
 
 /// The state of an entry.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs, reason = "docs/protocol.md names them")]
+#[allow(missing_docs, reason = "docs/internals/protocol.md names them")]
 pub enum EntryState {
     Denied,
     Shadowed,

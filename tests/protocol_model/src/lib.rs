@@ -1,5 +1,5 @@
-//! An explicit-state model of the action protocol (docs/protocol.md), searched completely with
-//! stateright.
+//! An explicit-state model of the action protocol (docs/internals/protocol.md), searched completely
+//! with stateright.
 //!
 //! It is written from the protocol and shares no code with the implementation, so a mistake in one
 //! is unlikely to be repeated in the other. Each process is a few lines of state. Each step is one
@@ -69,10 +69,10 @@
 //!
 //! # Switches
 //!
-//! Each sentence marked M1 to M14 in docs/protocol.md is a [`rules::Rule`], and so are some rules
-//! without a mark. With all rules on, no invariant is violated. With a rule turned off, the same
-//! bounds contain a violation, and the table shows the length of the shortest path to it. If
-//! another rule masks the effect, both are turned off; turning off only one of them violates
+//! Each sentence marked M1 to M14 in docs/internals/protocol.md is a [`rules::Rule`], and so are
+//! some rules without a mark. With all rules on, no invariant is violated. With a rule turned off,
+//! the same bounds contain a violation, and the table shows the length of the shortest path to it.
+//! If another rule masks the effect, both are turned off; turning off only one of them violates
 //! nothing there. The tests check all of this, including the number of steps.
 //!
 //! | off | masked by | configuration | breaks | steps |

@@ -1,7 +1,7 @@
 //! The rules of the protocol. Each can be turned off.
 
-/// A rule from docs/protocol.md, which labels its rules M1-M14. If two rules share a label, each
-/// has its own variant.
+/// A rule from docs/internals/protocol.md, which labels its rules M1-M14. If two rules share a
+/// label, each has its own variant.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Rule {
     /// Only a compare-and-set that raises the fencing token proves that a write will not take

@@ -21,7 +21,7 @@ pub const RESTORE_EPOCHS: usize = 2;
 /// An agent's autonomy phase, which decides whether its actions are only recorded, need approval or
 /// run unattended.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs, reason = "docs/protocol.md names them")]
+#[allow(missing_docs, reason = "docs/internals/protocol.md names them")]
 pub enum AutonomyPhase {
     Observe,
     Assist,

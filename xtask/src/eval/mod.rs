@@ -176,7 +176,7 @@ mod tests {
     fn document_has_markers_for_every_section() {
         let document = std::fs::read_to_string(concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../docs/evaluation.md"
+            "/../docs/internals/evaluation.md"
         ))
         .unwrap();
         for section in all_sections(&EvalInputs {

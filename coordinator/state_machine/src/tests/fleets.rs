@@ -81,7 +81,7 @@ fn build_proposal(plan: &PlannedAction, service: ServiceId, pods: &PodCounts) ->
     }
 }
 
-/// Returns the pods that the action makes unavailable, by docs/protocol.md, "Limits".
+/// Returns the pods that the action makes unavailable, by docs/internals/protocol.md, "Limits".
 fn expected_pod_cost(kind: u8, pods: &PodCounts) -> u32 {
     let all = pods.ready + pods.missing;
     match kind {

@@ -1,5 +1,5 @@
-//! One test for each counterexample in docs/protocol.md that `apply` prevents. Each name starts
-//! with the rule's label in that document, such as M6.
+//! One test for each counterexample in docs/internals/protocol.md that `apply` prevents. Each name
+//! starts with the rule's label in that document, such as M6.
 
 use super::world::*;
 use crate::{Reply, UnsignedDecision, apply};

@@ -25,7 +25,7 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 /// Minimum time between a write and grading it as recovered. Right after a write, the telemetry
-/// shows only the change itself (docs/protocol.md, "Grading").
+/// shows only the change itself (docs/internals/protocol.md, "Grading").
 const OBSERVATION_MS_MIN: u64 = 15_000;
 /// How long after a deadline the coordinator may take to react. It measures deadlines with the
 /// replicated clock, which can lag.

@@ -1,5 +1,5 @@
 //! The actuator claims signed permits and carries out exactly the action or undo that each permits
-//! (docs/protocol.md: Claim, Write, Proof).
+//! (docs/internals/protocol.md: Claim, Write, Proof).
 
 mod claim;
 mod cleanup;

@@ -1,5 +1,5 @@
 //! Executes actions on Kubernetes objects: prepares a write, sends it once, and determines whether
-//! it landed (docs/protocol.md: Write, Proof, Undo).
+//! it landed (docs/internals/protocol.md: Write, Proof, Undo).
 
 use super::objects::{Kind, VersionedStore, WriteMode};
 use super::patch::{FieldsByPointer, merge_patch, values_at, with_fields};

@@ -1,5 +1,5 @@
 //! Raises fences on single targets and on the namespaces in which actions may write
-//! (docs/protocol.md, "STOP").
+//! (docs/internals/protocol.md, "STOP").
 //!
 //! A fence on a target changes its version, so a write that depends on the earlier version can no
 //! longer land. This needs no support from the server. A fence on a namespace stops writes that

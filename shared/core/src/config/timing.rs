@@ -1,4 +1,5 @@
-//! Durations that safety depends on, and the rules between them (docs/protocol.md, "Time").
+//! Durations that safety depends on, and the rules between them (docs/internals/protocol.md,
+//! "Time").
 
 use super::duration::Span;
 use super::validate::ConfigProblem;

@@ -1,4 +1,4 @@
-//! Raises the fences that a STOP requires (docs/protocol.md, "STOP").
+//! Raises the fences that a STOP requires (docs/internals/protocol.md, "STOP").
 
 use super::Actuator;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus};

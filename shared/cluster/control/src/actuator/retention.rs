@@ -1,5 +1,5 @@
 //! Retains claims in the journal until a backup covers them. After a restore, the journal is the
-//! only record of actions since the backup (docs/protocol.md, "Restore from backup").
+//! only record of actions since the backup (docs/internals/protocol.md, "Restore from backup").
 
 use super::Actuator;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus};

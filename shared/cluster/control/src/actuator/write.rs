@@ -1,4 +1,4 @@
-//! Sends the write of a claim (docs/protocol.md, "Write").
+//! Sends the write of a claim (docs/internals/protocol.md, "Write").
 
 use super::{Actuator, SentClaim};
 use picket_core::claim::ClaimedAction;
