@@ -2,8 +2,6 @@
 //
 // Signs in at the identity provider, reads the incident whose action ENTRY_ID waits for approval, approves the action,
 // undoes it, judges the diagnosis, tightens the FinOps policy after a preview, and presses STOP.
-// PICKET_PICTURES: a folder for a screenshot of the incident.
-import { join } from "node:path";
 import { CheckFailed, confirm, run, until } from "./browser.mjs";
 
 const [base, login, entry] = process.argv.slice(2);
@@ -30,6 +28,7 @@ async function readIncident(page) {
   await page.locator("h1.sentence:not(:empty)").waitFor();
   await page.locator(".chart path.value[d*=L]").first().waitFor({ state: "attached", timeout: ACTION_MS });
   await page.locator(".graph .halo").first().waitFor();
+  await page.getByText("rules passed").click();
   await page.locator(".rules li").first().waitFor();
 }
 
@@ -48,7 +47,6 @@ async function approveAndUndo(page) {
   };
   await rest();
   await undo.waitFor({ timeout: ACTION_MS });
-  if (process.env.PICKET_PICTURES) await page.screenshot({ path: join(process.env.PICKET_PICTURES, "journey-incident.png") });
   await undo.click();
   await confirm(page);
   await rest();

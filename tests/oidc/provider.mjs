@@ -10,7 +10,7 @@ import Provider from "oidc-provider";
 
 const options = JSON.parse(process.env.PROVIDER_OPTIONS);
 const groups = { kim: ["oncall"], ada: ["admins"], max: ["oncall", ...Array.from({ length: 300 }, () => randomUUID())] };
-const loginPage = `<!doctype html><html lang="en"><title>Provider</title>
+const loginPage = `<!doctype html><html lang="en"><title>Provider</title><link rel="icon" href="data:,">
 <form method="post"><label>Login <input name="login"></label><button type="submit">Sign in</button></form></html>`;
 
 const server = options.tls

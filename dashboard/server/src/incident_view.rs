@@ -189,10 +189,14 @@ fn describe_decision(
         }
         _ => {}
     }
-    let mut text = format!("To {}: {}", entry.action, entry.state.words);
     if !entry.asked_because.is_empty() {
-        text = format!("{text}; {}", entry.asked_because);
-    } else if let Some(broken) = entry.rules.iter().find(|r| !r.holds) {
+        return format!(
+            "Picket proposes to {}; {}.",
+            entry.action, entry.asked_because
+        );
+    }
+    let mut text = format!("The action to {}: {}", entry.action, entry.state.words);
+    if let Some(broken) = entry.rules.iter().find(|r| !r.holds) {
         text = format!("{text}, because {}", broken.reason);
     } else if !entry.outcome.is_empty() {
         text = format!("{text}; {}", entry.outcome);

@@ -6,11 +6,12 @@ use crate::dialog::{Field, Question, command_body, with_reason};
 use crate::http::Request;
 use crate::time::timestamp;
 use crate::widgets::{
-    block, diff, item, link, list, live, nothing, paragraph, row, severity_badge, span, state_badge,
+    block, capitalized, details, diff, item, link, list, live, nothing, paragraph, row,
+    severity_badge, span, state_badge,
 };
 use leptos::prelude::*;
 use picket_dashboard_api::routes::{self, Route};
-use picket_dashboard_api::wire::{Change, CommandRequest, Entry, Rule};
+use picket_dashboard_api::wire::{CommandRequest, Entry, Rule};
 use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::{count, duration, monthly};
 
@@ -56,15 +57,6 @@ static VERBS: [Verb; 3] = [
     },
 ];
 
-/// Returns what the action changed, or else what it will change.
-pub fn changes(entry: &Entry) -> &[Change] {
-    if entry.changes.is_empty() {
-        &entry.diff
-    } else {
-        &entry.changes
-    }
-}
-
 pub fn reversibility(entry: &Entry) -> String {
     match entry.reversibility.as_str() {
         "exact" => "exactly, field by field",
@@ -78,7 +70,7 @@ fn ask(verb: &Verb, entry: &Entry) {
     let title = format!("{} this action?", verb.label);
     let compose = with_reason(verb.route.of(&entry.id), &entry.digest);
     let mut question = Question::new(&title, verb.label, verb.explanation, compose);
-    question.diff = changes(entry).to_vec();
+    question.diff = entry.diff.clone();
     if verb.id == "undo" {
         for change in &mut question.diff {
             std::mem::swap(&mut change.before, &mut change.after);
@@ -135,7 +127,7 @@ fn ask_to_resolve(entry: &Entry) {
             )
         },
     );
-    question.diff = changes(entry).to_vec();
+    question.diff = entry.diff.clone();
     question.facts = vec![
         ("Action", entry.action.clone()),
         ("State", entry.state.words.clone()),
@@ -164,7 +156,7 @@ fn heading(entry: &Entry) -> [AnyView; 2] {
     let href = Page::Action(entry.id.clone()).href();
     let action = vec![
         severity_badge(entry.severity),
-        link("strong", &href, &entry.action),
+        link("strong", &href, &capitalized(&entry.action)),
     ];
     let state = vec![
         state_badge(&entry.state),
@@ -176,7 +168,7 @@ fn heading(entry: &Entry) -> [AnyView; 2] {
             .last()
             .map_or_else(nothing, |(at_ms, _)| timestamp(*at_ms)),
     ];
-    [block("line", action), block("line small", state)]
+    [block("line heading", action), block("line small", state)]
 }
 
 pub fn summary_row(entry: &Entry) -> AnyView {
@@ -186,10 +178,10 @@ pub fn summary_row(entry: &Entry) -> AnyView {
 /// Shows why an entry waits, for whom and for how long.
 pub fn waiting(entry: &Entry) -> AnyView {
     if entry.state.id != "awaiting_approval" {
-        return paragraph("", &entry.outcome);
+        return paragraph("", &capitalized(&entry.outcome));
     }
     let parts = vec![
-        span("", &entry.asked_because),
+        span("", &capitalized(&entry.asked_because)),
         span("strong", &entry.who_else),
         time_left("expires in", entry.deadline_ms),
     ];
@@ -199,7 +191,7 @@ pub fn waiting(entry: &Entry) -> AnyView {
 /// Shows an entry with its exact change and its commands, then `more`.
 pub fn decision_row(entry: &Entry, more: AnyView) -> AnyView {
     let mut parts = Vec::from(heading(entry));
-    parts.extend([diff(changes(entry)), waiting(entry), more, buttons(entry)]);
+    parts.extend([diff(&entry.diff), waiting(entry), more, buttons(entry)]);
     row(&entry.id, parts)
 }
 
@@ -209,6 +201,19 @@ pub fn reason(entry: &Entry) -> AnyView {
     block(
         "line",
         vec![span("", &entry.sentence), link("", &href, "Evidence")],
+    )
+}
+
+/// Shows the rules that failed, and on request those that passed.
+pub fn rules_in_brief(all: &[Rule]) -> AnyView {
+    let (passed, failed): (Vec<Rule>, Vec<Rule>) = all.iter().cloned().partition(|rule| rule.holds);
+    if passed.is_empty() {
+        return rules(&failed);
+    }
+    let summary = format!("{} of {} rules passed", passed.len(), all.len());
+    block(
+        "stack",
+        vec![rules(&failed), details(&summary, vec![rules(&passed)])],
     )
 }
 

@@ -63,7 +63,7 @@ fn violations(safety: &Safety, connection: Connection) -> AnyView {
     link("violations mark bad", &href, &text)
 }
 
-/// Returns for example "In Assist since 14:03:22: promoted by kim".
+/// Returns for example "In Assist since 14:03:22. Promoted by kim".
 pub fn phase_sentence(agent: &Agent) -> String {
     let how = if agent.by_fiat {
         " (granted, not earned)"
@@ -71,7 +71,10 @@ pub fn phase_sentence(agent: &Agent) -> String {
         ""
     };
     let (phase, since) = (capitalized(&agent.phase), moment(agent.since_ms));
-    let sentence = format!("In {phase} since {since}{how}: {}", agent.because);
+    let sentence = format!(
+        "In {phase} since {since}{how}. {}",
+        capitalized(&agent.because)
+    );
     if agent.assist_in.is_empty() {
         return sentence;
     }
@@ -84,12 +87,12 @@ pub fn phase_sentence(agent: &Agent) -> String {
 /// Shows an agent's three phases with the current one filled.
 fn phase_indicator(agent: &Agent) -> AnyView {
     let segments = PHASES.map(|phase| {
-        let class = if phase == agent.phase {
-            "segment on"
+        let name = capitalized(phase);
+        if phase == agent.phase {
+            span("segment on", &name)
         } else {
-            "segment"
-        };
-        span(class, &capitalized(phase))
+            view! { <span class="segment" aria-hidden="true">{name}</span> }.into_any()
+        }
     });
     let is_granted = agent.phase == PHASES[0] && !agent.assist_in.is_empty();
     let grant = if is_granted { "Assist granted" } else { "" };
@@ -98,10 +101,9 @@ fn phase_indicator(agent: &Agent) -> AnyView {
         block("segments", segments.into()),
         span("", grant),
     ];
-    let label = format!("{} {} {grant}", agent.title, capitalized(&agent.phase));
     let href = Page::Agent(agent.id.clone(), AgentTab::Record).href();
     view! {
-        <a href=href title=phase_sentence(agent) aria-label=label data-agent=agent.id.clone() data-phase=agent.phase.clone()>
+        <a href=href title=phase_sentence(agent) data-agent=agent.id.clone() data-phase=agent.phase.clone()>
             {content}
         </a>
     }

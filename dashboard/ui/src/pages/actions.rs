@@ -1,9 +1,7 @@
 //! The ledger with the leases, and one entry of it.
 
 use crate::controls::options;
-use crate::entry::{
-    buttons, changes, reason, reversibility, rules, summary_row, time_left, waiting,
-};
+use crate::entry::{buttons, reason, reversibility, rules, summary_row, time_left, waiting};
 use crate::filters::{
     agent_filter, cluster_filter, empty_text, filter, list_query, page_end, period_filter,
     search_box,
@@ -11,8 +9,8 @@ use crate::filters::{
 use crate::remote::{Refresh, remote, remote_rows};
 use crate::time::timestamp;
 use crate::widgets::{
-    block, diff, facts, item, link, list, nothing, panel, severity_badge, span, state_badge, table,
-    term, title,
+    block, capitalized, details, diff, facts, item, link, list, nothing, panel, severity_badge,
+    span, state_badge, table, term, title,
 };
 use leptos::prelude::AnyView;
 use picket_dashboard_api::status::Overview;
@@ -121,11 +119,17 @@ fn story(entry: Entry) -> AnyView {
         .history
         .iter()
         .map(|(at_ms, state)| item(vec![timestamp(*at_ms), state_badge(state)]));
+    let written = if entry.changes.is_empty() {
+        nothing()
+    } else {
+        details("Fields that Picket wrote", vec![diff(&entry.changes)])
+    };
     let history = vec![
         list("lines", steps.collect(), ""),
         related("Undoes", &entry.parent),
         related("Undone by", &entry.child),
         record(&entry),
+        written,
     ];
     let decision = if entry.rules.is_empty() {
         nothing()
@@ -134,9 +138,9 @@ fn story(entry: Entry) -> AnyView {
     };
     let parts = vec![
         block("line", origin),
-        title("sentence", &entry.action),
+        title("sentence", &capitalized(&entry.action)),
         reason(&entry),
-        diff(changes(&entry)),
+        diff(&entry.diff),
         waiting(&entry),
         buttons(&entry),
         block("halves", vec![panel("History", history), decision]),

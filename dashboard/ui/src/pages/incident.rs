@@ -4,7 +4,7 @@ use crate::app::app;
 use crate::chart::{chart, mark_legend, time_scale};
 use crate::controls::{button, options_of, or_none};
 use crate::dialog::{Field, Question};
-use crate::entry::{decision_row, rules};
+use crate::entry::{decision_row, rules_in_brief};
 use crate::graph::picture;
 use crate::http::{Request, request_id};
 use crate::remote::{Refresh, remote};
@@ -86,14 +86,14 @@ fn curves(detail: &IncidentDetail) -> AnyView {
             "The range of values that Picket has learned to expect.",
         );
         let parts = vec![
-            span("", "The band is the"),
+            span("", "The band is the "),
             baseline,
             span(
                 "",
-                "· dots are breaches · the time after Picket acted is shaded",
+                ", and dots are breaches. The time after Picket acted is shaded.",
             ),
         ];
-        block("line small quiet", parts)
+        block("small quiet", parts)
     };
     let more = charts.split_off(charts.len().min(CURVES_SHOWN_MAX));
     let more = if more.is_empty() {
@@ -275,7 +275,7 @@ fn actions(detail: &IncidentDetail) -> AnyView {
     let rows = detail
         .entries
         .iter()
-        .map(|entry| decision_row(entry, rules(&entry.rules)));
+        .map(|entry| decision_row(entry, rules_in_brief(&entry.rules)));
     let empty = "Picket has proposed no action. A proposal appears here with each rule that it passed or failed.";
     panel("Decision", vec![list("rows", rows.collect(), empty)])
 }

@@ -10,7 +10,7 @@ use picket_dashboard_api::routes;
 use picket_dashboard_api::status::{Counts, Overview, Status};
 use picket_dashboard_api::wire::{Entry, Incident, Tone};
 use picket_dashboard_presentation::address::Page;
-use picket_dashboard_presentation::figures::{count, monthly};
+use picket_dashboard_presentation::figures::monthly;
 
 /// So many rows of a list fit on one screen. An approval takes the room of two.
 const ROWS_MAX: usize = 4;
@@ -49,7 +49,10 @@ fn headline(status: &Status) -> AnyView {
         .filter(|part| part.standing == "working")
         .count();
     let invariants = format!("{holding} of {} invariants hold", safety.violations.len());
-    let parts = format!("{working} of {} parts work", safety.parts.len());
+    let parts = match safety.parts.len() {
+        0 => "no part has reported yet".to_owned(),
+        all => format!("{working} of {all} parts work"),
+    };
     let checks = vec![
         link("quiet", &Page::Agents.href(), &invariants),
         link("quiet", &Page::Clusters.href(), &parts),
@@ -64,34 +67,21 @@ fn headline(status: &Status) -> AnyView {
 
 /// Each count leads to the records that it was counted from.
 fn tiles(counts: &Counts) -> AnyView {
-    let savings = format!(
-        "{} worth {}",
-        count(counts.savings, "saving"),
-        monthly(counts.monthly_saving_usd)
-    );
+    let savings = format!("Savings, {}", monthly(counts.monthly_saving_usd));
+    let open = Page::Incidents.with("state", "open");
+    let findings = |kind| Page::Findings.with("kind", kind).href();
     let tiles = [
-        (
-            Page::Approvals.href(),
-            count(counts.approvals, "pending approval"),
-        ),
-        (
-            Page::Incidents.with("state", "open").href(),
-            count(counts.incidents_open, "open incident"),
-        ),
-        (Page::Findings.with("kind", "saving").href(), savings),
-        (
-            Page::Findings.with("kind", "risk").href(),
-            count(counts.risks, "risk"),
-        ),
-        (
-            Page::Agents.href(),
-            format!("{} due", count(counts.judgements_due, "judgement")),
-        ),
+        (Page::Approvals.href(), counts.approvals, "To approve"),
+        (open.href(), counts.incidents_open, "Open incidents"),
+        (findings("saving"), counts.savings, savings.as_str()),
+        (findings("risk"), counts.risks, "Risks"),
+        (Page::Agents.href(), counts.judgements_due, "To judge"),
     ];
-    block(
-        "tiles",
-        tiles.map(|(href, text)| link("", &href, &text)).into(),
-    )
+    let tiles = tiles.map(|(href, number, label)| {
+        let content = vec![span("number", &number.to_string()), span("quiet", label)];
+        view! { <a href=href>{content}</a> }.into_any()
+    });
+    block("tiles", tiles.into())
 }
 
 /// Links to the whole list if rows were left out.

@@ -35,7 +35,11 @@ fn history(agent: &str, versions: &[PolicyVersion]) -> AnyView {
             span("strong", &format!("Version {number}")),
             span("quiet", &saved.by),
             state,
-            timestamp(saved.at_ms),
+            // Nobody saved the policy with which a mesh starts.
+            match saved.at_ms {
+                0 => span("quiet", "the first policy"),
+                at_ms => timestamp(at_ms),
+            },
         ];
         row(
             &number,
