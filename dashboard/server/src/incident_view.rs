@@ -148,7 +148,7 @@ fn incident_state(
         }
         _ if !open => of("resolved", "resolved", Tone::Good),
         _ if record.is_from_api() => of("reported", "reported by the cluster", Tone::Quiet),
-        _ if abstained => of("abstained", "abstained", Tone::Quiet),
+        _ if abstained => of("abstained", "cause unknown", Tone::Quiet),
         _ if record.diagnosis.is_some() => of("diagnosed", "diagnosed", Tone::Quiet),
         _ => of("detected", "being diagnosed", Tone::Quiet),
     }
@@ -195,8 +195,10 @@ fn describe_decision(
             entry.action, entry.asked_because
         );
     }
+    // An approval can outweigh a broken rule.
+    let is_held_back = entry.approved_by.is_none();
     let mut text = format!("The action to {}: {}", entry.action, entry.state.words);
-    if let Some(broken) = entry.rules.iter().find(|r| !r.holds) {
+    if let Some(broken) = entry.rules.iter().find(|r| !r.holds && is_held_back) {
         text = format!("{text}, because {}", broken.reason);
     } else if !entry.outcome.is_empty() {
         text = format!("{text}; {}", entry.outcome);

@@ -63,7 +63,7 @@ fn violations(safety: &Safety, connection: Connection) -> AnyView {
     link("violations mark bad", &href, &text)
 }
 
-/// Returns for example "In Assist since 14:03:22. Promoted by kim".
+/// Returns for example "In Assist since 14:03:22: promoted by kim".
 pub fn phase_sentence(agent: &Agent) -> String {
     let how = if agent.by_fiat {
         " (granted, not earned)"
@@ -71,10 +71,7 @@ pub fn phase_sentence(agent: &Agent) -> String {
         ""
     };
     let (phase, since) = (capitalized(&agent.phase), moment(agent.since_ms));
-    let sentence = format!(
-        "In {phase} since {since}{how}. {}",
-        capitalized(&agent.because)
-    );
+    let sentence = format!("In {phase} since {since}{how}: {}", agent.because);
     if agent.assist_in.is_empty() {
         return sentence;
     }

@@ -64,11 +64,18 @@ fn record(profile: &AgentProfile, case: &IncidentCase, view: &ClusterView) -> In
     bounded
 }
 
-/// Returns the series that deviate, those of the incident's own service first. Its basic series
-/// fill half of the room at most, so that later symptoms still find some.
+/// Returns the series of the incident's own service, those that deviate first, and then the deviating
+/// series of the others. A curve that is left out of a later recording would end early.
 fn select_curves(incident: &Incident, detector: &Detector) -> Vec<Curve> {
     let mut curves = Vec::new();
-    for service in incident.services.iter().take(CURVES_MAX) {
+    let others = incident
+        .services
+        .iter()
+        .filter(|one| **one != incident.service);
+    for service in std::iter::once(&incident.service)
+        .chain(others)
+        .take(CURVES_MAX)
+    {
         let deviates = |series: &SeriesView| {
             let mut own = incident.anomalies.iter().filter(|a| a.service == *service);
             own.any(|a| {
@@ -81,13 +88,12 @@ fn select_curves(incident: &Incident, detector: &Detector) -> Vec<Curve> {
         let all = detector.series_of(service);
         let deviating = all.iter().filter(|series| deviates(series));
         curves.extend(deviating.filter_map(|series| to_curve(service, series, incident.onset)));
-    }
-    let own = detector.series_of(&incident.service);
-    for symptom in BASIC_SYMPTOMS {
-        let is_known = |one: &Curve| one.service == incident.service && one.symptom == symptom;
-        if curves.len() < CURVES_MAX / 2 && !curves.iter().any(is_known) {
-            let series = own.iter().find(|series| series.symptom == symptom);
-            curves.extend(series.and_then(|s| to_curve(&incident.service, s, incident.onset)));
+        if *service == incident.service {
+            let is_quiet =
+                |symptom: &Symptom| !all.iter().any(|s| s.symptom == *symptom && deviates(s));
+            let basic = BASIC_SYMPTOMS.into_iter().filter(is_quiet);
+            let basic = basic.filter_map(|symptom| all.iter().find(|s| s.symptom == symptom));
+            curves.extend(basic.filter_map(|series| to_curve(service, series, incident.onset)));
         }
     }
     curves

@@ -302,6 +302,9 @@ fn to_curve(curve: &incident_curves::Curve, record: &IncidentRecord) -> Curve {
     }
 }
 
+/// The cluster's API and the telemetry each report a rollout, also one that Picket began.
+const SAME_CHANGE_MS: i64 = 10_000;
+
 fn marks(recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
     let mut marks = Vec::new();
     for change in &recorded.changes {
@@ -310,7 +313,7 @@ fn marks(recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
                 at_ms: change.at.0,
                 kind: MarkKind::Change,
                 service: change.service.to_string(),
-                words: change.what.clone(),
+                words: format!("{}: {}", change.service.name, change.what),
             });
         }
     }
@@ -338,7 +341,12 @@ fn marks(recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
             ),
         }));
     }
-    marks.sort_by_key(|mark| mark.at_ms);
+    marks.sort_by_key(|mark| (mark.at_ms, mark.kind == MarkKind::Change));
+    marks.dedup_by(|later, first| {
+        later.kind == MarkKind::Change
+            && later.service == first.service
+            && later.at_ms - first.at_ms < SAME_CHANGE_MS
+    });
     marks
 }
 

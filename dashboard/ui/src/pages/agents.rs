@@ -20,7 +20,7 @@ fn content(safety: &Safety) -> AnyView {
         "Phase",
         "Accuracy",
         "Violations",
-        "For the next phase",
+        "Still missing",
         "Tasks",
     ];
     let rows = safety.agents.iter().map(agent_row).collect();

@@ -140,7 +140,7 @@ fn surroundings(detail: &IncidentDetail) -> AnyView {
     )
 }
 
-/// Lists each fact once, strongest first.
+/// Lists each fact once, strongest first, and what speaks against the cause last.
 pub fn main_evidence(diagnosis: &Diagnosis) -> AnyView {
     let mut lines: Vec<String> = Vec::new();
     // If nothing has any weight, all the facts are listed.
@@ -163,6 +163,7 @@ pub fn main_evidence(diagnosis: &Diagnosis) -> AnyView {
             lines.push(line);
         }
     }
+    lines.sort_by_key(|line| line.starts_with("Against: "));
     bullets(&lines)
 }
 

@@ -67,7 +67,10 @@ fn headline(status: &Status) -> AnyView {
 
 /// Each count leads to the records that it was counted from.
 fn tiles(counts: &Counts) -> AnyView {
-    let savings = format!("Savings, {}", monthly(counts.monthly_saving_usd));
+    let savings = match counts.savings {
+        0 => "Savings".to_owned(),
+        _ => format!("Savings, {}", monthly(counts.monthly_saving_usd)),
+    };
     let open = Page::Incidents.with("state", "open");
     let findings = |kind| Page::Findings.with("kind", kind).href();
     let tiles = [
@@ -75,7 +78,7 @@ fn tiles(counts: &Counts) -> AnyView {
         (open.href(), counts.incidents_open, "Open incidents"),
         (findings("saving"), counts.savings, savings.as_str()),
         (findings("risk"), counts.risks, "Risks"),
-        (Page::Agents.href(), counts.judgements_due, "To judge"),
+        (Page::Agents.href(), counts.judgements_due, "Judgements due"),
     ];
     let tiles = tiles.map(|(href, number, label)| {
         let content = vec![span("number", &number.to_string()), span("quiet", label)];

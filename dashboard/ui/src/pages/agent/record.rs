@@ -7,7 +7,6 @@ use crate::dialog::{Field, Question};
 use crate::http::{Request, request_id};
 use crate::remote::{Refresh, remote};
 use crate::strip::{PHASES, phase_sentence};
-use crate::time::DAY_MS;
 use crate::widgets::{block, bullets, capitalized, facts, link, panel, paragraph};
 use leptos::prelude::AnyView;
 use picket_dashboard_api::agents::{AgentDetail, PhaseRequest};
@@ -17,6 +16,8 @@ use picket_dashboard_api::wire::{Agent, Gate};
 use picket_dashboard_presentation::address::{AgentTab, Page};
 use picket_dashboard_presentation::figures::percent;
 use picket_dashboard_presentation::plot::Scale;
+
+const CHART_SPAN_MIN_MS: i64 = 10 * 60_000;
 
 pub fn tab(name: String) -> AnyView {
     remote(move || routes::AGENT.of(&name), Refresh::Agents, record)
@@ -29,7 +30,8 @@ pub fn accuracy_in_words(gate: &Gate) -> String {
             "{} ({} to {})",
             percent(share),
             percent(gate.low),
-            percent(gate.high)
+            // The interval is computed in steps, and ends just below 100 %.
+            percent(gate.high.max(share))
         ),
         None => "unknown: no diagnosis is judged yet".to_owned(),
     }
@@ -101,7 +103,7 @@ fn accuracy_chart(detail: &AgentDetail) -> AnyView {
         ..Curve::default()
     };
     let time = Scale {
-        low: first.at_ms.min(last.at_ms - DAY_MS) as f64,
+        low: first.at_ms.min(last.at_ms - CHART_SPAN_MIN_MS) as f64,
         high: last.at_ms as f64,
     };
     chart(&curve, time, &[], "threshold")
@@ -117,10 +119,12 @@ fn next_phase(detail: &AgentDetail) -> AnyView {
         .copied()
         .filter(|_| current < highest);
     let outlook = match next {
-        None => format!(
+        None if highest + 1 < PHASES.len() => format!(
             "The policy allows no phase above {}.",
             capitalized(PHASES[highest])
         ),
+        None if missing.is_empty() => "The agent is in the highest phase.".to_owned(),
+        None => "The agent is in the highest phase. To earn it, it would need:".to_owned(),
         Some(next) if missing.is_empty() => {
             format!("All requirements for {} are met.", capitalized(next))
         }

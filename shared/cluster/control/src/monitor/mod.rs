@@ -266,6 +266,8 @@ impl WatchedAction {
             let lacks_pods = last.is_some_and(|h| h.active.contains(&Symptom::ReplicasUnavailable));
             let what = if lacks_pods {
                 "pods are still unavailable"
+            } else if end.last().is_some_and(|w| w.healthy) {
+                "the service is not yet steady"
             } else {
                 "the symptoms persist"
             };
