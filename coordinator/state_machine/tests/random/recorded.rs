@@ -74,7 +74,7 @@ impl ReplayedGroup {
     }
 }
 
-/// Sends the commands that the random test steps never generate.
+/// Sends the commands that the random test steps never or seldom generate.
 fn send_commands_missing_from_random_steps(world: &mut World) {
     let proposal = memory_limit_proposal(service("shop", 7));
     let question = build_rule_question(&world.state, &proposal);
@@ -189,6 +189,9 @@ fn send_commands_missing_from_random_steps(world: &mut World) {
     ] {
         world.send(who, command);
     }
+    let (answered, _) = world.log.last().unwrap();
+    let requests = vec![answered.request.request_id.clone()];
+    world.send(&human(), Command::ForgetAnswers { requests });
 }
 
 /// Runs one random sequence of commands, and returns the world with its command log.

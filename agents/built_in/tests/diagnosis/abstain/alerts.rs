@@ -46,7 +46,7 @@ fn alert_counts_as_evidence_until_it_is_resolved() {
     assert!(
         diagnosis
             .sentence
-            .starts_with("cart has a firing alert, OrdersLost;"),
+            .starts_with("cart has a firing alert, OrdersLost."),
         "{}",
         diagnosis.sentence
     );
