@@ -39,6 +39,24 @@ const REMAINING_LINT_ARGS: &[&str] = &[
     "--deny",
     "warnings",
 ];
+/// The page is linted for this machine, so the tests need no compiler for WebAssembly.
+const PAGE_LINT_ARGS: &[&str] = &[
+    "clippy",
+    "--locked",
+    "--package=picket-dashboard-ui",
+    "--",
+    "--deny",
+    "warnings",
+];
+const JAVASCRIPT_LINT_ARGS: &[&str] = &[
+    "--yes",
+    "@biomejs/biome@2.6.11",
+    "lint",
+    "--error-on-warnings",
+    "dashboard/ui/page/boot.js",
+    "tests/browser",
+    "tests/oidc",
+];
 const DOCTEST_ARGS: &[&str] = &["test", "--locked", "--doc", "--quiet"];
 const FORMAT_CHECK_ARGS: &[&str] = &["fmt", "--all", "--check"];
 /// Incremental compilation slows a first build down, so only `check` uses it.
@@ -190,9 +208,11 @@ pub fn test(thorough: bool) -> Result<()> {
     stages.end_stage("set-up");
     run("format", FORMAT_CHECK_ARGS, &mut stages)?;
     check_format_of_listed_modules()?;
-    print_heading("Python");
+    print_heading("Python and JavaScript");
     python::check()?;
-    stages.end_stage("Python");
+    lint_javascript()?;
+    stages.end_stage("scripts");
+    run("lints of the page", PAGE_LINT_ARGS, &mut stages)?;
 
     print_heading("tests");
     let mut programs = test_programs::build(XTASK_SELECTION_ARGS)?;
@@ -252,6 +272,16 @@ fn check_format_of_listed_modules() -> Result<()> {
         "format: run rustfmt --edition=2024 {}",
         patterns.join(" ")
     );
+    Ok(())
+}
+
+fn lint_javascript() -> Result<()> {
+    let status = Command::new("npx")
+        .args(JAVASCRIPT_LINT_ARGS)
+        .current_dir(workspace())
+        .status()
+        .context("npx cannot be run")?;
+    ensure!(status.success(), "Biome has found problems in JavaScript");
     Ok(())
 }
 

@@ -167,12 +167,7 @@ fn node_link(members: &[&Node], is_group: bool, cell: Cell, radius: f64) -> Opti
         svg_text("", x.to_string(), label_y, layout::label(&name)),
     ]);
     // In `view!`, the tags `a` and `title` would be taken for those of HTML.
-    parts.push(leptos::svg::title().child(description.clone()).into_any());
+    parts.push(leptos::svg::title().child(description).into_any());
     let anchor = leptos::svg::a().child(parts).class(class);
-    Some(
-        anchor
-            .attr("href", href)
-            .attr("aria-label", description)
-            .into_any(),
-    )
+    Some(anchor.attr("href", href).into_any())
 }
