@@ -243,13 +243,16 @@ fn describe(
     }
     let grade = view.grade_of(record).or(parts.grade.as_ref());
     let is_judged_by_people = record.diagnosis.is_some() && !record.is_from_api();
+    let mut curves = Vec::from_iter(recorded.curves.iter().map(|one| to_curve(one, &shown)));
+    // The recording begins with the service that showed the first symptom, which may be a caller.
+    let own = shown.incident.service.to_string();
+    curves.sort_by_key(|curve| {
+        let is_quiet = !curve.points.iter().any(|point| point.is_breach);
+        (is_quiet, curve.service != own)
+    });
     Some(IncidentDetail {
         incident,
-        curves: recorded
-            .curves
-            .iter()
-            .map(|curve| to_curve(curve, &shown))
-            .collect(),
+        curves,
         marks: marks(&recorded, entries),
         graph: graph_around(view, &shown, &recorded),
         passages: recorded.passages.into_iter().map(to_passage).collect(),
