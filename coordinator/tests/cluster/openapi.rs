@@ -82,8 +82,11 @@ async fn responses_match_their_schemas() {
     let document = openapi_document();
     let base = format!("https://{}", group.addresses[&1]);
     let http = http_client(&group.pki_dir(), &Principal::Actuator("east".into()));
+    let human = http_client(&group.pki_dir(), &Principal::Human("test".into()));
     let get = async |path: &str, query: &str, status: u16| {
-        let answer = http
+        // A cluster's roles may not read the policy's history.
+        let is_history = path == "/v1/policy/versions";
+        let answer = if is_history { &human } else { &http }
             .get(format!(
                 "{base}{}{query}",
                 path.replace("{entry}", permit.body.entry.as_str())
