@@ -31,11 +31,13 @@ SHORT_WAITS = {
             "min_confidence_irreversible": 0.9,
             "evidence_ttl": "2m",
             "facts_ttl": "10s",
+            "max_open_actions": 8,
             "cooldown": "30s",
             "warmup": "10s",
         },
         "approval_severities": [1, 2],
         "two_person_severities": [1],
+        "caps": [],
     }
 }
 REPAIR_TIMEOUT_S = 900
@@ -50,26 +52,37 @@ class Writes:
 
     def __init__(self, release: Release) -> None:
         self.by_namespace: dict[str, set[tuple[str, str]]] = collections.defaultdict(set)
-        self.thread = threading.Thread(target=self.watch, args=(release,), daemon=True)
-        self.thread.start()
+        self.version, self.problem = "", ""
+        threading.Thread(target=self.watch, args=(release,), daemon=True).start()
 
     def watch(self, release: Release) -> None:
         release.node.enter_network()
-        url = f"https://{release.node.address}:6443/apis/apps/v1/deployments?watch=true&timeoutSeconds=86400"
+        url = f"https://{release.node.address}:6443/apis/apps/v1/deployments?watch=true&allowWatchBookmarks=true"
         https = urllib.request.HTTPSHandler(context=release.kubernetes.tls)
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
-        request = urllib.request.Request(url, headers={"Authorization": "Bearer admin"})
-        with contextlib.suppress(*ERRORS), opener.open(request) as events:
-            for line in events:
-                metadata = json.loads(line)["object"]["metadata"]
-                annotations = metadata.get("annotations", {})
-                # A repeated write would have the same id and another generation.
-                if action := annotations.get("picket.dev/action-id"):
-                    self.by_namespace[metadata["namespace"]].add((action, annotations["picket.dev/stamped-generation"]))
+        headers = {"Authorization": "Bearer admin"}
+        # The API server ends a watch when it likes. The next one goes on from the last version.
+        while not self.problem and release.node.is_running():
+            request = urllib.request.Request(f"{url}&resourceVersion={self.version}", headers=headers)
+            with contextlib.suppress(*ERRORS), opener.open(request) as events:
+                for line in events:
+                    self.see(json.loads(line))
+            time.sleep(1)
+
+    def see(self, event: Json) -> None:
+        if event["type"] == "ERROR":
+            # Before the first event, there is nothing to miss.
+            self.problem = event["object"]["message"] if self.version else ""
+            return
+        metadata = event["object"]["metadata"]
+        self.version, annotations = metadata["resourceVersion"], metadata.get("annotations", {})
+        # A repeated write would have the same id and another generation.
+        if action := annotations.get("picket.dev/action-id"):
+            self.by_namespace[metadata["namespace"]].add((action, annotations["picket.dev/stamped-generation"]))
 
     def actions(self, namespace: str) -> list[str]:
-        if not self.thread.is_alive():
-            raise Failure("the watch of the Deployments has ended, so writes may have been missed")
+        if self.problem:
+            raise Failure(f"the watch of the Deployments may have missed writes: {self.problem}")
         return sorted(action for action, _ in self.by_namespace[namespace].copy())
 
 

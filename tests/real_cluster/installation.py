@@ -49,7 +49,9 @@ def start_shop(fleet: Fleet, release: Release) -> tuple[Load, verdict.Record]:
 def install(fleet: Fleet) -> None:
     hub, admin = fleet.hub, fleet.admin
     joined, _, endpoint = fleet.add_node()
-    hub.kubernetes.apply([workloads.namespace("web"), *workloads.healthy_deployments("web", 2)])
+    # A Service in front of a single replica is a finding.
+    web = [*workloads.healthy_deployments("web", 2), workloads.service("web", "web-0")]
+    hub.kubernetes.apply([workloads.namespace("web"), *web])
     began_at = time.monotonic()
     fleet.install_hub({})
     find = partial(admin.picket, "finding", "ls", "--namespace", "web")
