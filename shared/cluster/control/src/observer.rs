@@ -91,9 +91,9 @@ pub struct Observer<B, C, R> {
     graph: ServiceGraph,
     active: Vec<Anomaly>,
     epoch: Option<u64>,
-    /// Whether another observer has taken over. This observer stays on standby until the active one
-    /// stops reporting the cluster's state.
-    is_standby: bool,
+    /// When another observer took over. This observer stays on standby until the active one stops
+    /// reporting the cluster's state.
+    standby_since: Option<Timestamp>,
     seq: u64,
     revision: u64,
     has_read_ledger: bool,
@@ -151,7 +151,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             graph: ServiceGraph::default(),
             active: Vec::new(),
             epoch: None,
-            is_standby: false,
+            standby_since: None,
             seq: 0,
             revision: 0,
             has_read_ledger: false,
@@ -199,7 +199,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
         let epoch = match self.epoch {
             Some(epoch) => epoch,
-            None if self.is_standby && !self.should_take_over().await? => {
+            None if !self.should_register(now).await? => {
                 return self.ingest_telemetry(now).await;
             }
             None => self.register(now).await?,
@@ -220,7 +220,11 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         self.ingest_telemetry(now).await?;
         if mark_if_due(&mut self.facts_at, now, self.settings.facts_period_ms) {
-            self.report_cluster_state(epoch, now).await?;
+            let reported = self.report_cluster_state(epoch, now).await;
+            if self.epoch.is_none() {
+                self.standby_since = Some(now);
+            }
+            reported?;
             self.pods_read_at = now;
         }
         if mark_if_due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
@@ -320,7 +324,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .await?
         {
             Answer::Epoch { epoch } => {
-                (self.epoch, self.is_standby) = (Some(epoch), false);
+                self.epoch = Some(epoch);
+                if self.standby_since.take().is_some() {
+                    // The other observer has published meanwhile, so these read the bus again.
+                    self.problems = ProblemIncidents::default();
+                    self.names = PublishedNames::default();
+                    self.published.read_again();
+                }
                 if let Some(objects) = &mut self.objects {
                     objects.forget_published();
                 }
@@ -330,13 +340,19 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
     }
 
-    /// Returns whether this standby observer should take over, because the active one has missed
-    /// several reports to the coordinator.
-    async fn should_take_over(&self) -> PortResult<bool> {
+    /// A standby observer takes over if the active one has missed several reports to the coordinator.
+    async fn should_register(&self, now: Timestamp) -> PortResult<bool> {
+        let Some(since) = self.standby_since else {
+            return Ok(true);
+        };
+        let silence_ms = MISSED_REPORTS_BEFORE_TAKEOVER * self.settings.facts_period_ms;
+        // The other one needs time for its first report, or the two would displace each other.
+        if now.since_ms(since) <= silence_ms {
+            return Ok(false);
+        }
         let ages_ms = self.coordinator.status().await?.facts_age_ms;
-        Ok(ages_ms.get(&self.settings.cluster).is_none_or(|age_ms| {
-            *age_ms > MISSED_REPORTS_BEFORE_TAKEOVER * self.settings.facts_period_ms
-        }))
+        let age_ms = ages_ms.get(&self.settings.cluster);
+        Ok(age_ms.is_none_or(|age_ms| *age_ms > silence_ms))
     }
 
     async fn ingest_telemetry(&mut self, now: Timestamp) -> PortResult<()> {

@@ -190,7 +190,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .await?
         {
             Answer::Refused { violations } => {
-                (self.epoch, self.is_standby) = (None, true);
+                self.epoch = None;
                 Err(PortError::refused("facts", format!("{violations:?}")))
             }
             _ => Ok(()),

@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 const REPUBLISH_INTERVAL_MS: i64 = 5 * 86_400_000;
 /// The kubelet, too, forgets the crashes of a container that has run for this long.
 const CRASH_MEMORY_MS: i64 = 10 * 60_000;
+/// The kubelet restarts a container no more often than this in its first minute.
+const RESTARTS_OF_NEW_WORKLOAD_MAX: u32 = 3;
 
 /// Publishes the state of each service on the bus, and remembers what it last published and when.
 #[derive(Debug, Default)]
@@ -43,6 +45,11 @@ impl ServicePublisher {
             self.has_read = true;
         }
         Ok(())
+    }
+
+    /// Makes the next [`Self::load_from_bus`] replace what this observer has published.
+    pub fn read_again(&mut self) {
+        (self.has_read, self.graph) = (false, None);
     }
 
     /// Makes the next update publish everything.
@@ -129,6 +136,7 @@ impl ServicePublisher {
             let readings = with_history(
                 readings.get(service).cloned().unwrap_or_default(),
                 last.map(|(_, put)| &put.readings),
+                self.services.is_empty(),
                 facts.echo,
             );
             let is_known = last.is_some_and(|(at, put)| {
@@ -156,18 +164,25 @@ impl ServicePublisher {
 }
 
 /// Adds what only a comparison with the `last` published readings shows.
-fn with_history(readings: Readings, last: Option<&Readings>, now: Timestamp) -> Readings {
+fn with_history(
+    readings: Readings,
+    last: Option<&Readings>,
+    is_first_report: bool,
+    now: Timestamp,
+) -> Readings {
     let replicas = last.and_then(|last| {
         let running = last.replicas_desired.filter(|replicas| *replicas > 0);
         running.or(last.replicas_last_seen)
     });
-    let is_crashing = readings.pods.is_some_and(|pods| {
-        let crashed_at = pods.current.merge(pods.old).crashed_at;
-        crashed_at.is_some_and(|at| now.since_ms(at) < CRASH_MEMORY_MS)
-    });
+    let pods = readings.pods.unwrap_or_default();
+    let pods = pods.current.merge(pods.old);
+    let is_recent = |at| now.since_ms(at) < CRASH_MEMORY_MS;
+    // A workload may be created and crash between two reports, as while another observer takes over.
+    let is_new = !is_first_report && pods.restarts <= RESTARTS_OF_NEW_WORKLOAD_MAX;
     Readings {
         replicas_last_seen: replicas.filter(|_| readings.replicas_desired == Some(0)),
-        was_crashing_before: is_crashing && last.is_none_or(|last| last.was_crashing_before),
+        was_crashing_before: pods.crashed_at.is_some_and(is_recent)
+            && last.map_or(!is_new, |last| last.was_crashing_before),
         ..readings
     }
 }
@@ -187,7 +202,7 @@ mod tests {
                 pods: Some(pods),
                 ..Readings::default()
             };
-            Some(with_history(readings, last.as_ref(), Timestamp(0)))
+            Some(with_history(readings, last.as_ref(), true, Timestamp(0)))
         };
         states.iter().fold(None, next).unwrap()
     }
@@ -205,5 +220,20 @@ mod tests {
         assert!(is_old(&[(1, Some(-9)), (1, Some(0))]));
         assert!(!is_old(&[(1, None), (1, Some(0))]));
         assert!(!is_old(&[(1, Some(-CRASH_MEMORY_MS)), (1, Some(0))]));
+    }
+
+    #[test]
+    fn workload_that_appears_with_its_first_crashes_is_new() {
+        let is_old = |restarts| {
+            let mut pods = WorkloadPods::default();
+            (pods.current.crashed_at, pods.current.restarts) = (Some(Timestamp(0)), restarts);
+            let readings = Readings {
+                pods: Some(pods),
+                ..Readings::default()
+            };
+            with_history(readings, None, false, Timestamp(0)).was_crashing_before
+        };
+        assert!(!is_old(1));
+        assert!(is_old(40));
     }
 }
