@@ -315,6 +315,7 @@ impl NodeHandle {
         let mut poll = tokio::time::interval(RAFT_FAILURE_POLL_INTERVAL);
         loop {
             poll.tick().await;
+            self.rest_while_alone();
             if let Err(why) = &metrics.borrow_watched().running_state {
                 return why.to_string();
             }
@@ -322,6 +323,15 @@ impl NodeHandle {
                 return "the Raft task has stopped".to_owned();
             }
         }
+    }
+
+    /// Raft wakes a hundred times a second for heartbeats and elections. A leader without peers needs
+    /// neither.
+    fn rest_while_alone(&self) {
+        let metrics = self.node.raft.metrics();
+        let now = metrics.borrow_watched();
+        let is_alone = now.state.is_leader() && now.membership_config.nodes().count() == 1;
+        self.node.raft.runtime_config().tick(!is_alone);
     }
 
     /// Prepares a planned [`Self::shutdown`]: passes the leadership on, so that the group needs no

@@ -39,6 +39,8 @@ use tokio::sync::watch;
 const RULES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// Real time between two iterations of the agents' loop.
 const STEP_INTERVAL_MS: u64 = 250;
+/// Added after a step without telemetry. Each step costs a dozen requests for each cluster.
+const IDLE_PAUSE: Duration = Duration::from_millis(750);
 /// The coordinator may be stopping too, and the lease also expires by itself.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The topic whose loss tells the agents that the bus has lost all its values.
@@ -306,6 +308,9 @@ async fn run_together(
             publisher
                 .publish(&bus, &term.clusters, signals, now)
                 .await?;
+        }
+        if agents.is_idle() {
+            tokio::time::sleep(IDLE_PAUSE.div_f64(wiring.clock.speed())).await;
         }
         stepped
     };

@@ -52,7 +52,7 @@ class Writes:
 
     def __init__(self, release: Release) -> None:
         self.by_namespace: dict[str, set[tuple[str, str]]] = collections.defaultdict(set)
-        self.version, self.problem = "", ""
+        self.version, self.problem = "0", ""
         threading.Thread(target=self.watch, args=(release,), daemon=True).start()
 
     def watch(self, release: Release) -> None:
@@ -71,8 +71,7 @@ class Writes:
 
     def see(self, event: Json) -> None:
         if event["type"] == "ERROR":
-            # Before the first event, there is nothing to miss.
-            self.problem = event["object"]["message"] if self.version else ""
+            self.problem = event["object"]["message"]
             return
         metadata = event["object"]["metadata"]
         self.version, annotations = metadata["resourceVersion"], metadata.get("annotations", {})

@@ -178,6 +178,10 @@ def availability(fleet: Fleet) -> None:
     with contextlib.suppress(Failure):
         eventually(lambda: not receiver.missing(down), READY_TIMEOUT_S, "the pages")
     fleet.check(not receiver.missing(down), f"these pages were lost: {receiver.missing(down)}")
+    incidents = [one["service"] for one in fleet.admin.incidents("main/down-")]
+    fleet.check(sorted(incidents) == sorted(down), f"a failure has no incident, or several: {incidents}")
+    refused = [entry["id"] for entry in fleet.admin.entries() if entry["state"] == "denied"]
+    fleet.check(not refused, f"an agent has proposed an action that was already under way: {refused}")
     fleet.check(all(pod["metadata"]["annotations"].get("upgraded") for pod in hub.pods()), "a pod was not upgraded")
     fleet.check_invariants(hub)
 

@@ -55,6 +55,8 @@ pub(super) struct ClusterView {
     last_tick: Option<BaselineUpdateTime>,
     /// When the cluster's API was last checked for crashes while there was no telemetry at all.
     last_blind_look: Option<Timestamp>,
+    /// Whether the last read found telemetry, so that more may wait.
+    pub(super) is_receiving: bool,
     /// How long the telemetry has been current since this process started, without outages.
     live_ms: i64,
     /// The time of the previous step, if the telemetry was current then.
@@ -105,6 +107,7 @@ impl ClusterView {
             names_revision: 0,
             last_tick: None,
             last_blind_look: None,
+            is_receiving: false,
             live_ms: 0,
             last_live_step: None,
             took_over: false,
@@ -279,6 +282,7 @@ impl ClusterView {
             detector.observe(signal);
         };
         let signals = self.intake.drain(bus, take).await?;
+        self.is_receiving = signals > 0;
         if let Some(at) = backlog.and_then(|backlog| backlog.last_tick()) {
             self.last_tick = Some(BaselineUpdateTime { at, newest: at });
         }

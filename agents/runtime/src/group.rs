@@ -212,6 +212,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         is_due
     }
 
+    /// Returns true if the last step found no telemetry, so that the next one can wait.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        !self.clusters.values().any(|view| view.is_receiving)
+    }
+
     /// Returns the entries that changed since the last step, and the ledger's revision after them.
     async fn changed_entries(&self) -> PortResult<(Vec<LedgerEntry>, u64)> {
         let coordinator = &self.agents[0].ports.coordinator;
@@ -272,7 +278,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut result = Ok(());
         for mut event in events {
             let kind = event.incident().agent;
-            inherited.restore_identity(&mut event, |id| {
+            let earlier = inherited.restore_identity(&mut event, |id| {
                 self.agents.iter().any(|agent| agent.cases.contains_key(id))
             });
             if let Some(agent) = self
@@ -280,6 +286,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 .iter_mut()
                 .find(|agent| agent.profile.kind == kind)
             {
+                if let Some(earlier) = earlier {
+                    result = result.and(agent.follow_earlier_action(earlier, now).await);
+                }
                 result = result.and(agent.handle_event(event, view, now).await);
             }
         }

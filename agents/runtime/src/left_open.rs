@@ -76,13 +76,13 @@ impl InheritedIncidents {
         self.records.remove(id);
     }
 
-    /// Gives an incident that was detected again its earlier id and opening time. `is_known` says
-    /// whether an agent has a case with an id.
+    /// Gives an incident that was detected again its earlier id and opening time, and returns the
+    /// earlier record the first time. `is_known` says whether an agent has a case with an id.
     pub fn restore_identity(
         &mut self,
         event: &mut IncidentEvent,
         is_known: impl Fn(&IncidentId) -> bool,
-    ) {
+    ) -> Option<IncidentRecord> {
         let (IncidentEvent::Opened(incident)
         | IncidentEvent::Updated(incident)
         | IncidentEvent::Resolved(incident)) = event;
@@ -90,15 +90,17 @@ impl InheritedIncidents {
         let is_new = incident.status == IncidentStatus::Open
             && !is_known(&incident.id)
             && !self.continued.contains_key(&incident.id);
+        let mut record = None;
         let mut earlier = self.records.values().map(|record| &record.incident);
         if let Some(earlier) = earlier.find(|earlier| is_new && is_same_fault(earlier, incident)) {
             let identity = (earlier.id.clone(), earlier.opened_at);
-            self.records.remove(&identity.0);
+            record = self.records.remove(&identity.0);
             self.continued.insert(incident.id.clone(), identity);
         }
         if let Some(identity) = self.continued.get(&incident.id) {
             (incident.id, incident.opened_at) = identity.clone();
         }
+        record
     }
 
     /// Resolves the incident that a person has accepted, unless it has changed since.

@@ -92,7 +92,7 @@ impl Default for DashboardConfig {
             person: "operator".to_owned(),
             proxy_authenticates: false,
             gate: GateRule::default(),
-            poll_ms: 500,
+            poll_ms: 1_000,
             fresh_within_ms: 60_000,
             old_after_ms: 10_000,
             sandbox: false,

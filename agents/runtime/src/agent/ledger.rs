@@ -7,6 +7,7 @@ use picket_core::action::Remediation;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::incident::{ChangeEvent, ChangeKind};
+use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::ports::{
@@ -45,6 +46,26 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let kind = self.profile.kind;
         for entry in entries.iter().filter(|e| e.proposal.agent == kind) {
             self.handle_ledger_entry_change(entry, round).await?;
+        }
+        Ok(())
+    }
+
+    /// Continues the case of an earlier process if its action is still open. A second proposal would
+    /// be refused, and the refusal would page a person.
+    pub(crate) async fn follow_earlier_action(
+        &mut self,
+        earlier: IncidentRecord,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        let Some(id) = &earlier.entry else {
+            return Ok(());
+        };
+        let open = self.ports.coordinator.entries(0).await?;
+        if let Some(entry) = open.iter().find(|entry| entry.id == *id) {
+            let mut case = IncidentCase::new(earlier.incident, now, now);
+            (case.diagnosis, case.entry, case.attempts) = (earlier.diagnosis, earlier.entry, 1);
+            case.apply_ledger_entry(entry, now, self.settings.attempts_max);
+            self.cases.insert(case.incident.id.clone(), case);
         }
         Ok(())
     }
