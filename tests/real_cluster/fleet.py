@@ -52,7 +52,9 @@ class Writes:
 
     def __init__(self, release: Release) -> None:
         self.by_namespace: dict[str, set[tuple[str, str]]] = collections.defaultdict(set)
-        self.version, self.problem = "0", ""
+        # This node's etcd is too old for a watch that begins with the present state.
+        self.version = release.kubernetes.get("/apis/apps/v1/deployments")["metadata"]["resourceVersion"]
+        self.problem = ""
         threading.Thread(target=self.watch, args=(release,), daemon=True).start()
 
     def watch(self, release: Release) -> None:
