@@ -7,6 +7,7 @@ use picket_adapters::clock::wall_clock;
 use picket_adapters::work_report::{BusProgressReporter, record_last_success};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::{Config, SeparableRole};
+use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::Principal;
 use picket_core::parts::{
     ComponentHealthProvider, HealthTracker, Part, PartHealth, PartReport, PartState,
@@ -114,6 +115,7 @@ pub fn watch_health_reports(
     let clock = wiring.clock;
     let mut roll = HealthTracker::new(expected_components(&wiring.config), wall_clock());
     let (sender, receiver) = watch::channel(Vec::new());
+    let (config, mut known) = (wiring.config.clone(), None);
     tokio::spawn(async move {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -131,8 +133,9 @@ pub fn watch_health_reports(
             }
             if let Ok(status) = status {
                 roll.record_fleet(&status);
+                known = Some(status);
             }
-            let states = roll.states(now);
+            let states = without_removed_clusters(roll.states(now), &config, known.as_ref());
             states.iter().for_each(update_health_metrics);
             sender.send_replace(
                 states
@@ -143,6 +146,25 @@ pub fn watch_health_reports(
         }
     });
     Arc::new(move || receiver.borrow().clone())
+}
+
+/// The last reports of a removed cluster stay on the bus, where they would count as silent parts.
+#[must_use]
+pub fn without_removed_clusters(
+    mut states: Vec<PartState>,
+    config: &Config,
+    status: Option<&CoordinatorStatus>,
+) -> Vec<PartState> {
+    let is_removed = |state: &PartState| {
+        let (cluster, status) = (state.part.cluster()?, status?);
+        let mut configured = config.mesh.clusters.iter();
+        let is_known = configured.any(|one| one.name == cluster.as_str())
+            || status.facts_age_ms.contains_key(cluster)
+            || status.fleet.keys_of(cluster).is_some();
+        Some(!is_known && state.standing == PartHealth::Silent)
+    };
+    states.retain(|state| is_removed(state) != Some(true));
+    states
 }
 
 /// Updates the metrics of a component. While its health is unknown, the last value stays.

@@ -88,6 +88,9 @@ def leave(fleet: Fleet, joined: Release) -> None:
     eventually(lambda: not joined.pods(), 120, "the pods to end")
     fleet.check(joined.get("persistentvolumeclaims") and joined.secrets(), "`helm uninstall` has deleted data or keys")
 
+    # This fails if the command finds a problem, such as a silent part of the removed cluster.
+    fleet.hub.certified("doctor")
+
     def leftovers(*options: str) -> list[str]:
         report = json.loads(run(in_network(joined.node, fleet.binary, "uninstall", "--json", *options)))
         return ["{namespace}/{kind}/{name}".format(**row) for row in report["leftovers"]]

@@ -2,6 +2,7 @@
 
 use super::report::CheckResult;
 use super::with_timeout;
+use crate::commands::current_user;
 use crate::parts;
 use crate::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
@@ -9,7 +10,7 @@ use picket_core::config::{Config, SeparableRole};
 use picket_core::parts::{
     HealthTracker, Part, PartHealth, PartReport, PartState, format_duration_ms,
 };
-use picket_core::ports::Bus as _;
+use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
 use picket_nats::JetStreamBus;
 
@@ -26,10 +27,12 @@ pub async fn check_roles(wiring: &Wiring, bus: Option<&JetStreamBus>) -> Vec<Che
     };
     let now = wall_clock();
     roll.record_bus_poll(words.as_deref(), now);
-    let roles = roll
-        .states(now)
-        .into_iter()
-        .filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
+    let client = wiring.coordinator_client(&current_user());
+    let status = with_timeout(async { Ok(client?.status().await?) }).await;
+    let roles =
+        parts::without_removed_clusters(roll.states(now), &wiring.config, status.as_ref().ok())
+            .into_iter()
+            .filter(|state| !matches!(state.part, Part::Bus | Part::Coordinator { .. }));
     roles
         .map(|state| check_role(&wiring.config, &state, now))
         .collect()
