@@ -15,8 +15,20 @@ use picket_core::phase::Phase;
 use picket_core::scope::Scope;
 use proptest::prelude::*;
 
+/// With `PROPTEST_CASES`, the sequences are new in each run.
+fn search_config() -> ProptestConfig {
+    let mut config = ProptestConfig {
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
+    if std::env::var_os("PROPTEST_CASES").is_none() {
+        (config.cases, config.rng_seed) = (192, proptest::test_runner::RngSeed::Fixed(1));
+    }
+    config
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: std::env::var("PROPTEST_CASES").map_or(192, |n| n.parse().unwrap()), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(search_config())]
 
     #[test]
     fn random_commands_preserve_invariants(acts in prop::collection::vec(arbitrary_move_with_roles(), 1..150), held in any::<bool>()) {

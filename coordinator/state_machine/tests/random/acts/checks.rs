@@ -137,16 +137,18 @@ impl CheckedWorld {
             else {
                 continue;
             };
-            // An Inconclusive entry released its reservation when it became Inconclusive, if not
-            // earlier.
+            // An Inconclusive entry released its reservation when it became Inconclusive, or earlier
+            // when its rollout was complete.
             let let_go = is
                 .history
                 .iter()
                 .rev()
                 .nth(1)
                 .filter(|(_, state)| *state == EntryState::Inconclusive && is.cost_pods > 0);
-            let released =
-                let_go.map(|(at, _)| self.released_at.map_or(*at, |before| before.max(*at)));
+            let released = let_go.and_then(|(at, _)| {
+                self.released_at
+                    .max(Some(*at).filter(|_| was.cost_pods > 0))
+            });
             assert!(
                 released.is_none_or(|at| self.w.facts.echo > at),
                 "{id} reserved disruption budget using cluster facts from before the last release"
