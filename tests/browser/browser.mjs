@@ -74,9 +74,9 @@ export async function confirm(page) {
 
 /**
  * Runs `check(page, context)` as the whole program. It fails if the check throws, or if the page reports an error other
- * than the 401 that leads to the sign-in page.
+ * than the 401 that leads to the sign-in page. If Chromium itself crashes while `mayRepeat()` is true, it starts once more.
  */
-export async function run(check) {
+export async function run(check, mayRepeat = () => false) {
   try {
     await withPage(async (page, context) => {
       const errors = [];
@@ -94,6 +94,7 @@ export async function run(check) {
       if (errors.length > 0) throw new CheckFailed(`the page reported ${errors.join("; ")}`);
     });
   } catch (error) {
+    if (error.message.includes("Page crashed") && mayRepeat()) return run(check);
     console.error(`browser test failed: ${error instanceof CheckFailed ? error.message : error.stack}`);
     process.exit(1);
   }

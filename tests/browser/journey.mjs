@@ -98,9 +98,12 @@ if (!entry) {
   console.error("usage: node journey.mjs BASE_URL LOGIN ENTRY_ID");
   process.exit(2);
 }
-await run(async (page) => {
-  for (const step of [signIn, readIncident, approveAndUndo, judge, tightenPolicy, stop, findOwnRecords]) {
-    console.log(step.name);
-    await step(page);
+let current = signIn;
+async function journey(page) {
+  for (current of [signIn, readIncident, approveAndUndo, judge, tightenPolicy, stop, findOwnRecords]) {
+    console.log(current.name);
+    await current(page);
   }
-});
+}
+// On a busy machine, Chromium has crashed during the redirects of the sign-in, which change nothing.
+await run(journey, () => current === signIn);
