@@ -151,6 +151,7 @@ coordinator:
   # 1, 3 or 5.
   replicas: 1
   storage: 4Gi
+  resources: { requests: { cpu: 30m, memory: 64Mi } }
 agent:
   resources: { requests: { cpu: 20m, memory: 192Mi } }
 dashboard:
