@@ -165,7 +165,9 @@ pub async fn list_decisions(
 ) -> PortResult<RecordPage<Decision>> {
     let mut conditions = Conditions::on_workloads(query, "state");
     conditions.add_words("service || ' ' || id", &query.search);
-    let mut scan = Scan::new(&[Source::DECISIONS], conditions, query, false);
+    // The index by time lacks the workload, so a search reads the rows themselves.
+    let reads_bodies = !query.search.is_empty();
+    let mut scan = Scan::new(&[Source::DECISIONS], conditions, query, reads_bodies);
     while let Some(rows) = scan.next_rows(store).await? {
         for row in rows {
             scan.offer(row, |body| {
