@@ -29,9 +29,9 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// How often `wait_for_raft_failure` checks whether Raft still runs.
+/// How often `wait_for_raft_failure` checks whether Raft still runs, and whether it needs its timer.
 const RAFT_FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a node that is told to stop waits for the next leader, and then for its clients' calls.
+/// How long a stopping node waits for the next leader, and then for its clients' calls.
 /// Both take milliseconds while the group has a quorum.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 

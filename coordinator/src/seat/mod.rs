@@ -5,7 +5,7 @@
 //! draws a random id, its *ticket*, and asks the other seats:
 //!
 //! - If all of them are empty too, the first seat founds the group and records their tickets.
-//!   Whoever shows such a ticket has never voted, and gets the seat's number.
+//!   A node with such a ticket has never voted, and gets the seat's number.
 //! - Otherwise the ticket becomes the id, unless the group has never used the seat's number. The
 //!   leader adds the node as a learner, and then gives it the vote of its predecessor.
 

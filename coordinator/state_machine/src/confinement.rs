@@ -1,5 +1,5 @@
 //! Keeps what a cluster sends from affecting the others. All of this applies from rule level 9 on.
-//! The strictest rules are for clusters that joined with a token, because whoever issues a
+//! The strictest rules are for clusters that joined with a token, because an admin who issues a
 //! certificate by hand holds the CA's key.
 
 use crate::entry::Entry;

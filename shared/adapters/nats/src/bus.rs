@@ -30,7 +30,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The position of this process in the telemetry stream, by durable name.
 type Cursors = HashMap<String, Arc<tokio::sync::Mutex<ConsumerCursor>>>;
 
-/// The bus on NATS. Clones share the connection. Whoever writes or pulls first creates a missing
+/// The bus on NATS. Clones share the connection. The first write or pull creates a missing
 /// stream.
 #[derive(Clone)]
 pub struct JetStreamBus {
