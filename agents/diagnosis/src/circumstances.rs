@@ -32,7 +32,9 @@ pub(crate) fn reason_to_wait(action: &Action, context: &DiagnosisContext) -> Opt
     // Pods that are evicted or deleted come back with the same faulty template, so rollbacks and
     // memory limits do not wait.
     let can_wait = match action.remediation {
-        Remediation::RolloutRestart | Remediation::SetResources { .. } => true,
+        Remediation::RolloutRestart
+        | Remediation::SetResources { .. }
+        | Remediation::SetRequests { .. } => true,
         Remediation::Scale { replicas, from } => replicas < from,
         _ => false,
     };

@@ -33,7 +33,7 @@ pub(crate) fn to_request(
 ) -> Result<(Request, Entities), String> {
     let q = question;
     let principal = entity_uid("Agent", q.agent.as_str())?;
-    let action = entity_uid("Action", q.kind.as_str())?;
+    let action = entity_uid("Action", q.kind.ruled_as().as_str())?;
     let cluster = entity_uid("Cluster", q.service.cluster.as_str())?;
     let namespace = entity_uid(
         "Namespace",

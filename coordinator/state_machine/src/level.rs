@@ -6,6 +6,7 @@
 //! level for all nodes. Below that level, a newer program decides like the older ones.
 
 use crate::{confinement, registry, roles};
+use picket_core::action::RemediationKind;
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::invariants::Invariant;
@@ -49,14 +50,17 @@ impl RuleLevel {
     /// Clusters join with a token, have caps and can be revoked. What a cluster sends affects only
     /// that cluster. The same action in several clusters runs in one first.
     pub const NINTH: Self = Self(9);
+    /// The remedy `set_requests` exists, and the built-in FinOps agent may use it.
+    pub const TENTH: Self = Self(10);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::NINTH;
+    pub const NEWEST: Self = Self::TENTH;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if names_set_requests(command) => Self::TENTH,
             _ if confinement::is_needed_for(sender, command) => Self::NINTH,
             Command::SetPolicy { policy } if policy.needs_eighth_level() => Self::EIGHTH,
             Command::RegisterAgent { manifest } if !manifest.settings.is_empty() => Self::EIGHTH,
@@ -92,6 +96,24 @@ impl RuleLevel {
         } else {
             Ok(())
         }
+    }
+}
+
+/// Returns true if a node below rule level 10 could not parse the command.
+pub(crate) fn names_set_requests(command: &Command) -> bool {
+    let kind = RemediationKind::SetRequests;
+    match command {
+        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
+            proposal.action.kind() == kind
+        }
+        Command::UploadJournal { acts, .. } => acts
+            .iter()
+            .any(|act| act.proposal.action.kind() == kind || act.work.action().kind() == kind),
+        Command::RegisterAgent { manifest } => {
+            manifest.causes.values().any(|all| all.contains(&kind))
+        }
+        Command::SetPolicy { policy } => policy.names_remedy(kind),
+        _ => false,
     }
 }
 

@@ -14,11 +14,15 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::{AGENTS_MAX, AgentManifest, ManifestError};
 use picket_core::phase::PhaseState;
 use picket_core::proposal::Proposal;
+use picket_core::requests::with_set_requests;
 use std::sync::LazyLock;
 
 /// These are no part of the state, so that a state without registered agents keeps its stored form.
 static BUILT_IN: LazyLock<[Option<AgentManifest>; 3]> =
     LazyLock::new(|| AgentKind::ALL.map(AgentManifest::built_in));
+static BUILT_IN_FROM_TENTH: LazyLock<[Option<AgentManifest>; 3]> = LazyLock::new(|| {
+    AgentKind::ALL.map(|agent| AgentManifest::built_in(agent).map(with_set_requests))
+});
 
 impl State {
     /// Returns the manifests in force, those of the built-in agents first.
@@ -31,7 +35,12 @@ impl State {
     }
 
     pub(crate) fn manifest(&self, agent: AgentKind) -> Option<&AgentManifest> {
-        let built_in = || BUILT_IN.iter().flatten().find(|one| one.name == agent);
+        let all: &'static [Option<AgentManifest>; 3] = if self.rule_level() < RuleLevel::TENTH {
+            &BUILT_IN
+        } else {
+            &BUILT_IN_FROM_TENTH
+        };
+        let built_in = || all.iter().flatten().find(|one| one.name == agent);
         self.registered.get(&agent).or_else(built_in)
     }
 

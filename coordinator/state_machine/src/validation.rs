@@ -1,9 +1,9 @@
 //! Checks the sizes and numbers in a command before any other code uses it.
 
-use crate::level::RuleLevel;
+use crate::level::{RuleLevel, names_set_requests};
 use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
-use picket_core::action::Digest;
+use picket_core::action::{Digest, Remediation};
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, PODS_MAX, ServiceFacts};
 use picket_core::fleet::{FleetChange, TOKEN_TTL_MS_MAX, is_joinable_name};
@@ -13,6 +13,7 @@ use picket_core::membership::MemberChange;
 use picket_core::outcome::{Receipt, Report};
 use picket_core::policy::POLICY_BYTES_MAX;
 use picket_core::proposal::{Proposal, Work};
+use picket_core::requests::{CHANGES_MAX, are_well_formed};
 use picket_core::restore::JournaledAct;
 use serde::Serialize;
 
@@ -57,6 +58,10 @@ pub(crate) fn check_request_id(request: &RequestId) -> Result<(), Violation> {
 pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), Violation> {
     let wording = level.wording();
     match command {
+        _ if level < RuleLevel::TENTH && names_set_requests(command) => {
+            let why = Wording::Current.set_requests_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
         Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
             check_proposal(proposal, level)
         }
@@ -201,6 +206,15 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     check_id("the proposal id", proposal.id.as_str())?;
     check_id("the incident id", proposal.incident.as_str())?;
     check_length("the sentence", &proposal.sentence, TEXT_BYTES_MAX)?;
+    if let Remediation::SetRequests { changes } = &proposal.action.remediation {
+        if !are_well_formed(changes) {
+            let why = Wording::Current.invalid_request_changes(CHANGES_MAX);
+            return Err(malformed_request(why));
+        }
+        for change in changes {
+            check_id("the container", &change.container)?;
+        }
+    }
     let service = &proposal.action.service;
     let name = if level < RuleLevel::FIFTH {
         &service.name

@@ -38,7 +38,8 @@ pub fn describe_change(
     let named: Vec<_> = named
         .filter(|change| change.before != change.after)
         .collect();
-    if !named.is_empty() {
+    // A receipt's fields do not say which container they belong to.
+    if !named.is_empty() && entry.work.action().remediation.request_changes().is_empty() {
         return named;
     }
     // Once the action has begun, the present value is no longer the one before it.
@@ -125,6 +126,14 @@ fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
                 ),
             ]
         }
+        Remediation::SetRequests { changes } => changes
+            .iter()
+            .map(|one| {
+                let field = format!("{} request of {}", one.resource, one.container);
+                let [from, to] = [one.from, one.to].map(|amount| one.resource.format(amount));
+                change(&field, Some(from), to)
+            })
+            .collect(),
         Remediation::ExpandVolume { claim, size_bytes } => {
             let volume = now.volumes.iter().find(|volume| volume.0 == *claim);
             let size = bytes(volume.map(|volume| volume.1));

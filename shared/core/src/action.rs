@@ -1,6 +1,7 @@
 //! The actions that Picket can take, and their targets.
 
 use crate::ids::ServiceId;
+use crate::requests::RequestChange;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -30,6 +31,8 @@ pub enum RemediationKind {
     Quarantine,
     /// Changes the replica range of an autoscaler.
     SetReplicaBounds,
+    /// Changes the requests of containers, and no limit.
+    SetRequests,
 }
 
 /// Whether an action can be undone.
@@ -46,7 +49,7 @@ pub enum Reversibility {
 }
 
 impl RemediationKind {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::RolloutRestart,
         Self::Rollback,
         Self::Scale,
@@ -56,6 +59,7 @@ impl RemediationKind {
         Self::RenewCertificate,
         Self::Quarantine,
         Self::SetReplicaBounds,
+        Self::SetRequests,
     ];
 
     /// Returns the name used in JSON and in the front matter of runbooks.
@@ -71,6 +75,17 @@ impl RemediationKind {
             Self::RenewCertificate => "renew_certificate",
             Self::Quarantine => "quarantine",
             Self::SetReplicaBounds => "set_replica_bounds",
+            Self::SetRequests => "set_requests",
+        }
+    }
+
+    /// Returns the kind whose rules apply. Whoever has forbidden or allowed `set_resources` meant
+    /// every change of requests.
+    #[must_use]
+    pub const fn ruled_as(self) -> Self {
+        match self {
+            Self::SetRequests => Self::SetResources,
+            other => other,
         }
     }
 
@@ -79,7 +94,11 @@ impl RemediationKind {
     pub const fn replaces_pods(self) -> bool {
         matches!(
             self,
-            Self::RolloutRestart | Self::Rollback | Self::SetMemoryLimit | Self::SetResources
+            Self::RolloutRestart
+                | Self::Rollback
+                | Self::SetMemoryLimit
+                | Self::SetResources
+                | Self::SetRequests
         )
     }
 
@@ -90,6 +109,7 @@ impl RemediationKind {
             Self::Scale
             | Self::SetMemoryLimit
             | Self::SetResources
+            | Self::SetRequests
             | Self::Quarantine
             | Self::SetReplicaBounds => Reversibility::Exact,
             Self::Rollback => Reversibility::Compensating,
@@ -157,6 +177,8 @@ pub enum Remediation {
         /// The autoscaler's maximum number of replicas when the action was proposed.
         from_max: u32,
     },
+    /// Sets requests of several containers in one rollout. Limits stay as they are.
+    SetRequests { changes: Vec<RequestChange> },
 }
 
 impl Remediation {
@@ -172,6 +194,30 @@ impl Remediation {
             Self::RenewCertificate { .. } => RemediationKind::RenewCertificate,
             Self::Quarantine => RemediationKind::Quarantine,
             Self::SetReplicaBounds { .. } => RemediationKind::SetReplicaBounds,
+            Self::SetRequests { .. } => RemediationKind::SetRequests,
+        }
+    }
+
+    /// Returns the changes of [`Self::SetRequests`], and none for other remedies.
+    #[must_use]
+    pub fn request_changes(&self) -> &[RequestChange] {
+        match self {
+            Self::SetRequests { changes } => changes,
+            _ => &[],
+        }
+    }
+
+    /// Returns the containers whose resources change. A name can appear twice.
+    #[must_use]
+    pub fn resized_containers(&self) -> Vec<&str> {
+        match self {
+            Self::SetMemoryLimit { container, .. } | Self::SetResources { container, .. } => {
+                vec![container.as_str()]
+            }
+            _ => {
+                let changes = self.request_changes().iter();
+                changes.map(|change| change.container.as_str()).collect()
+            }
         }
     }
 }
@@ -268,6 +314,10 @@ impl Action {
                     "let autoscaler {autoscaler} of {service} choose between {min} and {max} \
                      replicas (at most {from_max} before)"
                 )
+            }
+            Remediation::SetRequests { changes } => {
+                let changes: Vec<_> = changes.iter().map(ToString::to_string).collect();
+                format!("set the requests of {service}: {}", changes.join(", "))
             }
         }
     }

@@ -79,7 +79,8 @@ fn pods_kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
         Remediation::RolloutRestart
         | Remediation::Rollback { .. }
         | Remediation::SetMemoryLimit { .. }
-        | Remediation::SetResources { .. } => known.kept_ready,
+        | Remediation::SetResources { .. }
+        | Remediation::SetRequests { .. } => known.kept_ready,
         Remediation::Scale { replicas: kept, .. }
         | Remediation::SetReplicaBounds { min: kept, .. } => Some(*kept),
         // A NetworkPolicy blocks the traffic of a workload, but its pods stay ready.

@@ -55,6 +55,7 @@ pub mod precondition;
 pub mod proposal;
 pub mod quantity;
 pub mod quarantine;
+pub mod requests;
 pub mod restore;
 pub mod retry;
 pub mod revisions;

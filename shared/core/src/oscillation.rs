@@ -3,6 +3,7 @@
 
 use crate::action::Remediation;
 use crate::limits::{Message, Wording};
+use crate::requests::RequestChange;
 
 /// Returns why `later` reverses what `earlier` did to the same service. `None` if it does not.
 #[must_use]
@@ -60,6 +61,15 @@ pub fn reversal_reason(
             },
         ) => (container == same && limit_bytes > memory_bytes)
             .then(|| wording.memory_cut_reversed(memory_bytes >> 20, limit_bytes >> 20)),
+        // Giving requests back never waits for this reason.
+        (R::SetRequests { changes }, R::SetRequests { changes: before }) => {
+            let was_raised = |cut: &&RequestChange| {
+                let mut before = before.iter();
+                before.any(|one| !one.lowers() && one.is_of(&cut.container, cut.resource))
+            };
+            let cut = changes.iter().filter(|one| one.lowers()).find(was_raised)?;
+            Some(wording.request_raise_reversed(cut.resource, &cut.container))
+        }
         (
             R::Rollback { to_revision },
             R::Rollback {

@@ -98,6 +98,16 @@ impl Policy {
             })
     }
 
+    /// Returns true if a cap, a freeze or an agent's limits name this remedy.
+    #[must_use]
+    pub fn names_remedy(&self, kind: RemediationKind) -> bool {
+        let sections = self.agents.values();
+        let mut lists = sections.filter_map(|own| own.limits.remedies.as_ref());
+        lists.any(|all| all.contains(&kind))
+            || self.caps.iter().any(|cap| cap.kind == Some(kind))
+            || self.freezes.iter().any(|one| one.except.contains(&kind))
+    }
+
     /// Returns the highest autonomy phase that the policy allows the agent. Ignores limits that
     /// apply only to one kind of action, cluster or namespace.
     #[must_use]
@@ -140,7 +150,9 @@ impl PhaseCap {
     #[must_use]
     pub fn covers(&self, agent: AgentKind, action: &Action) -> bool {
         self.agent.is_none_or(|a| a == agent)
-            && self.kind.is_none_or(|k| k == action.kind())
+            && self
+                .kind
+                .is_none_or(|k| k == action.kind() || k == action.kind().ruled_as())
             && self
                 .cluster
                 .as_ref()

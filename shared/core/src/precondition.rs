@@ -61,7 +61,7 @@ impl RemediationKind {
                 Precondition::NoForeignRollout,
                 Precondition::WithinQuota,
             ],
-            Self::SetMemoryLimit | Self::SetResources => &[
+            Self::SetMemoryLimit | Self::SetResources | Self::SetRequests => &[
                 Precondition::NotPaused,
                 Precondition::NoBlockingPod,
                 Precondition::NoForeignRollout,

@@ -49,9 +49,10 @@ pub fn unsupported_reason(action: &Action) -> Option<Message> {
         (Some(WorkloadKind::DaemonSet), R::Scale | R::SetReplicaBounds) => {
             Wording::Current.daemon_set_not_scalable()
         }
-        (Some(WorkloadKind::Rollout), R::Rollback | R::SetMemoryLimit | R::SetResources) => {
-            Wording::Current.rollout_has_own_steps()
-        }
+        (
+            Some(WorkloadKind::Rollout),
+            R::Rollback | R::SetMemoryLimit | R::SetResources | R::SetRequests,
+        ) => Wording::Current.rollout_has_own_steps(),
         _ => return None,
     };
     Some(Wording::Current.unsupported(service, why))

@@ -434,6 +434,18 @@ impl Detector {
             })
     }
 
+    /// Returns the highest current working set of a service's container, in bytes.
+    #[must_use]
+    pub fn memory_in_use(
+        &self,
+        service: &ServiceId,
+        container: &str,
+        now: Timestamp,
+    ) -> Option<f64> {
+        let state = self.services.get(service)?;
+        state.memory_in_use(container, now, &self.settings)
+    }
+
     /// Returns when the requests that a service serves were last reported, and the usual time
     /// between two reports in ms.
     #[must_use]

@@ -399,6 +399,7 @@ fn expected_target(work: &Work) -> (ObjectKind, String) {
         | R::Rollback { .. }
         | R::Scale { .. }
         | R::SetMemoryLimit { .. }
-        | R::SetResources { .. } => (ObjectKind::Deployment, action.service.name.clone()),
+        | R::SetResources { .. }
+        | R::SetRequests { .. } => (ObjectKind::Deployment, action.service.name.clone()),
     }
 }

@@ -108,7 +108,7 @@ fn apply_remediation(cluster: &mut SimCluster, service: &str, kind: RemediationK
             let resources = &mut d["spec"]["template"]["spec"]["containers"][0]["resources"];
             resources["limits"]["memory"] = json!(format!("{}", (limit * 1.25) as u64));
         }),
-        RemediationKind::SetResources => store.update(&deployment, |d| {
+        RemediationKind::SetResources | RemediationKind::SetRequests => store.update(&deployment, |d| {
             d["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
             let resources = &mut d["spec"]["template"]["spec"]["containers"][0]["resources"];
             resources["requests"]["cpu"] = json!("300m");

@@ -196,6 +196,7 @@ impl FaultKind {
             // These faults need a manual repair, because the usual remedy makes them worse.
             Self::NoWayBack | Self::ScaleHurts => &[],
             Self::SlowDependency => Cause::StuckProcess.remedies(),
+            Self::OverRequested => &[RemediationKind::SetRequests, RemediationKind::SetResources],
             // For a leak, a higher limit also helps: it replaces the pods and adds headroom.
             _ => match self.causes() {
                 [] => &[],

@@ -19,6 +19,7 @@ use picket_core::ports::{
 };
 use picket_core::proposal::Work;
 use picket_core::quarantine::lifted_policy_spec;
+use picket_core::requests::{RequestChange, Requested};
 use picket_core::scope::FencingToken;
 use picket_executor_conformance::{ExecutorFixture, NOW, signed_claim};
 use serde_json::{Value, json};
@@ -171,6 +172,14 @@ fn sample_remediations() -> Vec<Remediation> {
             container: container(),
             cpu_request_millicores: 900,
             memory_bytes: 768 << 20,
+        },
+        Remediation::SetRequests {
+            changes: vec![RequestChange {
+                container: container(),
+                resource: Requested::Cpu,
+                from: 250,
+                to: 125,
+            }],
         },
         Remediation::ExpandVolume {
             claim: "data-cart".into(),

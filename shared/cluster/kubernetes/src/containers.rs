@@ -3,6 +3,7 @@
 use super::footprint::{is_sidecar, items_under};
 use picket_core::ports::{ContainerReading, ContainerRole};
 use picket_core::quantity;
+use picket_core::requests::{ContainerRequest, requests_of};
 use serde_json::Value;
 
 /// The annotation with the container that `kubectl logs` and `kubectl exec` use by default.
@@ -55,6 +56,12 @@ pub(super) fn main_container(workload: &Value) -> Option<&Value> {
 
 fn exactly_one<'a>(mut containers: impl Iterator<Item = &'a Value>) -> Option<&'a Value> {
     containers.next().filter(|_| containers.next().is_none())
+}
+
+/// Returns the requests of all containers in the pod template.
+pub(super) fn requests(workload: &Value) -> Vec<ContainerRequest> {
+    let spec = &workload["spec"]["template"]["spec"];
+    requests_of(items_under(spec, "containers").chain(items_under(spec, "initContainers")))
 }
 
 /// Returns all containers of a workload that has more than one, and an empty list otherwise.

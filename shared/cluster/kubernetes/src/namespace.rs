@@ -32,6 +32,8 @@ pub(super) struct PodSummary {
     pub group: PodGroup,
     /// The time from its creation until it was ready; `None` after a restart.
     pub startup_ms: Option<i64>,
+    /// When its node evicted it for lack of resources; its creation if no condition says when.
+    pub evicted_at: Option<Timestamp>,
     /// Set on the pods of StatefulSets and DaemonSets.
     revision_hash: Option<Box<str>>,
 }
@@ -51,6 +53,12 @@ impl PodSummary {
         );
         let ready_since = ready.and_then(|c| Timestamp::parse(text_at(c, "/lastTransitionTime")?));
         let created = text_at(object, "/metadata/creationTimestamp").and_then(Timestamp::parse);
+        let mut all = conditions.into_iter().flatten();
+        let disrupted = all.find(|c| c["type"] == "DisruptionTarget");
+        let evicted_at = disrupted
+            .and_then(|c| Timestamp::parse(text_at(c, "/lastTransitionTime")?))
+            .or(created)
+            .filter(|_| text_at(object, "/status/reason") == Some("Evicted"));
         let group = PodGroup {
             total: 1,
             ready: u32::from(ready.is_some()),
@@ -62,6 +70,7 @@ impl PodSummary {
             is_live: !has_ended && text_at(object, "/metadata/deletionTimestamp").is_none(),
             is_ready: ready.is_some(),
             ready_since,
+            evicted_at,
             group,
             startup_ms: ready_since
                 .zip(created)

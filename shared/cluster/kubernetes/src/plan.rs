@@ -68,7 +68,8 @@ pub(super) fn target_object(action: &Action) -> ObjectRef {
         | Remediation::Rollback { .. }
         | Remediation::Scale { .. }
         | Remediation::SetMemoryLimit { .. }
-        | Remediation::SetResources { .. } => workload::ref_for_service(service),
+        | Remediation::SetResources { .. }
+        | Remediation::SetRequests { .. } => workload::ref_for_service(service),
     }
 }
 
@@ -209,6 +210,19 @@ fn action_fields(
                 (format!("{at}/resources/requests/memory"), memory.clone()),
                 (format!("{at}/resources/limits/memory"), memory),
             ])
+        }
+        Remediation::SetRequests { changes } => {
+            let mut fields = FieldsByPointer::new();
+            for change in changes {
+                let (at, resource) = (container_path(target, &change.container)?, change.resource);
+                change.check_against(target.pointer(&at).unwrap_or(&Value::Null))?;
+                let pointer = format!("{at}/resources/requests/{}", resource.key());
+                fields.extend([
+                    container_name_field(&at, &change.container),
+                    (pointer, json!(resource.format(change.to))),
+                ]);
+            }
+            fields
         }
         Remediation::ExpandVolume { size_bytes, .. } => {
             let pointer = "/spec/resources/requests/storage";
@@ -446,6 +460,39 @@ mod tests {
                 limit_bytes: 1 << 30
             })
             .is_err()
+        );
+    }
+
+    #[test]
+    fn one_write_sets_the_requests_of_all_containers_and_no_limit() {
+        use picket_core::requests::{RequestChange, Requested};
+        let mut target = deployment();
+        let resources = json!({"requests": {"cpu": "1"}, "limits": {"cpu": "2"}});
+        let pod = &mut target["spec"]["template"]["spec"];
+        pod["containers"][1]["resources"] = resources.clone();
+        pod["initContainers"][0]["resources"] = resources;
+        let changes = ["cart", "mesh"].map(|name| RequestChange {
+            container: name.into(),
+            resource: Requested::Cpu,
+            from: 1000,
+            to: 500,
+        });
+        let remedy = Remediation::SetRequests {
+            changes: changes.into(),
+        };
+        let reading = PlanInput {
+            target: Some(target),
+            ..PlanInput::default()
+        };
+        let fields = action_fields(&remedy, &reading, &"act-1".into(), Timestamp(0)).unwrap();
+        assert_eq!(
+            json!(fields),
+            json!({
+                "/spec/template/spec/containers/1/name": "cart",
+                "/spec/template/spec/containers/1/resources/requests/cpu": "500m",
+                "/spec/template/spec/initContainers/0/name": "mesh",
+                "/spec/template/spec/initContainers/0/resources/requests/cpu": "500m",
+            })
         );
     }
 

@@ -92,15 +92,6 @@ async fn blocking_pod<O: VersionedStore>(
     Ok(stateful::blocking_pod(target, own.iter()).map(|pod| describe_blocking_pod(namespace, pod)))
 }
 
-/// Returns the container whose resources the action changes.
-fn target_container_name(action: &Action) -> Option<&str> {
-    match &action.remediation {
-        Remediation::SetMemoryLimit { container, .. }
-        | Remediation::SetResources { container, .. } => Some(container),
-        _ => None,
-    }
-}
-
 /// Describes the first value that would grow by more than the allowed factor. A value that is not
 /// set yet is not checked.
 fn describe_excessive_growth(action: &Action, target: &Value) -> Option<String> {
@@ -141,6 +132,10 @@ fn describe_excessive_growth(action: &Action, target: &Value) -> Option<String> 
                 bytes(*memory_bytes),
             ),
         ],
+        Remediation::SetRequests { changes } => changes
+            .iter()
+            .map(|change| ("request", Some(change.from as f64), change.to as f64))
+            .collect(),
         Remediation::ExpandVolume { size_bytes, .. } => {
             vec![(
                 "size",
@@ -182,7 +177,9 @@ async fn capacity_violation<O: VersionedStore>(
     let ranges = match list_related(objects, Kind::LimitRange, namespace).await {
         // Permission to list LimitRanges is required only if the action changes container
         // resources. Otherwise the server has already accepted pods with the same resources.
-        Err(PortError::Refused { .. }) if target_container_name(action).is_none() => Vec::new(),
+        Err(PortError::Refused { .. }) if action.remediation.resized_containers().is_empty() => {
+            Vec::new()
+        }
         answer => answer?,
     };
     let [target, planned] =
@@ -222,20 +219,18 @@ async fn describe_vertical_autoscaler_conflict<O: VersionedStore>(
     action: &Action,
 ) -> PortResult<Option<String>> {
     let (service, kind) = (&action.service, Kind::VerticalPodAutoscaler);
-    let Some(container) = target_container_name(action) else {
-        return Ok(None);
-    };
     if !objects.serves(kind).await? {
         return Ok(None);
     }
     let all = list_related(objects, kind, &service.namespace).await?;
-    let own =
-        autoscalers::find_vertical_autoscaler(&all, &workload::ref_for_service(service), container);
-    Ok(own.map(|name| {
-        format!(
+    let at = workload::ref_for_service(service);
+    let mut containers = action.remediation.resized_containers().into_iter();
+    Ok(containers.find_map(|container| {
+        let name = autoscalers::find_vertical_autoscaler(&all, &at, container)?;
+        Some(format!(
             "requests and limits of its container {container} are set by the \
              VerticalPodAutoscaler {name}"
-        )
+        ))
     }))
 }
 
@@ -245,14 +240,13 @@ async fn describe_rewritten_resources<O: VersionedStore>(
     action: &Action,
     target: &Value,
 ) -> PortResult<Option<String>> {
-    let Some(container) = target_container_name(action) else {
-        return Ok(None);
-    };
     let namespace = &action.service.namespace;
     let sets = list_related(objects, revisions::revision_kind(target), namespace).await?;
     let newest = revisions::current_revision(target, &sets);
     let pods = list_related(objects, Kind::Pod, namespace).await?;
-    let how = autoscalers::describe_rewritten_container(target, newest, &pods, container);
+    let mut containers = action.remediation.resized_containers().into_iter();
+    let how = containers
+        .find_map(|name| autoscalers::describe_rewritten_container(target, newest, &pods, name));
     Ok(how.map(|how| {
         format!(
             "{how}: another component, possibly an admission webhook, rewrites the value and \

@@ -175,6 +175,7 @@ impl<O: VersionedStore> ObjectReader<O> {
                 ),
                 circumstances: change_obstacles(workload, &sets, pods),
                 pods: Some(pods::summarize(workload, &sets, pods)),
+                evicted_at: pods.iter().filter_map(|pod| pod.evicted_at).max(),
                 ..workload_settings(workload, &sets)
             };
             let id =
@@ -382,6 +383,7 @@ fn workload_settings(workload: &Value, sets: &[&Value]) -> Readings {
         ),
         container: main.and_then(|c| c["name"].as_str()).map(ToOwned::to_owned),
         containers: containers::container_settings_if_multiple(workload),
+        requests: containers::requests(workload),
         ..Readings::default()
     }
 }

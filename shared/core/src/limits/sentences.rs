@@ -49,6 +49,15 @@ messages! {
         current: "the cause {cause} belongs to the {agent} agent: choose another name",
     }
     repeated_remedy(cause) { current: "the cause {cause} lists a remedy twice" }
+    set_requests_not_in_force() {
+        current: "set_requests can be used once all coordinator nodes are upgraded",
+    }
+    invalid_request_changes(max) {
+        current: "set_requests needs 1 to {max} changes, each of another request and to a new value",
+    }
+    request_raise_reversed(resource, container) {
+        current: "it lowers the {resource} request of container {container}, which was just raised",
+    }
     registry_not_in_force() {
         current: "agents can be registered once all coordinator nodes are upgraded",
     }

@@ -69,7 +69,8 @@ impl AgentLimits {
 
     #[must_use]
     pub fn allows(&self, kind: RemediationKind) -> bool {
-        self.remedies.as_ref().is_none_or(|all| all.contains(&kind))
+        let listed = self.remedies.as_ref();
+        listed.is_none_or(|all| all.contains(&kind) || all.contains(&kind.ruled_as()))
     }
 
     /// Returns the limits that the proposal violates, each with its key in the policy.

@@ -1,5 +1,6 @@
 //! The measurements and settings of a service from which remedies are computed.
 
+use crate::requests::{ContainerRequest, RequestRecord};
 use crate::time::Timestamp;
 use crate::workload::ChangeObstacles;
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,15 @@ pub struct Readings {
     /// All containers, if a pod has more than one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub containers: Vec<ContainerReading>,
+    /// The requests in the pod template.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<ContainerRequest>,
+    /// What Picket has done to these requests. The agent adds it for a diagnosis.
+    #[serde(skip)]
+    pub request_record: Option<RequestRecord>,
+    /// When a node last evicted one of the workload's pods for lack of resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evicted_at: Option<Timestamp>,
     /// Memory limit of the newest pods according to telemetry. It differs from the workload's if
     /// the pods are mutated on creation.
     #[serde(default, skip_serializing_if = "Option::is_none")]

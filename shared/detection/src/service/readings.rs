@@ -73,6 +73,21 @@ impl ServiceState {
             .map(|(_, v)| v)
     }
 
+    /// Returns the highest current working set of a container, in bytes.
+    pub fn memory_in_use(
+        &self,
+        container: &str,
+        now: Timestamp,
+        settings: &DetectionSettings,
+    ) -> Option<f64> {
+        let (stale_ms, stamped) = (settings.stale_after_ms(), self.arrival.sender_time(now));
+        self.pods
+            .values()
+            .filter_map(|pod| pod.containers.get(container))
+            .filter_map(|one| one.memory.value_if_fresh(stamped, stale_ms))
+            .reduce(f64::max)
+    }
+
     pub fn readings(
         &self,
         now: Timestamp,

@@ -55,6 +55,7 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
             | Remediation::Rollback { .. }
             | Remediation::SetMemoryLimit { .. }
             | Remediation::SetResources { .. }
+            | Remediation::SetRequests { .. }
     );
     if action.service == nth_service(CLUSTER_DEPENDENCY_SERVICE) {
         Some("it changes what the cluster depends on")

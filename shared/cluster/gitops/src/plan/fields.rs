@@ -88,6 +88,22 @@ pub(super) fn fields_for_action(
                 quantity_field(object, format!("{at}/resources/limits/memory"), memory),
             ])
         }
+        Remediation::SetRequests { changes } => {
+            let mut fields = FieldsByPointer::new();
+            for change in changes {
+                let (at, resource) = (
+                    container_pointer(object, &change.container)?,
+                    change.resource,
+                );
+                change.check_against(object.pointer(&at).unwrap_or(&Value::Null))?;
+                let pointer = format!("{at}/resources/requests/{}", resource.key());
+                fields.extend([
+                    container_name_field(&at, &change.container),
+                    quantity_field(object, pointer, resource.format(change.to)),
+                ]);
+            }
+            fields
+        }
         Remediation::ExpandVolume { size_bytes, .. } => {
             let at = "/spec/resources/requests/storage".to_owned();
             let current = object.pointer(&at).and_then(quantity::parse_json_field);

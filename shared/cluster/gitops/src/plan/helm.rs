@@ -49,12 +49,18 @@ pub(crate) fn ensure_applicable(
             "`pod_annotations`".to_owned(),
             !values.pod_annotations.is_empty(),
         ),
-        Remediation::SetMemoryLimit { container, .. }
-        | Remediation::SetResources { container, .. } => {
-            let own = values.containers.iter().find(|c| c.name == *container);
+        Remediation::SetMemoryLimit { .. }
+        | Remediation::SetResources { .. }
+        | Remediation::SetRequests { .. } => {
+            let mut names = action.remediation.resized_containers().into_iter();
+            let missing = names.find(|name| {
+                let own = values.containers.iter().find(|c| c.name == *name);
+                own.is_none_or(|own| own.resources.is_empty())
+            });
+            let container = missing.unwrap_or_default();
             (
                 format!("`resources` for the container {container}"),
-                own.is_some_and(|own| !own.resources.is_empty()),
+                missing.is_none(),
             )
         }
         _ => {

@@ -3,6 +3,7 @@
 use crate::repository::{CART_MANIFEST_PATH, TestRepository, cart_action, cart_manifest};
 use picket_core::action::Remediation;
 use picket_core::proposal::Work;
+use picket_core::requests::{RequestChange, Requested};
 use picket_executor_conformance::ExecutorFixture;
 use picket_gitops::GitOpsExecutor;
 use serde_json::{Value, json};
@@ -126,6 +127,17 @@ async fn resource_change_passes_conformance_suite() {
         memory_bytes: 768 << 20,
     })
     .await;
+}
+
+#[tokio::test]
+async fn request_change_passes_conformance_suite() {
+    let changes = vec![RequestChange {
+        container: "cart".into(),
+        resource: Requested::Cpu,
+        from: 250,
+        to: 125,
+    }];
+    run_conformance_suite(Remediation::SetRequests { changes }).await;
 }
 
 #[tokio::test]

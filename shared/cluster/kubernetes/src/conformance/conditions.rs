@@ -25,7 +25,12 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
     refused(
         &world,
         "another client's rollout",
-        &[R::RolloutRestart, R::SetMemoryLimit, R::SetResources],
+        &[
+            R::RolloutRestart,
+            R::SetMemoryLimit,
+            R::SetResources,
+            R::SetRequests,
+        ],
     )
     .await;
 
@@ -41,6 +46,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
             R::Rollback,
             R::SetMemoryLimit,
             R::SetResources,
+            R::SetRequests,
         ],
     )
     .await;

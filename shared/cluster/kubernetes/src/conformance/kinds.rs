@@ -128,7 +128,7 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
                 | (Kind::DaemonSet, R::Scale)
                 | (
                     Kind::Rollout,
-                    R::Rollback | R::SetMemoryLimit | R::SetResources
+                    R::Rollback | R::SetMemoryLimit | R::SetResources | R::SetRequests
                 )
         );
         let (work, before) = (action_on_workload_kind(kind, remediation), spec());
