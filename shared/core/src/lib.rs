@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod action;
+pub mod advice;
 pub mod alert;
 pub mod anomaly;
 pub mod audit;
