@@ -67,5 +67,6 @@ pub mod telemetry_coverage;
 pub mod time;
 pub mod token_vectors;
 pub mod topics;
+pub mod usage_history;
 pub mod workload;
 pub mod workload_names;

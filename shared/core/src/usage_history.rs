@@ -1,0 +1,107 @@
+//! What the containers of a workload have used over days, in all its present and past pods.
+
+use crate::action::Digest;
+use crate::ids::{ClusterName, ServiceId};
+use crate::signal::sanitize_subject_token;
+use crate::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+pub const HOUR_MS: i64 = 3_600_000;
+pub const DAY_MS: i64 = 24 * HOUR_MS;
+
+/// The history of one workload. The observer publishes it on [`WorkloadHistory::topic`].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct WorkloadHistory {
+    pub workload: ServiceId,
+    /// The end of the time that was read.
+    pub until: Timestamp,
+    /// By name, sidecars included. Empty once the workload has left the history.
+    pub containers: BTreeMap<String, ContainerHistory>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ContainerHistory {
+    /// The hours in which both CPU and memory were measured, oldest first.
+    pub hours: Vec<UsageHour>,
+    /// At index `p`, from 0 to 100, the largest `p`th percentile of any one pod, in cores.
+    pub cpu_percentiles: Vec<f32>,
+    /// The most cores that a pod used in its first minutes. `None` if no start was seen.
+    pub startup_cpu_cores: Option<f64>,
+    /// The OOM kill at the highest limit.
+    pub oom_kill: Option<OomKill>,
+}
+
+/// One hour of a container. It is stored as an array, because a history has hundreds.
+#[derive(Copy, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredHour", into = "StoredHour")]
+pub struct UsageHour {
+    pub start: Timestamp,
+    /// The mean number of pods that ran.
+    pub pods: f64,
+    /// The mean use of one running pod.
+    pub cpu_mean_cores: f64,
+    /// The largest working set of any pod.
+    pub memory_peak_bytes: f64,
+}
+
+#[derive(Copy, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct OomKill {
+    /// When it was last reported.
+    pub at: Timestamp,
+    /// `None` if the container had no memory limit.
+    pub limit_bytes: Option<f64>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredHour(i32, f32, f32, u64);
+
+impl From<UsageHour> for StoredHour {
+    fn from(hour: UsageHour) -> Self {
+        Self(
+            (hour.start.0 / HOUR_MS) as i32,
+            hour.pods as f32,
+            hour.cpu_mean_cores as f32,
+            hour.memory_peak_bytes as u64,
+        )
+    }
+}
+
+impl From<StoredHour> for UsageHour {
+    fn from(StoredHour(hour, pods, cores, bytes): StoredHour) -> Self {
+        Self {
+            start: Timestamp(i64::from(hour) * HOUR_MS),
+            pods: pods.into(),
+            cpu_mean_cores: cores.into(),
+            memory_peak_bytes: bytes as f64,
+        }
+    }
+}
+
+impl WorkloadHistory {
+    #[must_use]
+    pub fn topic_prefix(cluster: &ClusterName) -> String {
+        format!("usage.{}.", sanitize_subject_token(cluster.as_str()))
+    }
+
+    #[must_use]
+    pub fn topic(workload: &ServiceId) -> String {
+        let digest = Digest::of(workload.to_string().as_bytes());
+        format!("{}{digest}", Self::topic_prefix(&workload.cluster))
+    }
+}
+
+impl ContainerHistory {
+    /// Returns the largest per-pod percentile in cores. A fraction of a percent is rounded up.
+    #[must_use]
+    pub fn cpu_percentile(&self, percent: f64) -> Option<f64> {
+        let cores = self.cpu_percentiles.get(percent.ceil() as usize)?;
+        Some(f64::from(*cores))
+    }
+
+    #[must_use]
+    pub fn memory_peak_bytes(&self) -> Option<f64> {
+        let peaks = self.hours.iter().map(|hour| hour.memory_peak_bytes);
+        peaks.reduce(f64::max)
+    }
+}
