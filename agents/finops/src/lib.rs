@@ -3,7 +3,8 @@
 
 mod causes;
 mod checks;
-mod price;
+pub mod cost;
+pub mod price;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
@@ -14,7 +15,7 @@ pub fn profile() -> AgentProfile {
     AgentProfile {
         checks: checks::ALL,
         usage_checks: checks::usage::ALL,
-        monthly_saving_usd: price::monthly_saving_usd,
+        priced_saving_usd: price::monthly_saving_usd,
         causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),

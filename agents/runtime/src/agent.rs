@@ -365,7 +365,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         };
         let view = round.clusters.get(&action.service.cluster);
         let readings = view.and_then(|v| v.readings(&action.service));
-        let saving = readings.and_then(|r| (self.profile.monthly_saving_usd)(&action, r));
+        let saving = view.zip(readings).and_then(|(view, now)| {
+            (self.profile.priced_saving_usd)(&action, now, view.findings.supplied())
+                .or_else(|| (self.profile.monthly_saving_usd)(&action, now))
+        });
         let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
             || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
         let known = self.profile.causes.iter().find(|own| own.cause == cause);

@@ -27,6 +27,7 @@ pub struct CheckInputs<'a> {
     /// `None` in a scan.
     pub cluster: Option<&'a ClusterName>,
     pub objects: &'a ClusterObjects,
+    pub supplied: &'a crate::Supplied,
     pub now: Timestamp,
     /// What the policy sets for the agent; nothing in a scan.
     pub settings: &'a SettingValues,
@@ -42,6 +43,7 @@ impl<'a> CheckInputs<'a> {
         Self {
             cluster,
             objects,
+            supplied: crate::Supplied::none(),
             now,
             settings: SettingValues::none(),
         }

@@ -27,6 +27,7 @@ const WRITES_PER_STEP_MAX: usize = 8;
 
 /// The findings of all agents of a process in one cluster.
 pub(crate) struct ClusterFindings {
+    supplied: crate::Supplied,
     cluster: ClusterName,
     mirror: ObjectsMirror,
     agents: BTreeMap<AgentKind, AgentFindings>,
@@ -71,6 +72,7 @@ impl ClusterFindings {
             (profile.kind, findings)
         });
         Self {
+            supplied: crate::Supplied::default(),
             cluster: cluster.clone(),
             mirror: ObjectsMirror::new(cluster.clone(), kinds),
             agents: agents.collect(),
@@ -90,6 +92,18 @@ impl ClusterFindings {
                 agent.settings = settings.clone();
                 self.queued_at = None;
             }
+        }
+    }
+
+    pub const fn supplied(&self) -> &crate::Supplied {
+        &self.supplied
+    }
+
+    /// Replaces the supplied value of this type. If it has changed, the checks run again.
+    pub fn supply<T: PartialEq + Send + Sync + 'static>(&mut self, value: T) {
+        if self.supplied.get() != Some(&value) {
+            self.supplied.insert(value);
+            self.queued_at = None;
         }
     }
 
@@ -194,6 +208,7 @@ impl ClusterFindings {
             return;
         };
         let result = check.run_on(&CheckInputs {
+            supplied: &self.supplied,
             settings: &agent.settings,
             ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
         });
@@ -225,6 +240,7 @@ impl ClusterFindings {
             let (mut found, mut passed) = (Vec::new(), BTreeSet::new());
             for workload in workloads {
                 let tuned = WorkloadUsage {
+                    supplied: &self.supplied,
                     settings: &agent.settings,
                     ..workload.clone()
                 };

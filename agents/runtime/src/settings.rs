@@ -23,6 +23,8 @@ pub struct AgentProfile {
     pub usage_checks: &'static [UsageCheck],
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
+    /// The same for an agent whose prices are supplied. It goes before `monthly_saving_usd`.
+    pub priced_saving_usd: fn(&Action, &Readings, &crate::Supplied) -> Option<f64>,
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
     /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
@@ -49,6 +51,7 @@ impl AgentProfile {
             problems: &[],
             usage_checks: &[],
             monthly_saving_usd: |_, _| None,
+            priced_saving_usd: |_, _, _| None,
             patient: matches!(priority, PriorityClass::Savings),
             priority,
             causes: &[],

@@ -34,6 +34,7 @@ pub enum UsageResult {
 pub struct WorkloadUsage<'a> {
     pub service: &'a ServiceId,
     pub readings: &'a Readings,
+    pub supplied: &'a crate::Supplied,
     /// `None` if the workload has no replicas, or their number is unknown.
     pub idleness: Option<Idleness>,
     pub summary: Option<UsageSummary>,
@@ -58,6 +59,7 @@ impl<'a> WorkloadUsage<'a> {
         Self {
             service,
             readings,
+            supplied: crate::Supplied::none(),
             idleness: replicas.and_then(|replicas| detector.idleness(service, replicas)),
             summary: detector.long_window_usage(service),
             settings: SettingValues::none(),

@@ -4,4 +4,5 @@ pub mod usage;
 
 picket_agent_runtime::checks! {
     mod missing_requests;
+    mod spend_jump;
 }

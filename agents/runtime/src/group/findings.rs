@@ -5,7 +5,7 @@ use crate::agent::Agent;
 use crate::cluster::ClusterView;
 use crate::left_open::InheritedIncidents;
 use picket_core::finding_record::FindingRecord;
-use picket_core::ids::AgentKind;
+use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::policy::Policy;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
@@ -23,6 +23,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             let sensitivity = policy.settings_of(AgentKind::Sre).clone();
             view.detector.set_sensitivity(sensitivity);
             view.findings.apply_policy(policy);
+        }
+    }
+
+    /// Gives the checks of a cluster a value, until [`Self::start_over`]. See [`crate::Supplied`].
+    pub fn supply<T: PartialEq + Send + Sync + 'static>(
+        &mut self,
+        cluster: &ClusterName,
+        value: T,
+    ) {
+        if let Some(view) = self.clusters.get_mut(cluster) {
+            view.findings.supply(value);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Finds services that have gone without requests for longer than their longest earlier pause.
 
-use crate::price::monthly_saving_usd;
+use crate::price::{Prices, monthly_saving};
 use picket_agent_runtime::{Found, FoundSymptom, UsageCheck, UsageResult, WorkloadUsage};
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Direction, Symptom};
@@ -52,6 +52,8 @@ fn judge(usage: &WorkloadUsage<'_>) -> UsageResult {
         service: usage.service.clone(),
         remediation: Remediation::Scale { replicas: 0, from },
     };
-    found.monthly_saving_usd = monthly_saving_usd(&stop, usage.readings);
+    if let Some(saving) = monthly_saving(&stop, usage.readings, &Prices::of(usage.supplied)) {
+        saving.add_to(&mut found);
+    }
     UsageResult::Found(Box::new(found))
 }

@@ -1,0 +1,24 @@
+//! What nodes cost, and who uses them (docs/cost.md). The caller opens the files.
+
+mod allocation;
+mod bill;
+mod cells;
+mod jump;
+mod money;
+mod nodes;
+mod rows;
+mod sheet;
+#[cfg(test)]
+mod tests;
+
+pub use allocation::{ClusterState, ContainerUse, CostReport, Grouping, KINDS, allocate};
+pub use bill::Bill;
+pub use jump::{Jump, RecentJumps};
+pub use money::{Currency, to_f64};
+pub use nodes::{NodeSize, PriceSources};
+pub use rows::FileError;
+pub use rust_decimal::Decimal;
+pub use sheet::PriceSheet;
+
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
