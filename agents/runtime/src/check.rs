@@ -1,12 +1,15 @@
 //! Checks: pure functions from what is known about a cluster to findings.
 
 use crate::FoundSymptom;
+use picket_core::advice::WorkloadAdvice;
 use picket_core::finding::{Finding, FindingSeverity};
-use picket_core::ids::{AgentKind, ClusterName};
+use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::policy::{SettingSpec, SettingValues};
 use picket_core::time::Timestamp;
+use picket_core::usage_history::WorkloadHistory;
 use picket_inventory::{ClusterObjects, Kind, ProblemSubject};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// One question that an agent asks about a cluster or about manifests.
 #[derive(Copy, Clone, Debug)]
@@ -20,6 +23,14 @@ pub struct Check {
     pub run: fn(&CheckInputs<'_>) -> Vec<Found>,
 }
 
+/// Computes the requests that workloads should have. It runs before the checks.
+#[derive(Copy, Clone, Debug)]
+pub struct Adviser {
+    /// The kinds that it reads. It also runs if one cannot be read.
+    pub kinds: &'static [Kind],
+    pub run: fn(&CheckInputs<'_>) -> Vec<WorkloadAdvice>,
+}
+
 /// What a check may read.
 #[derive(Copy, Clone, Debug)]
 #[non_exhaustive]
@@ -31,6 +42,10 @@ pub struct CheckInputs<'a> {
     pub now: Timestamp,
     /// What the policy sets for the agent; nothing in a scan.
     pub settings: &'a SettingValues,
+    /// Empty in a scan, and unless an agent of the process has an [`Adviser`].
+    pub history: &'a BTreeMap<ServiceId, WorkloadHistory>,
+    /// The adviser's result for the workloads that have a history.
+    pub advice: &'a BTreeMap<ServiceId, WorkloadAdvice>,
 }
 
 impl<'a> CheckInputs<'a> {
@@ -40,12 +55,16 @@ impl<'a> CheckInputs<'a> {
         objects: &'a ClusterObjects,
         now: Timestamp,
     ) -> Self {
+        static NO_HISTORY: BTreeMap<ServiceId, WorkloadHistory> = BTreeMap::new();
+        static NO_ADVICE: BTreeMap<ServiceId, WorkloadAdvice> = BTreeMap::new();
         Self {
             cluster,
             objects,
             supplied: crate::Supplied::none(),
             now,
             settings: SettingValues::none(),
+            history: &NO_HISTORY,
+            advice: &NO_ADVICE,
         }
     }
 

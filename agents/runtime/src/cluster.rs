@@ -394,7 +394,8 @@ impl ClusterView {
                     seen,
                     now,
                 };
-                let readings = readings_of_all_services(&self.detector, cache, now);
+                let readings =
+                    readings_of_all_services(&self.detector, cache, &self.findings.advice, now);
                 let measure = |(service, readings)| {
                     WorkloadUsage::measure(&mut self.detector, service, readings, seen)
                 };

@@ -2,12 +2,15 @@
 
 mod book;
 mod episodes;
+mod history;
 
 pub(crate) use episodes::is_episode_of_check;
 
 use crate::usage_check::{UsageCheck, UsageResult, WorkloadUsage};
-use crate::{AgentProfile, Check, CheckInputs, Found, ObjectsMirror};
+use crate::{Adviser, AgentProfile, Check, CheckInputs, Found, ObjectsMirror};
 use book::FindingBook;
+use history::HistoryMirror;
+use picket_core::advice::WorkloadAdvice;
 use picket_core::anomaly::Anomaly;
 use picket_core::facts::ClusterFacts;
 use picket_core::finding::Finding;
@@ -30,6 +33,9 @@ pub(crate) struct ClusterFindings {
     supplied: crate::Supplied,
     cluster: ClusterName,
     mirror: ObjectsMirror,
+    adviser: Option<(AgentKind, Adviser)>,
+    history: HistoryMirror,
+    pub advice: BTreeMap<ServiceId, WorkloadAdvice>,
     agents: BTreeMap<AgentKind, AgentFindings>,
     is_loaded: bool,
     accepted_revision: u64,
@@ -58,7 +64,10 @@ struct CheckedSymptom {
 impl ClusterFindings {
     pub fn new(cluster: &ClusterName, profiles: &[AgentProfile]) -> Self {
         let checks = profiles.iter().flat_map(|profile| profile.checks);
-        let kinds = checks.flat_map(|check| check.kinds).copied();
+        let adviser = profiles.iter().find_map(|p| Some((p.kind, p.adviser?)));
+        let kinds = checks.flat_map(|check| check.kinds);
+        let for_advice = adviser.map_or(&[][..], |(_, adviser)| adviser.kinds);
+        let kinds = kinds.chain(for_advice).copied();
         let agents = profiles.iter().map(|profile| {
             let names = profile.checks.iter().map(|check| check.name);
             let names = names.chain(profile.usage_checks.iter().map(|check| check.name));
@@ -75,6 +84,9 @@ impl ClusterFindings {
             supplied: crate::Supplied::default(),
             cluster: cluster.clone(),
             mirror: ObjectsMirror::new(cluster.clone(), kinds),
+            adviser,
+            history: HistoryMirror::default(),
+            advice: BTreeMap::new(),
             agents: agents.collect(),
             is_loaded: false,
             accepted_revision: 0,
@@ -147,12 +159,16 @@ impl ClusterFindings {
             if self.mirror.refresh(bus, now).await? {
                 self.queued_at = None;
             }
+            if self.adviser.is_some() && self.history.refresh(bus, &self.cluster).await? {
+                self.queued_at = None;
+            }
             self.read_acceptances(bus, now).await?;
             for agent in self.agents.values_mut() {
                 agent.advance(has_telemetry, now);
             }
             if self.queue.is_empty() && is_due(self.queued_at, RECHECK_INTERVAL_MS) {
                 self.queued_at = Some(now);
+                self.advise(now);
                 for (kind, agent) in &self.agents {
                     let checks = agent.checks.iter();
                     self.queue.extend(checks.map(|check| (*kind, check)));
@@ -203,11 +219,26 @@ impl ClusterFindings {
         Ok(())
     }
 
+    fn advise(&mut self, now: Timestamp) {
+        if let Some((kind, adviser)) = self.adviser
+            && let Some(agent) = self.agents.get(&kind)
+        {
+            let inputs = CheckInputs {
+                settings: &agent.settings,
+                history: &self.history.workloads,
+                ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
+            };
+            self.advice = adviser.by_workload(&self.cluster, &inputs);
+        }
+    }
+
     fn run_check(&mut self, kind: AgentKind, check: &'static Check, now: Timestamp) {
         let Some(agent) = self.agents.get_mut(&kind) else {
             return;
         };
         let result = check.run_on(&CheckInputs {
+            history: &self.history.workloads,
+            advice: &self.advice,
             supplied: &self.supplied,
             settings: &agent.settings,
             ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
@@ -261,7 +292,7 @@ impl ClusterFindings {
                 continue;
             }
             let is_over = |finding: &Finding| {
-                let service = workload_of(&self.cluster, finding);
+                let service = workload_of(&self.cluster, &finding.subject);
                 let is_deleted = |facts: &ClusterFacts| !facts.services.contains_key(&service);
                 round.may_end && (passed.contains(&service) || round.facts.is_some_and(is_deleted))
             };
@@ -335,8 +366,8 @@ impl AgentFindings {
     }
 }
 
-fn workload_of(cluster: &ClusterName, finding: &Finding) -> ServiceId {
-    let (namespace, rest) = finding.subject.split_once('/').unwrap_or_default();
+fn workload_of(cluster: &ClusterName, subject: &str) -> ServiceId {
+    let (namespace, rest) = subject.split_once('/').unwrap_or_default();
     let (kind, name) = rest.split_once('/').unwrap_or_default();
     ServiceId::of_workload(cluster.clone(), namespace, kind, name)
 }

@@ -55,6 +55,7 @@ impl AgentProfile {
     #[must_use]
     pub fn manifest(&self) -> AgentManifest {
         let kinds = self.checks.iter().flat_map(|check| check.kinds);
+        let kinds = kinds.chain(self.adviser.iter().flat_map(|adviser| adviser.kinds));
         let causes = self.causes.iter();
         let checks = self.checks.iter().map(|check| check.name);
         let usage_checks = self.usage_checks.iter().map(|check| check.name);

@@ -27,7 +27,7 @@ mod usage_check;
 mod worsening;
 
 pub use case::IncidentCase;
-pub use check::{Check, CheckInputs, Found, WORKLOAD_KIND_COUNT, with_workloads};
+pub use check::{Adviser, Check, CheckInputs, Found, WORKLOAD_KIND_COUNT, with_workloads};
 pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
 pub use knowledge::{Runbook, catalogue_of, documents_of};

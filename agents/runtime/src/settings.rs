@@ -17,6 +17,8 @@ use std::sync::Arc;
 pub struct AgentProfile {
     pub kind: AgentKind,
     pub checks: &'static [Check],
+    /// Only the first adviser among the agents of a process runs.
+    pub adviser: Option<crate::Adviser>,
     /// Finds what the cluster's API shows to be broken now. The observer runs these functions, so
     /// only those of built-in agents count.
     pub problems: &'static [FindProblems],
@@ -48,6 +50,7 @@ impl AgentProfile {
         Self {
             kind,
             checks: &[],
+            adviser: None,
             problems: &[],
             usage_checks: &[],
             monthly_saving_usd: |_, _| None,

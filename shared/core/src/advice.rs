@@ -2,12 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Stands for the name of a container in the advice for a pod's own `spec.resources`.
+pub const WHOLE_POD: &str = "(pod)";
+
 /// The advice for one workload.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct WorkloadAdvice {
     /// `NAMESPACE/KIND/NAME`.
     pub workload: String,
-    /// The number of pods that hold the requests. For a CronJob it is the average over time.
+    /// The number of pods that hold the requests. For a CronJob, and under an autoscaler, it is
+    /// the average over time.
     pub pods: f64,
     /// The containers that run for as long as the pod does.
     pub containers: Vec<ContainerAdvice>,
@@ -17,6 +21,9 @@ pub struct WorkloadAdvice {
     /// Why only a person may apply the advice. It completes "Picket does not apply it, because …".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
+    /// True if a VerticalPodAutoscaler sets the requests, so that there is no advice.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_left_to_vpa: bool,
 }
 
 /// The advice for one container.
@@ -26,6 +33,10 @@ pub struct ContainerAdvice {
     /// True for a native sidecar, which the pod lists under `initContainers`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_init: bool,
+    /// True if no container of the template has these requests: a webhook injects the container,
+    /// or they are those of the [`WHOLE_POD`]. A change of the template must leave it out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_external: bool,
     /// In cores, rounded up to a thousandth.
     pub cpu: RequestAdvice,
     /// In bytes, rounded up to a MiB.

@@ -5,7 +5,10 @@ use crate::cause::Cause;
 pub use crate::coordination::LeasePriority as PriorityClass;
 use crate::ids::AgentKind;
 use crate::limits::{Message, Wording};
-use crate::policy::{DETECTION_SENSITIVITY, HEADROOM_FACTOR, SETTINGS_MAX, SettingSpec};
+use crate::policy::{
+    CPU_PERCENTILE, DETECTION_SENSITIVITY, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
+    MEMORY_MARGIN_PERCENT, SETTINGS_MAX, SettingSpec,
+};
 use crate::rules::RULES_BYTES_MAX;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -86,13 +89,20 @@ impl AgentManifest {
     #[must_use]
     pub fn all_settings(&self) -> Vec<SettingSpec> {
         let built_in = match self.name {
-            AgentKind::Sre => Some(DETECTION_SENSITIVITY),
-            AgentKind::FinOps => Some(HEADROOM_FACTOR),
-            AgentKind::SecOps | AgentKind::Named(_) => None,
+            AgentKind::Sre => vec![DETECTION_SENSITIVITY],
+            AgentKind::FinOps => vec![
+                HEADROOM_FACTOR,
+                CPU_PERCENTILE,
+                MEMORY_MARGIN_PERCENT,
+                HISTORY_DAYS_MIN,
+            ],
+            AgentKind::SecOps | AgentKind::Named(_) => Vec::new(),
         };
         let is_new = |spec: &SettingSpec| self.settings.iter().all(|own| own.name != spec.name);
         let declared = self.settings.iter().cloned();
-        declared.chain(built_in.filter(is_new)).collect()
+        declared
+            .chain(built_in.into_iter().filter(is_new))
+            .collect()
     }
 
     /// Returns true if the agent may propose this remedy for this cause.

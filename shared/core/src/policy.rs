@@ -16,7 +16,8 @@ pub use preview::{
 };
 pub use problems::{POLICY_BYTES_MAX, PolicyProblem, TextPosition};
 pub use settings::{
-    DETECTION_SENSITIVITY, HEADROOM_FACTOR, SETTINGS_MAX, SettingSpec, SettingValue, SettingValues,
+    CPU_PERCENTILE, DETECTION_SENSITIVITY, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
+    MEMORY_MARGIN_PERCENT, SETTINGS_MAX, SettingSpec, SettingValue, SettingValues,
 };
 pub use versions::{COMMENT_BYTES_MAX, PolicyVersion, SaveError};
 

@@ -3,6 +3,7 @@
 use super::ClusterView;
 use crate::facts_cache::ClusterStateCache;
 use crate::rollouts::unreported_rollout;
+use picket_core::advice::WorkloadAdvice;
 use picket_core::calibration::Reliability;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -12,7 +13,7 @@ use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::post_mortem::PostMortem;
 use picket_core::time::Timestamp;
 use picket_detection::Detector;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Changes count as possible causes if they happened at most this many milliseconds, or this many
@@ -90,6 +91,7 @@ impl ClusterView {
             let mut readings =
                 merge_telemetry_and_api_readings(&self.detector, &self.facts_cache, &service, now);
             readings.degraded_since = self.degraded_since(&service);
+            readings.advice = self.findings.advice.get(&service).cloned();
             readings.metrics_interval_ms = Some(interval_ms);
             // The limit in telemetry may be that of a pod from before a change or its undo.
             let has_old_pods = readings.pods.is_some_and(|pods| pods.old.total > 0);
@@ -113,10 +115,16 @@ impl ClusterView {
 pub(super) fn readings_of_all_services(
     detector: &Detector,
     facts_cache: &ClusterStateCache,
+    advice: &BTreeMap<ServiceId, WorkloadAdvice>,
     now: Timestamp,
 ) -> BTreeMap<ServiceId, Readings> {
-    let readings = |service| merge_telemetry_and_api_readings(detector, facts_cache, service, now);
-    let services = detector.services();
+    let readings = |service: &ServiceId| Readings {
+        advice: advice.get(service).cloned(),
+        ..merge_telemetry_and_api_readings(detector, facts_cache, service, now)
+    };
+    // A CronJob sends no telemetry between its runs.
+    let services: BTreeSet<_> = detector.services().chain(advice.keys()).collect();
+    let services = services.into_iter();
     services.map(|id| (id.clone(), readings(id))).collect()
 }
 

@@ -30,6 +30,33 @@ pub const HEADROOM_FACTOR: SettingSpec = SettingSpec::new(
     100.0,
 );
 
+/// A setting of the FinOps agent.
+pub const CPU_PERCENTILE: SettingSpec = SettingSpec::new(
+    "cpu_percentile",
+    "The advised CPU request is this percentile of the use of the busiest pod.",
+    95.0,
+    50.0,
+    100.0,
+);
+
+/// A setting of the FinOps agent.
+pub const MEMORY_MARGIN_PERCENT: SettingSpec = SettingSpec::new(
+    "memory_margin_percent",
+    "The advised memory request is this many percent above the peak.",
+    15.0,
+    0.0,
+    400.0,
+);
+
+/// A setting of the FinOps agent. The default includes a weekly peak.
+pub const HISTORY_DAYS_MIN: SettingSpec = SettingSpec::new(
+    "history_days_min",
+    "A container with fewer days of usage history gets no advice.",
+    7.0,
+    0.0,
+    14.0,
+);
+
 /// A setting as a manifest declares it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SettingSpec {

@@ -68,6 +68,9 @@ pub struct Readings {
     /// Maximum heap size of a managed runtime, regardless of current use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heap_limit_bytes: Option<f64>,
+    /// What the agent has computed from the usage history. `None` without a history.
+    #[serde(skip)]
+    pub advice: Option<crate::advice::WorkloadAdvice>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub autoscaler: Option<Autoscaler>,
     #[serde(default, skip_serializing_if = "ChangeObstacles::is_empty")]
