@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod action;
+pub mod advice;
 pub mod alert;
 pub mod anomaly;
 pub mod audit;
@@ -68,5 +69,6 @@ pub mod telemetry_coverage;
 pub mod time;
 pub mod token_vectors;
 pub mod topics;
+pub mod usage_history;
 pub mod workload;
 pub mod workload_names;
