@@ -1,6 +1,7 @@
 //! The FinOps agent, which reduces waste. It looks at resource use over long periods, while the
 //! other agents look for deviations from a baseline.
 
+mod apply;
 mod causes;
 mod checks;
 pub mod cost;
@@ -24,4 +25,4 @@ pub fn profile() -> AgentProfile {
 }
 
 const RUNBOOKS: &[picket_agent_runtime::Runbook] =
-    picket_agent_runtime::runbooks!["idle-service", "over-requested",];
+    picket_agent_runtime::runbooks!["idle-service", "over-requested", "requests-too-low",];

@@ -92,6 +92,11 @@ impl StepInputs<'_> {
     }
 }
 
+fn only_raises_requests(action: &Action) -> bool {
+    let changes = action.remediation.request_changes();
+    !changes.is_empty() && !changes.iter().any(|change| change.lowers())
+}
+
 /// One agent, with the incidents that it handles in all clusters.
 pub(crate) struct Agent<B, C, D, P, N> {
     pub profile: AgentProfile,
@@ -245,13 +250,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .map(|phase| phase.state.reliability.clone())
             .unwrap_or_default();
         let incident = &view.current(&case.incident);
-        let context: DiagnosisContext = view.diagnosis_context(
+        let mut context: DiagnosisContext = view.diagnosis_context(
             incident,
             &self.acts,
             reliability,
             self.experience.all(),
             now,
         );
+        for (service, readings) in &mut context.readings {
+            view.add_requests(service, readings);
+        }
         let started = (self.settings.stopwatch)();
         let mut diagnosis = self.ports.engine.diagnose(incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
@@ -327,14 +335,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if is_episode_of_check(id) && !self.cases.get(id).is_some_and(|case| round.confirms(case)) {
             return Some("waiting until the result of the check is known again".to_owned());
         }
-        if !self.profile.patient {
+        let cluster = &action.service.cluster;
+        let view = round.clusters.get(cluster);
+        if let Some(why) = view.and_then(|view| view.reason_not_to_lower(action, round.now)) {
+            return Some(why);
+        }
+        // The lowered requests may be the cause of the incident that it would wait for.
+        if !self.profile.patient || only_raises_requests(action) {
             return None;
         }
-        let cluster = &action.service.cluster;
-        if let Some(other_incident) = round
-            .clusters
-            .get(cluster)
-            .and_then(|view| view.open_incident_of_other_agent(self.profile.kind))
+        if let Some(other_incident) =
+            view.and_then(|view| view.open_incident_of_other_agent(self.profile.kind))
         {
             return Some(format!(
                 "waiting for the open incident on {} to end",
@@ -369,7 +380,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             (self.profile.priced_saving_usd)(&action, now, view.findings.supplied())
                 .or_else(|| (self.profile.monthly_saving_usd)(&action, now))
         });
+        let is_during_incident =
+            || view.is_some_and(|v| v.incident_around(&action.service).is_some());
         let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
+            || (only_raises_requests(&action) && is_during_incident())
             || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
         let known = self.profile.causes.iter().find(|own| own.cause == cause);
         let severity = known.map_or(case.incident.severity, |known| {

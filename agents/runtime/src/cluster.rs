@@ -1,11 +1,13 @@
 //! The view of one cluster that the agents of a process share.
 
 mod context;
+mod requests;
 
 use super::crashes::{UnprovenRecoveries, crash_anomalies};
 use super::facts_cache::ClusterStateCache;
 use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
+use super::requests::RequestRecords;
 use super::worsening::Worsenings;
 use super::{AgentProfile, AgentSettings, WorkloadUsage};
 use context::readings_of_all_services;
@@ -23,7 +25,7 @@ use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
 use picket_detection::{
     CorrelationSettings, Correlator, Detector, IncidentEvent, UnattributedSignals,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// An agent proposes nothing while its newest telemetry is older than this.
@@ -40,6 +42,7 @@ pub(super) struct ClusterView {
     intake: TelemetryConsumer,
     pub detector: Detector,
     pub findings: ClusterFindings,
+    pub requests: RequestRecords,
     /// One correlator per agent, so that hundreds of FinOps findings cannot crowd out the incidents
     /// of the other agents.
     correlators: Vec<(AgentProfile, Correlator)>,
@@ -96,6 +99,7 @@ impl ClusterView {
             intake: TelemetryConsumer::new(&name, cluster, settings.replay),
             detector: Detector::new(settings.detection.clone()),
             findings: ClusterFindings::new(cluster, profiles),
+            requests: RequestRecords::default(),
             correlators: correlators.collect(),
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
@@ -382,6 +386,18 @@ impl ClusterView {
             self.detector.median_request_report_interval_ms(),
             self.detector.monitored_services(now),
         );
+        self.watch_requests(&deviations, now);
+        let mut readings = BTreeMap::new();
+        let mut profiles = self.correlators.iter();
+        if profiles.any(|(profile, _)| !profile.usage_checks.is_empty()) {
+            let (cache, advice) = (&self.facts_cache, &self.findings.advice);
+            readings = readings_of_all_services(&self.detector, cache, advice, now);
+        }
+        for (service, readings) in &mut readings {
+            self.add_requests(service, readings);
+        }
+        let services = readings.keys();
+        let resting: BTreeSet<_> = services.filter(|id| self.is_resting(id, now)).collect();
         let mut events = Vec::new();
         for (profile, correlator) in &mut self.correlators {
             let mut anomalies = deviations.clone();
@@ -394,13 +410,15 @@ impl ClusterView {
                     seen,
                     now,
                 };
-                let readings =
-                    readings_of_all_services(&self.detector, cache, &self.findings.advice, now);
                 let measure = |(service, readings)| {
                     WorkloadUsage::measure(&mut self.detector, service, readings, seen)
                 };
                 let usage: Vec<_> = readings.iter().map(measure).collect();
                 anomalies.extend(self.findings.run_usage_checks(profile.kind, &usage, round));
+                // The finding stays, but each step has an episode of its own.
+                anomalies.retain(|a| {
+                    a.symptom != Symptom::OverRequested || !resting.contains(&a.service)
+                });
             }
             correlator.record_rollouts(&changes, seen);
             correlator.set_reporting_interval(interval_ms);

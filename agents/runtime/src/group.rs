@@ -8,6 +8,7 @@ use crate::agent::{Agent, StepInputs};
 use crate::cluster::ClusterView;
 use crate::left_open::InheritedIncidents;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
+use picket_core::action::RemediationKind;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{
@@ -183,6 +184,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .keys()
             .filter_map(|name| self.clusters.remove_entry(name))
             .collect();
+        if self.changes_requests() {
+            result = result.and(self.follow_requests(&entries, now).await);
+        }
         for agent in &mut self.agents {
             if let Some(status) = &status {
                 let round = StepInputs {
@@ -198,6 +202,31 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             result = result.and(self.update_findings(now).await);
         }
         self.clusters.extend(set_aside);
+        result
+    }
+
+    /// Only a process that can change requests keeps their records.
+    fn changes_requests(&self) -> bool {
+        let mut causes = self.agents.iter().flat_map(|agent| agent.profile.causes);
+        !self.settings.replay
+            && causes.any(|cause| cause.remedies.contains(&RemediationKind::SetRequests))
+    }
+
+    async fn follow_requests(&mut self, entries: &[LedgerEntry], now: Timestamp) -> PortResult<()> {
+        for entry in entries {
+            let is_own = self
+                .agents
+                .iter()
+                .any(|a| a.profile.kind == entry.proposal.agent);
+            let view = self.clusters.get_mut(&entry.work.action().service.cluster);
+            if let Some(view) = view.filter(|_| is_own) {
+                view.requests.follow(entry);
+            }
+        }
+        let mut result = Ok(());
+        for view in self.clusters.values_mut() {
+            result = result.and(view.publish_requests(&self.agents[0].ports.bus, now).await);
+        }
         result
     }
 
@@ -260,6 +289,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             self.take_over_incidents(cluster).await?;
             self.apply_acceptances(cluster, now).await?;
         }
+        let changes_requests = self.changes_requests();
         let Some(view) = self.clusters.get_mut(cluster) else {
             return Ok(());
         };
@@ -267,6 +297,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let bus = &self.agents[0].ports.bus;
         if !self.settings.replay {
             view.findings.load(bus, now).await?;
+        }
+        if changes_requests {
+            view.requests.load(bus, cluster).await?;
         }
         view.refresh(bus).await?;
         let mut events = view.detect_incidents(bus, &self.settings, now).await?;

@@ -19,6 +19,7 @@ mod knowledge;
 mod ledger_symptoms;
 mod left_open;
 mod objects_mirror;
+mod requests;
 mod rollouts;
 mod settings;
 mod supplied;

@@ -10,6 +10,7 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Outcome;
 use picket_core::quantity::format_millicores;
+use picket_core::requests::Requested;
 use std::collections::BTreeSet;
 
 /// Maximum number of anomalies shown per incident; the page shows how many more there are.
@@ -79,12 +80,18 @@ pub const fn needs_operator(state: &State) -> bool {
 /// Returns the sentence, with figures, for a proposal to lower a request; `None` for all others.
 pub fn describe_waste(record: &IncidentRecord, entry: Option<&LedgerEntry>) -> Option<String> {
     let (proposal, anomalies) = (&entry?.proposal, &record.incident.anomalies);
-    let Remediation::SetResources {
-        cpu_request_millicores,
-        ..
-    } = proposal.action.remediation
-    else {
-        return None;
+    let cpu_request_millicores = match &proposal.action.remediation {
+        Remediation::SetResources {
+            cpu_request_millicores,
+            ..
+        } => *cpu_request_millicores,
+        // With several containers, the agent's sentence names each.
+        Remediation::SetRequests { changes } => {
+            let first = changes.first()?;
+            let is_alone = changes.iter().all(|one| one.container == first.container);
+            (is_alone && first.resource == Requested::Cpu && first.lowers()).then_some(first.to)?
+        }
+        _ => return None,
     };
     let service = &proposal.action.service;
     let waste = anomalies

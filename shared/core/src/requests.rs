@@ -1,6 +1,7 @@
 //! Changes of containers' requests, and what Picket remembers about them.
 
 use crate::action::{Digest, RemediationKind};
+use crate::advice::WorkloadAdvice;
 use crate::cause::Cause;
 use crate::ids::{ClusterName, ServiceId};
 use crate::manifest::AgentManifest;
@@ -248,6 +249,18 @@ impl RequestRecord {
         let mut floors = self.floors.iter();
         let own = floors.find(|one| one.container == container && one.resource == resource);
         own.map_or(0, |floor| floor.amount)
+    }
+
+    /// Raises the advice to the floors. A floor raises no request that a person has set below it.
+    pub fn apply_floors(&self, advice: &mut WorkloadAdvice) {
+        for one in &mut advice.containers {
+            let requests = [&mut one.cpu, &mut one.memory];
+            for (resource, request) in Requested::ALL.into_iter().zip(requests) {
+                let floor = self.floor(&one.container, resource) as f64 / resource.per_unit();
+                let floor = floor.min(request.now.unwrap_or(0.0));
+                request.raise_to(floor, "a lower request did harm, or was undone");
+            }
+        }
     }
 
     /// Records a step that took effect at `at`, unless it or a later one is recorded already.

@@ -298,18 +298,45 @@ fn remedy_targets_the_claim_or_certificate_in_the_symptom() {
 }
 
 #[test]
+fn returns_to_the_old_requests_after_harm() {
+    use picket_core::requests::{
+        ContainerRequest, REQUESTS_TOO_LOW, RequestChange, RequestRecord, Requested,
+    };
+    let harmed = IncidentScene::new(120)
+        .with_agent(AgentKind::FinOps)
+        .with_symptom("billing", Symptom::named("harm_after_rightsizing"), 0)
+        .edit_readings("billing", |r| {
+            let (container, resource) = ("proxy".to_owned(), Requested::Cpu);
+            let mut record = RequestRecord::new(Default::default());
+            record.changes = vec![RequestChange {
+                container: container.clone(),
+                resource,
+                from: 800,
+                to: 200,
+            }];
+            r.request_record = Some(record);
+            r.requests = vec![ContainerRequest {
+                container,
+                resource,
+                amount: 200,
+            }];
+        });
+    let (_, remedy) = assert_cause(&harmed, REQUESTS_TOO_LOW, "billing");
+    assert_eq!(
+        super::sizes::describe_changes(remedy),
+        "CPU of proxy from 200m to 800m"
+    );
+}
+
+#[test]
 fn diagnoses_finops_and_secops_causes() {
     let wasteful = IncidentScene::new(120)
         .with_agent(AgentKind::FinOps)
         .with_symptom("billing", Symptom::OverRequested, 0);
-    let expected = Remediation::SetResources {
-        container: "billing".into(),
-        cpu_request_millicores: 200,
-        memory_bytes: 138 << 20,
-    };
+    let (_, remedy) = assert_cause(&wasteful, Cause::OverRequested, "billing");
     assert_eq!(
-        assert_cause(&wasteful, Cause::OverRequested, "billing").1,
-        Some(expected)
+        super::sizes::describe_changes(remedy),
+        "CPU of billing from 500m to 250m, memory of billing from 256Mi to 138Mi"
     );
     let idle = IncidentScene::new(120)
         .with_agent(AgentKind::FinOps)

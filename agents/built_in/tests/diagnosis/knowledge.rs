@@ -80,8 +80,9 @@ fn built_in_documents_parse_and_split_at_headings() {
             let cause = document
                 .cause
                 .unwrap_or_else(|| panic!("{} has a remedy without a cause", document.id));
+            let profile = picket_built_in_agents::built_in_catalogue().get(cause);
             assert!(
-                cause.remedies().contains(kind),
+                profile.unwrap().remedies.contains(kind),
                 "{}: {kind} is no remedy for {cause}",
                 document.id
             );

@@ -3,10 +3,12 @@
 use super::MIB;
 use picket_built_in_agents::built_in_catalogue;
 use picket_core::action::Remediation;
+use picket_core::advice::{ContainerAdvice, RequestAdvice, WorkloadAdvice};
 use picket_core::cause::Cause;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::ports::{Autoscaler, DiagnosisContext, Readings};
+use picket_core::requests::{ContainerRequest, Requested};
 use picket_core::time::Timestamp;
 use picket_diagnosis::default_remedy_for;
 use std::collections::BTreeMap;
@@ -169,38 +171,81 @@ fn expands_volume_for_a_week_of_growth_within_bounds() {
     );
 }
 
+/// Returns the changes of `set_requests` as text; empty without a remedy.
+pub(super) fn describe_changes(remedy: Option<Remediation>) -> String {
+    let changes = remedy.iter().flat_map(Remediation::request_changes);
+    let changes: Vec<_> = changes.map(ToString::to_string).collect();
+    changes.join(", ")
+}
+
 #[test]
 fn rightsizing_respects_minimum_requests() {
-    let to = |cpu: f64, mib: f64| {
-        remediation_for_readings(
-            Cause::OverRequested,
-            Readings {
-                cpu_p95_cores: Some(cpu),
-                memory_working_set_max_bytes: Some(mib * MIB),
-                ..Readings::default()
-            },
-        )
+    // Each pair is a request and the use.
+    let to = |cores: (f64, f64), mib: (f64, f64), heap_limit_bytes| {
+        let readings = Readings {
+            cpu_request_cores: Some(cores.0),
+            cpu_p95_cores: Some(cores.1),
+            memory_request_bytes: Some(mib.0 * MIB),
+            memory_working_set_max_bytes: Some(mib.1 * MIB),
+            heap_limit_bytes,
+            ..Readings::default()
+        };
+        describe_changes(remediation_for_readings(Cause::OverRequested, readings))
     };
-    let expect = |cpu: u64, mib: u64| {
-        Some(Remediation::SetResources {
-            container: "cart".into(),
-            cpu_request_millicores: cpu,
-            memory_bytes: mib << 20,
-        })
+    assert_eq!(
+        to((0.2, 0.121), (400.0, 200.0), None),
+        "CPU of cart from 200m to 130m, memory of cart from 400Mi to 230Mi"
+    );
+    assert_eq!(
+        to((0.04, 0.001), (100.0, 10.0), None),
+        "CPU of cart from 40m to 25m, memory of cart from 100Mi to 64Mi"
+    );
+    assert_eq!(to((0.2, f64::NAN), (100.0, 10.0), None), "");
+    assert_eq!(
+        to((0.1, 0.05), (1536.0, 620.0), Some(GIB)),
+        "CPU of cart from 100m to 50m, memory of cart from 1536Mi to 1280Mi",
+        "the memory request must cover the maximum heap size, not just current usage"
+    );
+}
+
+#[test]
+fn rightsizing_changes_all_containers_unless_an_autoscaler_reads_them() {
+    let request = |name: &str| ContainerRequest {
+        container: name.into(),
+        resource: Requested::Cpu,
+        amount: 1000,
     };
-    assert_eq!(to(0.121, 200.0), expect(130, 230));
-    assert_eq!(to(0.001, 10.0), expect(25, 64));
-    assert_eq!(to(f64::NAN, 10.0), None);
-    let with_heap = Readings {
-        cpu_p95_cores: Some(0.05),
-        memory_working_set_max_bytes: Some(620.0 * MIB),
-        heap_limit_bytes: Some(GIB),
+    let advice = |(name, cores): (&str, f64)| ContainerAdvice {
+        container: name.into(),
+        cpu: RequestAdvice {
+            advised: Some(cores),
+            ..RequestAdvice::default()
+        },
+        ..ContainerAdvice::default()
+    };
+    let mut readings = Readings {
+        requests: ["cart", "proxy"].map(request).into(),
+        advice: Some(WorkloadAdvice {
+            containers: [("cart", 1.5), ("proxy", 0.1)].map(advice).into(),
+            ..WorkloadAdvice::default()
+        }),
         ..Readings::default()
     };
     assert_eq!(
-        remediation_for_readings(Cause::OverRequested, with_heap),
-        expect(50, 1280),
-        "the memory request must cover the maximum heap size, not just current usage"
+        describe_changes(remediation_for_readings(
+            Cause::OverRequested,
+            readings.clone()
+        )),
+        "CPU of cart from 1 to 1500m, CPU of proxy from 1 to 500m"
+    );
+    readings.autoscaler = Some(Autoscaler {
+        name: "cart".into(),
+        min: 1,
+        max: 5,
+    });
+    assert_eq!(
+        remediation_for_readings(Cause::OverRequested, readings),
+        None
     );
 }
 

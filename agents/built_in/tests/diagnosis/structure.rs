@@ -350,7 +350,8 @@ proptest! {
         if let Verdict::Cause { cause, service, action } = &diagnosis.verdict {
             prop_assert!(diagnosis.evidence.iter().any(|e| e.weight > 0.0));
             if let Some(action) = action {
-                prop_assert!(cause.remedies().contains(&action.kind()));
+                let profile = built_in_catalogue().get(*cause).unwrap();
+                prop_assert!(profile.remedies.contains(&action.kind()));
                 prop_assert_eq!(&action.service, service);
                 prop_assert!(!diagnosis.documents.is_empty());
             }

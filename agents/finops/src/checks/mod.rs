@@ -4,5 +4,6 @@ pub mod usage;
 
 picket_agent_runtime::checks! {
     mod missing_requests;
+    mod requests_too_low;
     mod spend_jump;
 }

@@ -119,9 +119,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         round: StepInputs<'_>,
     ) -> PortResult<()> {
         let action = entry.work.action();
-        let command = match is_incident_open(&self.cases, &entry.proposal) {
-            None => return Ok(()),
-            Some(true) => {
+        // An incident may have begun while the action waited for its approval.
+        let view = round.clusters.get(&action.service.cluster);
+        let against = view.and_then(|view| view.reason_not_to_lower(action, round.now));
+        let command = match (is_incident_open(&self.cases, &entry.proposal), against) {
+            (None, _) => return Ok(()),
+            (Some(true), Some(why)) => Command::Withdraw {
+                entry: entry.id.clone(),
+                actuator_epoch: 0,
+                why,
+            },
+            (Some(true), None) => {
                 let case = self.cases.get(&entry.proposal.incident);
                 let evidence_echo = round.refreshed_evidence_time(&entry.proposal, case);
                 Command::Refresh {
@@ -130,7 +138,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     evidence_echo,
                 }
             }
-            Some(false) => withdrawal(&entry.id, &action.service),
+            (Some(false), _) => withdrawal(&entry.id, &action.service),
         };
         self.update_entry(&entry.id, command, round.status.now)
             .await

@@ -52,6 +52,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     pub async fn publish_again(&mut self) -> PortResult<()> {
         for view in self.clusters.values_mut() {
             view.findings.forget_published();
+            view.requests.forget_published();
         }
         for agent in &self.agents {
             for id in agent.cases.keys() {

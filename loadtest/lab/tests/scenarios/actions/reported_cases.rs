@@ -58,10 +58,8 @@ async fn rightsizing_leaves_room_for_the_java_heap() {
     mesh.send_telemetry_for(&read_periodic_otlp_request(JAVA_HEAP_CASE), 25 * 3600)
         .await;
     let remedy = mesh.first_entry().await.proposal.action.remediation;
-    let Remediation::SetResources { memory_bytes, .. } = remedy else {
-        panic!("{remedy:?}");
-    };
-    assert_eq!(memory_bytes, 1280 << 20);
+    let new: Vec<_> = remedy.request_changes().iter().map(|one| one.to).collect();
+    assert_eq!(new, [500, 1280 << 20], "{remedy:?}");
 }
 
 #[tokio::test]
