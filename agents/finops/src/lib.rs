@@ -5,6 +5,7 @@ mod causes;
 mod checks;
 pub mod cost;
 pub mod price;
+pub mod sizing;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
@@ -13,6 +14,7 @@ use picket_core::manifest::PriorityClass;
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
+        adviser: Some(sizing::ADVISER),
         checks: checks::ALL,
         usage_checks: checks::usage::ALL,
         priced_saving_usd: price::monthly_saving_usd,

@@ -159,7 +159,7 @@ impl ClusterFindings {
             if self.mirror.refresh(bus, now).await? {
                 self.queued_at = None;
             }
-            if self.adviser.is_some() && self.history.refresh(bus, &self.cluster).await? {
+            if self.adviser.is_some() && self.history.refresh(bus, &self.cluster, now).await? {
                 self.queued_at = None;
             }
             self.read_acceptances(bus, now).await?;

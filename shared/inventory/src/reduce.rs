@@ -1,6 +1,7 @@
 //! Reduces an object of the Kubernetes API to the fields that checks may read.
 
 mod allowed;
+mod heap;
 #[cfg(test)]
 mod tests;
 
@@ -56,9 +57,9 @@ fn is_created_from_template(kind: Kind, object: &Value) -> bool {
 /// because it could be anything.
 fn select(allowed: &[Field], value: &Value) -> Option<Value> {
     match value {
-        Value::Object(fields) => {
+        Value::Object(_) => {
             let mut kept = Map::new();
-            copy_fields(allowed, fields, &mut kept);
+            copy_fields(allowed, value, &mut kept);
             Some(Value::Object(kept))
         }
         Value::Array(items) => Some(
@@ -72,7 +73,7 @@ fn select(allowed: &[Field], value: &Value) -> Option<Value> {
     }
 }
 
-fn copy_fields(allowed: &[Field], from: &Map<String, Value>, kept: &mut Map<String, Value>) {
+fn copy_fields(allowed: &[Field], from: &Value, kept: &mut Map<String, Value>) {
     for field in allowed {
         match *field {
             Field::Whole(name) => {
@@ -85,9 +86,13 @@ fn copy_fields(allowed: &[Field], from: &Map<String, Value>, kept: &mut Map<Stri
                     kept.insert(name.to_owned(), value);
                 }
             }
+            Field::Derived(name, derive) => {
+                kept.extend(derive(from).map(|value| (name.to_owned(), value)));
+            }
             Field::AllOf(shared) => copy_fields(shared, from, kept),
             Field::NamesOfOthers => {
-                for (name, _) in from.iter().filter(|(_, value)| value.is_object()) {
+                let all = from.as_object().into_iter().flatten();
+                for (name, _) in all.filter(|(_, value)| value.is_object()) {
                     kept.entry(name).or_insert_with(|| Map::new().into());
                 }
             }

@@ -5,7 +5,8 @@ use crate::{Adviser, CheckInputs};
 use picket_core::advice::WorkloadAdvice;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
-use picket_core::usage_history::WorkloadHistory;
+use picket_core::time::Timestamp;
+use picket_core::usage_history::{DAY_MS, WorkloadHistory};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -16,16 +17,18 @@ pub(super) struct HistoryMirror {
 
 impl HistoryMirror {
     /// Reads what the observer has published. Returns whether there was anything new.
-    pub async fn refresh(&mut self, bus: &impl Bus, cluster: &ClusterName) -> PortResult<bool> {
+    pub async fn refresh(
+        &mut self,
+        bus: &impl Bus,
+        cluster: &ClusterName,
+        now: Timestamp,
+    ) -> PortResult<bool> {
         let prefix = WorkloadHistory::topic_prefix(cluster);
         let values = bus.latest(&prefix, self.revision).await?;
         for value in &values {
             self.revision = self.revision.max(value.revision);
             match serde_json::from_slice::<WorkloadHistory>(&value.value) {
                 Ok(history) if history.workload.cluster != *cluster => {}
-                Ok(history) if history.containers.is_empty() => {
-                    self.workloads.remove(&history.workload);
-                }
                 Ok(history) => {
                     self.workloads.insert(history.workload.clone(), history);
                 }
@@ -35,6 +38,9 @@ impl HistoryMirror {
                 }
             }
         }
+        // The observer rewrites a history every hour, until its workload is gone.
+        let is_current = |history: &WorkloadHistory| now.since_ms(history.until) <= DAY_MS;
+        self.workloads.retain(|_, history| is_current(history));
         Ok(!values.is_empty())
     }
 }

@@ -63,6 +63,8 @@ pub(super) fn describe_rewritten_container(
     let planned = footprint::long_running_containers(template).find(|c| c["name"] == container)?;
     pods.iter()
         .filter(|pod| has_newest_template(pod, workload, newest))
+        // A pod that was changed after its creation, as by a resize, says nothing about admission.
+        .filter(|pod| pod["metadata"]["generation"].as_u64().unwrap_or(1) <= 1)
         .find_map(|pod| {
             let made = footprint::long_running_containers(pod.get("spec")?)
                 .find(|c| c["name"] == container)?;
@@ -174,6 +176,9 @@ mod tests {
             difference(&[pod("cart-2", "16Mi")]).unwrap(),
             "its pods have a memory limit of 16Mi, but its template specifies 256Mi"
         );
+        let mut resized = pod("cart-2", "16Mi");
+        resized["metadata"]["generation"] = json!(2);
+        assert_eq!(difference(&[resized]), None);
         let by_labels = json!({"metadata": {"labels": {"app": "cart"}}, "spec": of("16Mi")});
         assert!(difference(std::slice::from_ref(&by_labels)).is_some());
         let other = json!({"metadata": {"labels": {"app": "pay"}}, "spec": of("16Mi")});

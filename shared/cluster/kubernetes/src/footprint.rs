@@ -67,7 +67,11 @@ fn pod_resource_amount(spec: &Value, part: &str, resource: &str) -> f64 {
         .get("overhead")
         .and_then(|overhead| quantity::parse_json_field(overhead.get(resource)?))
         .unwrap_or(0.0);
-    (running + sidecars).max(most_at_start) + overhead
+    let of_containers = (running + sidecars).max(most_at_start);
+    // The pod's own amount goes first. Its limit becomes its request only if no container has one.
+    let own = |part: &str| quantity::parse_json_field(&spec["resources"][part][resource]);
+    let of_pod = own(part).or_else(|| own("limits").filter(|_| of_containers == 0.0));
+    of_pod.unwrap_or(of_containers) + overhead
 }
 
 /// Returns a container's request or limit for one resource. A missing request defaults to the
@@ -89,6 +93,17 @@ mod tests {
         container["name"] = json!(name);
         container["resources"] = json!({"limits": {"memory": format!("{mebibytes}Mi")}});
         container
+    }
+
+    #[test]
+    fn amounts_of_the_pod_replace_those_of_its_containers() {
+        let spec = json!({
+            "resources": {"limits": {"cpu": "4", "memory": "900"}},
+            "containers": [{"name": "cart", "resources": {"requests": {"cpu": "1"}}}],
+        });
+        let amounts = pod_resources(&json!({"spec": {"template": {"spec": spec}}}));
+        let names = ["requests.cpu", "limits.cpu", "requests.memory"];
+        assert_eq!(names.map(|name| amounts[name]), [1.0, 4.0, 900.0]);
     }
 
     #[test]

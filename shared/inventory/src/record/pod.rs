@@ -73,7 +73,7 @@ pub struct Container {
     pub state: ContainerState,
     /// How the previous run ended.
     pub last: Option<Terminated>,
-    /// The memory limit as written in the manifest, such as `256Mi`.
+    /// The memory limit that is in force, such as `256Mi`: its own, or else the pod's.
     pub memory_limit: String,
     /// The container id without the runtime's prefix; empty before the first start.
     pub id: String,
@@ -192,6 +192,7 @@ impl Record for Pod {
                             .iter()
                             .find(|status| status["name"] == spec["name"]),
                         is_init,
+                        object,
                     )
                 })
                 .collect()
@@ -312,7 +313,7 @@ fn own_addresses(pod: &Value) -> Vec<String> {
         .collect()
 }
 
-fn read_container(spec: &Value, status: Option<&Value>, is_init: bool) -> Container {
+fn read_container(spec: &Value, status: Option<&Value>, is_init: bool, pod: &Value) -> Container {
     let status = status.unwrap_or(&Value::Null);
     let is_sidecar = is_init && str_at(spec, "/restartPolicy") == Some("Always");
     Container {
@@ -325,7 +326,12 @@ fn read_container(spec: &Value, status: Option<&Value>, is_init: bool) -> Contai
         restarts: u32_at(status, "/restartCount").unwrap_or(0),
         state: read_state(&status["state"]),
         last: read_termination(&status["lastState"]["terminated"]),
-        memory_limit: string_at(spec, "/resources/limits/memory"),
+        // While a resize waits, only the status has the limit that is in force.
+        memory_limit: [status, spec, &pod["spec"]]
+            .into_iter()
+            .find_map(|part| str_at(part, "/resources/limits/memory"))
+            .unwrap_or_default()
+            .to_owned(),
         id: str_at(status, "/containerID")
             .map(|id| id.rsplit('/').next().unwrap_or(id).to_owned())
             .unwrap_or_default(),

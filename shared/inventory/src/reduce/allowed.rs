@@ -4,8 +4,11 @@
 //! headers of probes, options of volume drivers, annotations. Do not add a field that changes on
 //! its own either, such as a version, a heartbeat or a measurement: a quiet cluster sends nothing.
 
+use super::heap::heap_size;
 use crate::Kind;
-use Field::{AllOf, NamesOfOthers, Part, Whole};
+use crate::fields::array_at;
+use Field::{AllOf, Derived, NamesOfOthers, Part, Whole};
+use serde_json::Value;
 
 #[derive(Copy, Clone)]
 pub(super) enum Field {
@@ -13,6 +16,8 @@ pub(super) enum Field {
     Whole(&'static str),
     /// An object, or a list of objects, with only these fields. With none, only its presence shows.
     Part(&'static str, Fields),
+    /// A field that is computed from the object that gets it.
+    Derived(&'static str, fn(&Value) -> Option<Value>),
     /// The fields of another list.
     AllOf(Fields),
     /// The presence of every other field that holds an object.
@@ -39,8 +44,8 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         Kind::Namespace => &[METADATA],
         Kind::Service => SERVICE,
         Kind::PersistentVolumeClaim => CLAIM,
+        Kind::HorizontalPodAutoscaler => AUTOSCALER,
         Kind::Ingress
-        | Kind::HorizontalPodAutoscaler
         | Kind::VerticalPodAutoscaler
         | Kind::NetworkPolicy
         | Kind::PodDisruptionBudget
@@ -111,7 +116,7 @@ const CRON_JOB: Fields = &[
     ),
 ];
 
-const POD: Fields = &[METADATA, Part("spec", POD_SPEC), PHASE];
+const POD: Fields = &[METADATA, Part("spec", POD_SPEC), POD_STATUS];
 
 /// What the workload's template cannot tell: where the pod runs, its claims, its debugging
 /// containers, its size after a resize, and the size and privilege of an injected sidecar.
@@ -129,10 +134,44 @@ const POD_OF_WORKLOAD: Fields = &[
             Part("volumes", &[Whole("persistentVolumeClaim")]),
         ],
     ),
-    PHASE,
+    POD_STATUS,
 ];
 
-const PHASE: Field = Part("status", &[Whole("phase")]);
+const POD_STATUS: Field = Part(
+    "status",
+    &[
+        Whole("phase"),
+        Part("containerStatuses", CONTAINER_STATUS),
+        Part("initContainerStatuses", CONTAINER_STATUS),
+        Derived("resizePending", why_resize_waits),
+    ],
+);
+
+/// The resources that are in force, and how the last run ended.
+const CONTAINER_STATUS: Fields = &[
+    Whole("name"),
+    Whole("resources"),
+    Part("lastState", &[Part("terminated", &[Whole("reason")])]),
+];
+
+fn why_resize_waits(status: &Value) -> Option<Value> {
+    let mut conditions = array_at(status, "/conditions").iter();
+    let pending = conditions.find(|c| c["type"] == "PodResizePending" && c["status"] == "True")?;
+    Some(pending["reason"].as_str().unwrap_or("Deferred").into())
+}
+
+const AUTOSCALER: Fields = &[
+    METADATA,
+    Whole("spec"),
+    Part(
+        "status",
+        &[
+            Whole("currentReplicas"),
+            Whole("lastScaleTime"),
+            Part("conditions", &[Whole("type"), Whole("status")]),
+        ],
+    ),
+];
 
 const POD_SPEC: Fields = &[
     Whole("nodeName"),
@@ -176,6 +215,7 @@ const CONTAINER: Fields = &[
     Whole("securityContext"),
     Part("env", &[Whole("name"), Whole("valueFrom")]),
     Whole("envFrom"),
+    Derived("heap", heap_size),
     Part(
         "volumeMounts",
         &[Whole("name"), Whole("mountPath"), Whole("readOnly")],

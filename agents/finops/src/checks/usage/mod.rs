@@ -1,9 +1,10 @@
 //! The checks that read measured usage.
 
 mod idle;
-mod over_requested;
+mod requests;
 
-pub const ALL: &[picket_agent_runtime::UsageCheck] = &[idle::CHECK, over_requested::CHECK];
+pub const ALL: &[picket_agent_runtime::UsageCheck] =
+    &[idle::CHECK, requests::OVER, requests::UNDER];
 
 #[cfg(test)]
 mod tests;

@@ -254,7 +254,46 @@ fn policy_can_allow_more_headroom() {
         let mut usage =
             WorkloadUsage::measure(&mut wasteful.detector, &service, &readings, wasteful.now);
         usage.settings = &settings;
-        let result = (super::over_requested::CHECK.run)(&usage);
+        let result = (super::requests::OVER.run)(&usage);
         assert_eq!(matches!(result, UsageResult::Found(_)), is_found, "{value}");
     }
+}
+
+#[test]
+fn advice_decides_which_finding_a_workload_gets() {
+    use picket_core::advice::{ContainerAdvice, RequestAdvice, WorkloadAdvice};
+    let mut detector = Detector::new(DetectionSettings::default());
+    let mut results = |cores: Option<f64>| {
+        let request = |now: f64, advised: Option<f64>| RequestAdvice {
+            now: Some(now),
+            advised,
+            used: advised,
+            why: String::new(),
+        };
+        let app = ContainerAdvice {
+            container: "app".to_owned(),
+            cpu: request(1.0, cores),
+            memory: request(1e9, cores.and(Some(1e9))),
+            ..ContainerAdvice::default()
+        };
+        let readings = Readings {
+            advice: Some(WorkloadAdvice {
+                pods: 2.0,
+                containers: vec![app],
+                ..WorkloadAdvice::default()
+            }),
+            ..Readings::default()
+        };
+        let service = service();
+        let usage = WorkloadUsage::measure(&mut detector, &service, &readings, START);
+        [super::requests::OVER, super::requests::UNDER].map(|check| match (check.run)(&usage) {
+            UsageResult::Found(_) => Some(true),
+            UsageResult::Passed => Some(false),
+            UsageResult::Unknown => None,
+        })
+    };
+    assert_eq!(results(Some(0.1)), [Some(true), Some(false)]);
+    assert_eq!(results(Some(0.9)), [Some(false), Some(false)]);
+    assert_eq!(results(Some(1.5)), [Some(false), Some(true)]);
+    assert_eq!(results(None), [None, None]);
 }

@@ -1,0 +1,171 @@
+//! Computes the requests that containers should have from what they have used.
+
+mod autoscaler;
+mod container;
+mod leak;
+#[cfg(test)]
+mod months;
+#[cfg(test)]
+mod tests;
+mod workload;
+
+pub(crate) use container::Resource;
+
+use container::HEAP_FACTOR;
+use picket_agent_runtime::Adviser;
+use picket_core::advice::WorkloadAdvice;
+use picket_core::ids::ServiceId;
+use picket_core::policy::{CPU_PERCENTILE, HISTORY_DAYS_MIN, MEMORY_MARGIN_PERCENT, SettingSpec};
+use picket_core::ports::Readings;
+use picket_core::time::Timestamp;
+use picket_core::usage_history::WorkloadHistory;
+use picket_inventory::fields::str_at;
+use picket_inventory::{ClusterObjects, Kind, Object};
+use std::collections::BTreeMap;
+
+/// The kinds that [`advise`] reads.
+pub const KINDS: &[Kind] = picket_agent_runtime::workloads_and![
+    Kind::HorizontalPodAutoscaler,
+    Kind::VerticalPodAutoscaler
+];
+
+const SIZED_KINDS: [Kind; 4] = [
+    Kind::Deployment,
+    Kind::StatefulSet,
+    Kind::DaemonSet,
+    Kind::CronJob,
+];
+
+pub(crate) const ADVISER: Adviser = Adviser {
+    kinds: KINDS,
+    run: |inputs| {
+        let settings = |spec: &SettingSpec, namespace: &str| inputs.setting(spec, namespace);
+        advise(inputs.objects, inputs.history, settings, inputs.now)
+    },
+};
+
+/// The settings in one namespace.
+#[derive(Copy, Clone, Debug)]
+struct Formula {
+    cpu_percentile: f64,
+    memory_margin_percent: f64,
+    days_min: f64,
+}
+
+/// A workload and all that is known about it.
+struct Subject<'a> {
+    workload: &'a Object,
+    /// Its pods that have not ended.
+    pods: Vec<&'a Object>,
+    hpa: Option<&'a Object>,
+    /// Only one that changes pods.
+    vpa: Option<&'a Object>,
+    history: Option<&'a WorkloadHistory>,
+    formula: Formula,
+    now: Timestamp,
+}
+
+/// Returns the advice for every Deployment, StatefulSet, DaemonSet and CronJob, or why there is none.
+/// `settings` returns the value of a setting in a namespace.
+#[must_use]
+pub fn advise(
+    objects: &ClusterObjects,
+    histories: &BTreeMap<ServiceId, WorkloadHistory>,
+    settings: impl Fn(&SettingSpec, &str) -> f64,
+    now: Timestamp,
+) -> Vec<WorkloadAdvice> {
+    let mut history_of = BTreeMap::new();
+    for (id, history) in histories {
+        let kind = id.kind().unwrap_or("Deployment");
+        history_of.insert((id.namespace.as_str(), kind, id.workload_name()), history);
+    }
+    let mut pods: BTreeMap<_, Vec<&Object>> = BTreeMap::new();
+    for pod in objects.of_kind(Kind::Pod).filter(|pod| !pod.has_ended()) {
+        let owner = key_of(objects.workload_of(pod));
+        pods.entry(owner).or_default().push(pod);
+    }
+    let hpas = by_target(objects, Kind::HorizontalPodAutoscaler, "scaleTargetRef");
+    let vpas = by_target(objects, Kind::VerticalPodAutoscaler, "targetRef");
+    let mut all = Vec::new();
+    for workload in objects.workloads() {
+        if !SIZED_KINDS.contains(&workload.kind) {
+            continue;
+        }
+        let key = key_of(workload);
+        let subject = Subject {
+            workload,
+            pods: pods.remove(&key).unwrap_or_default(),
+            hpa: hpas.get(&key).copied(),
+            vpa: vpas.get(&key).copied(),
+            history: history_of.get(&key).copied(),
+            formula: Formula {
+                cpu_percentile: settings(&CPU_PERCENTILE, &workload.namespace),
+                memory_margin_percent: settings(&MEMORY_MARGIN_PERCENT, &workload.namespace),
+                days_min: settings(&HISTORY_DAYS_MIN, &workload.namespace),
+            },
+            now,
+        };
+        let mut advice = subject.advise();
+        let needed = [
+            workload.kind,
+            Kind::Pod,
+            Kind::HorizontalPodAutoscaler,
+            Kind::VerticalPodAutoscaler,
+        ];
+        let unknown = needed
+            .into_iter()
+            .find_map(|kind| objects.why_unknown(kind));
+        advice.obstacle = advice.obstacle.take().or(unknown);
+        all.push(advice);
+    }
+    all
+}
+
+/// A workload's namespace, kind and name.
+type Key<'a> = (&'a str, &'a str, &'a str);
+
+fn key_of(workload: &Object) -> Key<'_> {
+    (&workload.namespace, workload.kind.as_str(), &workload.name)
+}
+
+/// Returns the autoscalers that do more than recommend, by the workload that `field` names.
+fn by_target<'a>(
+    objects: &'a ClusterObjects,
+    kind: Kind,
+    field: &str,
+) -> BTreeMap<Key<'a>, &'a Object> {
+    let with_target = |autoscaler: &'a Object| {
+        let target = &autoscaler.fields["spec"][field];
+        let (kind, name) = (str_at(target, "/kind")?, str_at(target, "/name")?);
+        let mode = str_at(&autoscaler.fields, "/spec/updatePolicy/updateMode");
+        (mode != Some("Off")).then_some(((autoscaler.namespace.as_str(), kind, name), autoscaler))
+    };
+    objects.of_kind(kind).filter_map(with_target).collect()
+}
+
+/// Returns the advice in the readings, with room for the heap that the runtime's own metrics report.
+/// These also show a size that is set in the image or in a ConfigMap.
+pub(crate) fn advice_in(readings: &Readings) -> Option<WorkloadAdvice> {
+    let mut advice = readings.advice.clone()?;
+    let Some(heap) = readings.heap_limit_bytes else {
+        return Some(advice);
+    };
+    // The metrics do not name the container, so the heap is taken to be in the one that uses most.
+    let requests = advice.containers.iter_mut().map(|one| &mut one.memory);
+    let largest = requests.max_by_key(|memory| memory.used.map(|bytes| bytes as u64))?;
+    let floor = Resource::Memory.round_up(heap * HEAP_FACTOR);
+    let floor = floor.min(largest.now.unwrap_or(floor));
+    if largest.advised.is_some_and(|bytes| bytes < floor) {
+        let heap = Resource::Memory.format(heap);
+        let why = format!("the runtime reports a heap of up to {heap}");
+        largest.raise_to(floor, why.as_str());
+        // A moved target is right only for the requests that it was computed with.
+        if advice.targets.iter().any(|one| one.resource == "memory") {
+            advice.targets.retain(|one| one.resource != "memory");
+            for one in &mut advice.containers {
+                (one.memory.advised, one.memory.why) = (None, why.clone());
+            }
+        }
+    }
+    Some(advice)
+}

@@ -1,0 +1,182 @@
+use super::*;
+use picket_core::advice::WHOLE_POD;
+use picket_core::usage_history::{ContainerHistory, HOUR_MS, OomKill, UsageHour};
+use serde_json::{Value, json};
+
+pub(super) const MIB: f64 = 1_048_576.0;
+const NOW: Timestamp = Timestamp(336 * HOUR_MS);
+
+/// Returns the last `hours` of a container that always uses the same.
+fn steady(hours: i64, cores: f32, mib: f64) -> ContainerHistory {
+    let hour = |index: i64| UsageHour {
+        start: Timestamp(index * HOUR_MS),
+        pods: 2.0,
+        cpu_mean_cores: cores.into(),
+        memory_peak_bytes: mib * MIB,
+    };
+    ContainerHistory {
+        hours: (336 - hours..336).map(hour).collect(),
+        cpu_percentiles: vec![cores; 101],
+        ..ContainerHistory::default()
+    }
+}
+
+fn usual() -> ContainerHistory {
+    steady(336, 0.2, 200.0)
+}
+
+fn container(name: &str) -> Value {
+    json!({"name": name, "resources": {"requests": {"cpu": "1", "memory": "1Gi"}}})
+}
+
+fn object(kind: &str, spec: &Value) -> Value {
+    json!({"kind": kind, "metadata": {"namespace": "shop", "name": "cart"}, "spec": spec})
+}
+
+pub(super) fn workload(kind: &str, pod: &Value) -> Value {
+    let spec = json!({"replicas": 2, "template": {"spec": pod}});
+    match kind {
+        "CronJob" => object(kind, &json!({"jobTemplate": {"spec": spec}})),
+        _ => object(kind, &spec),
+    }
+}
+
+fn deployment(app: &Value) -> Value {
+    workload("Deployment", &json!({"containers": [app]}))
+}
+
+pub(super) fn hpa(percent: u32) -> Value {
+    let target = json!({"type": "Utilization", "averageUtilization": percent});
+    let spec = json!({
+        "scaleTargetRef": {"kind": "Deployment", "name": "cart"},
+        "metrics": [{"type": "Resource", "resource": {"name": "cpu", "target": target}}],
+    });
+    object("HorizontalPodAutoscaler", &spec)
+}
+
+/// Returns the advice for the first manifest, whose containers `app` and `proxy` have this history.
+pub(super) fn advice_for(manifests: &[Value], history: &ContainerHistory) -> WorkloadAdvice {
+    let kind = manifests[0]["kind"].as_str().unwrap();
+    let id = ServiceId::of_workload("east", "shop", kind, "cart");
+    let containers = ["app", "proxy"].map(|name| (name.to_owned(), history.clone()));
+    let history = WorkloadHistory {
+        workload: id.clone(),
+        until: NOW,
+        containers: containers.into(),
+    };
+    let objects = ClusterObjects::of_manifests(manifests);
+    let histories = BTreeMap::from([(id, history)]);
+    advise(&objects, &histories, |spec, _| spec.default, NOW).remove(0)
+}
+
+/// Returns the advised cores and MiB of one container.
+fn advised(advice: &WorkloadAdvice, index: usize) -> (Option<f64>, Option<f64>) {
+    let one = &advice.containers[index];
+    (one.cpu.advised, one.memory.advised.map(|bytes| bytes / MIB))
+}
+
+#[test]
+fn sizes_containers_and_sidecars_of_every_kind() {
+    let mut proxy = container("proxy");
+    proxy["restartPolicy"] = json!("Always");
+    let pod =
+        json!({"initContainers": [container("setup"), proxy], "containers": [container("app")]});
+    for kind in SIZED_KINDS {
+        let advice = advice_for(&[workload(kind.as_str(), &pod)], &usual());
+        let expected = (Some(0.2), Some(230.0));
+        assert_eq!([advised(&advice, 0), advised(&advice, 1)], [expected; 2]);
+        assert_eq!((advice.pods, advice.containers[0].days), (2.0, 14.0));
+        assert_eq!(advice.obstacle.is_some(), kind == Kind::CronJob);
+    }
+}
+
+#[test]
+fn heap_oom_kill_and_start_are_floors() {
+    let mut java = container("app");
+    java["env"] = json!([{"name": "JAVA_TOOL_OPTIONS", "value": "-Xmx400m"}]);
+    let advice = advice_for(&[deployment(&java)], &usual());
+    assert_eq!(advised(&advice, 0), (Some(0.2), Some(500.0)));
+
+    let mut limited = container("app");
+    limited["resources"]["limits"] = json!({"memory": "1Gi"});
+    let history = ContainerHistory {
+        startup_cpu_cores: Some(0.7),
+        oom_kill: Some(OomKill {
+            at: NOW,
+            limit_bytes: Some(1024.0 * MIB),
+        }),
+        ..usual()
+    };
+    let advice = advice_for(&[deployment(&limited)], &history);
+    assert_eq!(advised(&advice, 0), (Some(0.7), Some(1280.0)));
+    assert!(advice.obstacle.unwrap().contains("memory limit"));
+
+    let readings = Readings {
+        advice: Some(advice_for(&[deployment(&container("app"))], &usual())),
+        heap_limit_bytes: Some(800.0 * MIB),
+        ..Readings::default()
+    };
+    assert_eq!(advised(&advice_in(&readings).unwrap(), 0).1, Some(1000.0));
+}
+
+#[test]
+fn scaling_starts_at_the_same_load() {
+    for (used, request, percent) in [(0.75, 0.75, 80), (0.1, 0.6, 100), (2.0, 2.0, 30)] {
+        let manifests = [deployment(&container("app")), hpa(60)];
+        let advice = advice_for(&manifests, &steady(336, used, 200.0));
+        let moved = (advised(&advice, 0).0, advice.targets[0].advised);
+        assert_eq!(moved, (Some(request), percent));
+        assert!(advice.obstacle.is_some());
+    }
+}
+
+#[test]
+fn only_a_vpa_that_changes_pods_withholds_the_advice() {
+    for (mode, is_left) in [("Off", false), ("Initial", true)] {
+        let target = json!({"kind": "Deployment", "name": "cart"});
+        let spec = json!({"targetRef": target, "updatePolicy": {"updateMode": mode}});
+        let vpa = object("VerticalPodAutoscaler", &spec);
+        let advice = advice_for(&[deployment(&container("app")), vpa], &usual());
+        assert_eq!(advised(&advice, 0) == (None, None), is_left);
+    }
+}
+
+#[test]
+fn a_pods_own_request_is_sized_instead_of_its_containers() {
+    let pod = json!({
+        "resources": {"requests": {"cpu": "2"}},
+        "containers": [{"name": "app"}, {"name": "proxy"}],
+    });
+    let advice = advice_for(&[workload("Deployment", &pod)], &usual());
+    assert_eq!(advice.containers[2].container, WHOLE_POD);
+    assert_eq!(advised(&advice, 0), (None, Some(230.0)));
+    assert_eq!(advised(&advice, 2), (Some(0.4), None));
+    assert!((advice.freed().0 - 3.2).abs() < 1e-9);
+}
+
+#[test]
+fn pods_show_resizes_and_injected_sidecars() {
+    let set = workload("StatefulSet", &json!({"containers": [container("app")]}));
+    let spec = json!({"containers": [container("app"), container("proxy")]});
+    let mut pod = object("Pod", &spec);
+    pod["metadata"]["ownerReferences"] =
+        json!([{"kind": "StatefulSet", "name": "cart", "controller": true}]);
+    pod["status"] =
+        json!({"containerStatuses": [{"name": "app", "resources": {"requests": {"cpu": "3"}}}]});
+    let advice = advice_for(&[set, pod], &usual());
+    assert_eq!(advice.containers[0].cpu.now, Some(3.0));
+    assert!(advice.containers[1].is_external);
+    assert!(advice.obstacle.unwrap().contains("in a pod"));
+}
+
+#[test]
+fn too_little_data_gives_no_advice_and_says_so() {
+    let (mut with_gap, mut old) = (usual(), usual());
+    with_gap.hours.drain(30..306);
+    old.hours.truncate(200);
+    for history in [steady(0, 0.2, 200.0), steady(72, 0.2, 200.0), with_gap, old] {
+        let advice = advice_for(&[deployment(&container("app"))], &history);
+        assert_eq!(advised(&advice, 0), (None, None));
+        assert!(advice.containers[0].cpu.why.starts_with("too little data"));
+    }
+}
