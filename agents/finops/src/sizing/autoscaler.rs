@@ -14,8 +14,8 @@ const PERCENT_MAX: u32 = 100;
 
 /// Raises the advice where a target would get too high, and returns the targets that change.
 pub(super) fn move_targets(hpa: &Object, containers: &mut [ContainerAdvice]) -> Vec<TargetAdvice> {
-    let mut targets = targets_of(hpa);
-    for (resource, target) in &mut targets {
+    let targets = targets_of(hpa);
+    for (resource, target) in &targets {
         keep_reachable(*resource, target, containers);
     }
     let moved = targets.into_iter().filter_map(|(resource, mut target)| {

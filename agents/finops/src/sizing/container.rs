@@ -184,9 +184,11 @@ impl Subject<'_> {
 
     fn size_cpu(&self, history: &ContainerHistory, cpu: &mut RequestAdvice) {
         let resource = Resource::Cpu;
-        cpu.used = cpu.used.filter(|cores| cores.is_finite());
+        let measured = history.hours.iter().filter(|hour| hour.pods > 0.0).count();
+        let is_enough = 2 * measured >= history.hours.len();
+        cpu.used = cpu.used.filter(|cores| cores.is_finite() && is_enough);
         let Some(used) = cpu.used else {
-            cpu.why = "too little data: no CPU use was measured".to_owned();
+            cpu.why = "too little data: CPU use is missing for most hours".to_owned();
             return;
         };
         cpu.advised = Some(resource.round_up(used));

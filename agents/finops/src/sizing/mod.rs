@@ -125,7 +125,8 @@ pub fn advise(
 type Key<'a> = (&'a str, &'a str, &'a str);
 
 fn key_of(workload: &Object) -> Key<'_> {
-    (&workload.namespace, workload.kind.as_str(), &workload.name)
+    let kind = workload.kind.as_str();
+    (workload.namespace.as_str(), kind, workload.name.as_str())
 }
 
 /// Returns the autoscalers that do more than recommend, by the workload that `field` names.

@@ -76,7 +76,7 @@ impl Subject<'_> {
             ..ContainerAdvice::default()
         };
         for resource in Resource::BOTH {
-            let all = || containers.iter().map(|one| resource.of(one));
+            let all = || containers.iter().map(move |one| resource.of(one));
             // A pod's limit becomes its request only if no container has one.
             let is_own = !spec["resources"]["requests"][resource.key()].is_null()
                 || all().all(|one| one.now.is_none());
@@ -123,8 +123,8 @@ impl Subject<'_> {
                 both.is_some_and(|(request, limit)| is_same(request, limit))
             })
         };
-        let why = if in_container.is_some() {
-            return in_container;
+        let why = if let Some(why) = &in_container {
+            why.as_str()
         } else if self.workload.kind == Kind::CronJob {
             "a CronJob has no running pods that could prove the change"
         } else if !advice.targets.is_empty() {
