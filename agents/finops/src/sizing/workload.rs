@@ -129,6 +129,8 @@ impl Subject<'_> {
             "a CronJob has no running pods that could prove the change"
         } else if !advice.targets.is_empty() {
             "the target of its autoscaler must change at the same time"
+        } else if self.hpa.is_some() {
+            "an autoscaler scales it"
         } else if (advice.containers.iter()).any(|one| one.container == WHOLE_POD) {
             "its pods have requests of their own"
         } else if self.workload.containers().all(is_guaranteed) {

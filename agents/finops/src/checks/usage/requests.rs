@@ -2,6 +2,7 @@
 //! evidence of waste.
 
 use super::idle::is_quiet;
+use crate::apply::patch_commands;
 use crate::price::Prices;
 use crate::sizing::{Resource, advice_in};
 use picket_agent_runtime::{Found, FoundSymptom, UsageCheck, UsageResult, WorkloadUsage};
@@ -23,6 +24,8 @@ const CPU_REQUEST_CORES_MIN: f64 = 0.1;
 const FREED_BYTES_MIN: f64 = 128.0 * 1_048_576.0;
 /// The advice varies from week to week, so a smaller difference would come and go.
 const DIFFERENCE_FACTOR_MIN: f64 = 1.2;
+/// The runtime cuts a fix at 1,000 bytes, and half a command is worse than none.
+const FIX_BYTES_MAX: usize = 980;
 
 pub(super) const OVER: UsageCheck = UsageCheck {
     name: "over-requested",
@@ -89,6 +92,9 @@ fn find_waste(usage: &WorkloadUsage<'_>, advice: &WorkloadAdvice) -> Option<Foun
     saving.add_to(&mut found);
     // A finding keeps only its first lines of evidence, and the prices must be among them.
     found.evidence.rotate_right(1);
+    if advice.obstacle.is_some() {
+        return Some(found);
+    }
     let (requested, used) = per_pod(advice, Resource::Cpu);
     let lasted_ms = (days_of(advice) * DAY_MS as f64) as i64;
     Some(found.with_symptom(usage.subject(), symptom(requested, used, lasted_ms)))
@@ -164,6 +170,11 @@ fn describe(
     let mut fix = format!("Set {}", changes.join(", "));
     if let Some(why) = &advice.obstacle {
         fix = format!("{fix}. Picket does not apply this, because {why}");
+    }
+    if let Some(commands) = patch_commands(advice)
+        && fix.len() + commands.len() <= FIX_BYTES_MAX
+    {
+        fix = format!("{fix}. The patch: {commands}");
     }
     let (days, compared) = (days_of(advice), compared.join(", and "));
     let summary = format!("over {days:.0} days, each pod {compared}");
