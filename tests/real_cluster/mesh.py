@@ -47,8 +47,9 @@ def receive_pages(pages: queue.SimpleQueue[Json]) -> str:
 
 
 class Mesh:
-    def __init__(self, node: Node, binary: Path, folder: Path) -> None:
+    def __init__(self, node: Node, binary: Path, folder: Path, scraped_container: str = "never-ready") -> None:
         self.node, self.binary, self.folder = node, binary, folder
+        self.scraped_container = scraped_container
         self.pages: queue.SimpleQueue[Json] = queue.SimpleQueue()
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.ingest_token = secrets.token_hex(16)
@@ -99,7 +100,8 @@ class Mesh:
     def prometheus_has_containers(self) -> bool:
         """The observer looks for new metrics only every ten minutes, so they must exist when it starts."""
         self.check_processes()
-        query = "max(count_over_time(container_cpu_cfs_periods_total%7Bcontainer=%22never-ready%22%7D[5m]))>1"
+        series = f"container_cpu_cfs_periods_total%7Bcontainer=%22{self.scraped_container}%22%7D"
+        query = f"max(count_over_time({series}[5m]))>1"
         try:
             return bool(get_json(f"http://{PROMETHEUS}/api/v1/query?query={query}")["data"]["result"])
         except OSError:

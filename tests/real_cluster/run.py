@@ -12,6 +12,7 @@ from pathlib import Path
 
 import images
 import installation
+import rightsizing
 import workloads
 from mesh import START_TIMEOUT_S, Mesh
 from node import (
@@ -145,7 +146,7 @@ class Run:
 
 
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
-    names = [*installation.TESTS, *(scenario.name for scenario in SCENARIOS)]
+    names = [*installation.TESTS, rightsizing.NAME, *(scenario.name for scenario in SCENARIOS)]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {', '.join(names)}")
     add_number_option(parser)
@@ -162,6 +163,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     if options.output.exists():
         parser.error(f"{options.output} exists; name a new folder")
     options.installations = [name for name in installation.TESTS if name in (options.names or names)]
+    options.rightsizing = rightsizing.NAME in (options.names or names)
     return [scenario for scenario in SCENARIOS if scenario.name in (options.names or names)], options
 
 
@@ -176,7 +178,7 @@ def main() -> bool:
     binary = shutil.which(os.environ.get("PICKET_BINARY", ""))
     if not binary:
         raise Failure("set PICKET_BINARY to the path of a `picket` program, or run `cargo xtask test --real-cluster`")
-    require_programs({"prometheus": "prometheus", "nats-server": "nats-server"})
+    require_programs({"prometheus": "prometheus", "promtool": "prometheus", "nats-server": "nats-server"})
     lock = try_lock(node.folder.with_suffix(".run.lock"))
     if not lock:
         raise Failure(f"another run uses cluster {node.number}; choose another --number")
@@ -190,7 +192,7 @@ def main() -> bool:
         copy = Path(shutil.copy(binary, options.output / "picket"))
         cleanup.callback(copy.unlink)
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
-        if not scenarios:
+        if not scenarios and not options.rightsizing:
             return has_passed
         was_running = node.is_running()
         if not was_running:
@@ -200,6 +202,11 @@ def main() -> bool:
         # A load generator that waits for the CPU would count the wait as latency.
         with contextlib.suppress(PermissionError):
             os.nice(-10)
+        # The scenarios have incidents at all times, during which the FinOps agent waits.
+        if options.rightsizing:
+            has_passed = rightsizing.run_test(node, copy, options.output) and has_passed
+        if not scenarios:
+            return has_passed
         run = Run(node, copy, scenarios, options)
         if was_running:
             cleanup.callback(run.delete_namespaces)

@@ -28,6 +28,7 @@ mod policies;
 mod preview;
 mod protocol;
 mod registry;
+mod requests;
 mod restoring;
 mod roles;
 mod shares;

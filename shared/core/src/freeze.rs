@@ -218,6 +218,7 @@ impl Freeze {
                 .as_ref()
                 .is_none_or(|n| *n == action.service.namespace)
             && !self.except.contains(&action.kind())
+            && !self.except.contains(&action.kind().ruled_as())
             && self.when.is_active(now)
     }
 

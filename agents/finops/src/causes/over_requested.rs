@@ -1,6 +1,7 @@
 //! Resource requests far exceed usage.
 
 use crate::apply::{advised_amounts, next_step};
+use crate::sizing::advice_in;
 use picket_agent_runtime::causes::DiagnosticSign::{CpuNearLimit, Degraded, Shows, TrafficAbove};
 use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, MIB, RemedyTarget, STRONG_WEIGHT, ZERO_WEIGHT, container_name,
@@ -69,7 +70,7 @@ fn step(target: RemedyTarget<'_>) -> Option<Remediation> {
 fn next_changes(service: &ServiceId, context: &DiagnosisContext) -> Option<Vec<RequestChange>> {
     let readings = context.readings.get(service)?;
     let wanted = match &readings.advice {
-        Some(advice) => changes_by_advice(advice, readings),
+        Some(_) => changes_by_advice(&advice_in(readings)?, readings),
         None => changes_by_telemetry(readings, service)?,
     };
     let record = readings.request_record.as_ref();
