@@ -40,6 +40,7 @@ fn cap(w: &World, kind: RemediationKind) -> Command {
         at_most: Phase::Assist,
     };
     let policy = Box::new(Policy {
+        version: w.state.policy().version + 1,
         caps: vec![cap],
         ..w.state.policy()
     });
