@@ -39,6 +39,11 @@ impl PrometheusConnection {
             None => Ok(Self::Address(HttpTransport::new(cluster)?)),
             Some(at) => {
                 let at = at?;
+                if !cluster.prometheus_headers.is_empty() {
+                    let why =
+                        "prometheus_headers need an address that begins with http:// or https://";
+                    return Err(PortError::refused(at.to_string(), why));
+                }
                 let objects = wiring::read_only_api_client(cluster, QUERY_TIMEOUT_MS).await;
                 let objects = objects
                     .map_err(|error| PortError::refused(at.to_string(), format!("{error:#}")))?;

@@ -11,12 +11,13 @@ use picket_core::pages::ProblemPage;
 use picket_core::parts::{Part, PartReport};
 use picket_core::signal::{Signal, SignalBatch};
 use picket_core::topics::{self, PublishedFacts, PublishedService};
+use picket_core::usage_history::WorkloadHistory;
 use picket_core::workload_names::WorkloadNames;
 use picket_store::services_named_in;
 use serde::de::DeserializeOwned;
 
 /// The first tokens of the topics that an observer writes. The second token is its cluster.
-pub const OBSERVER_TOPICS: [&str; 10] = [
+pub const OBSERVER_TOPICS: [&str; 11] = [
     "facts",
     "first-look",
     "freshness",
@@ -27,6 +28,7 @@ pub const OBSERVER_TOPICS: [&str; 10] = [
     "page",
     "prometheus",
     "service",
+    "usage",
 ];
 /// The same for the topics that the hub's roles write for it.
 const TOPICS_FOR_OBSERVER: [&str; 2] = ["accepted", "wanted"];
@@ -127,6 +129,7 @@ fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool 
         }),
         "names" => holds(value, |names: WorkloadNames| own(&names.workload)),
         "page" => holds(value, |page: ProblemPage| own(&page.workload)),
+        "usage" => holds(value, |usage: WorkloadHistory| own(&usage.workload)),
         // The rest of these topics is the name of a cluster.
         _ if topic.split('.').count() != 2 => false,
         "facts" => holds(value, |all: PublishedFacts| {

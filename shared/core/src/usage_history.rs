@@ -16,15 +16,16 @@ pub struct WorkloadHistory {
     pub workload: ServiceId,
     /// The end of the time that was read.
     pub until: Timestamp,
-    /// By name, sidecars included. Empty once the workload has left the history.
+    /// By name, sidecars included.
     pub containers: BTreeMap<String, ContainerHistory>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ContainerHistory {
-    /// The hours in which both CPU and memory were measured, oldest first.
+    /// The hours in which memory was measured, oldest first.
     pub hours: Vec<UsageHour>,
     /// At index `p`, from 0 to 100, the largest `p`th percentile of any one pod, in cores.
+    /// Empty if CPU use was never measured.
     pub cpu_percentiles: Vec<f32>,
     /// The most cores that a pod used in its first minutes. `None` if no start was seen.
     pub startup_cpu_cores: Option<f64>,
@@ -37,7 +38,7 @@ pub struct ContainerHistory {
 #[serde(from = "StoredHour", into = "StoredHour")]
 pub struct UsageHour {
     pub start: Timestamp,
-    /// The mean number of pods that ran.
+    /// The mean number of pods whose CPU use was measured.
     pub pods: f64,
     /// The mean use of one running pod.
     pub cpu_mean_cores: f64,

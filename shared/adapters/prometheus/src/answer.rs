@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 pub(super) const SERIES_MAX: usize = 100_000;
 /// The maximum length of server text that is quoted in an error.
 const ERROR_TEXT_BYTES_MAX: usize = 300;
+/// What is unavailable if a server answers without the data of one of its stores.
+pub(super) const PART_OF_DATA: &str = "a part of Prometheus's data";
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Series {
@@ -20,37 +22,56 @@ pub struct Series {
 }
 
 #[derive(Deserialize)]
-struct SuccessBody {
-    data: QueryData,
+struct SuccessBody<'a> {
+    #[serde(borrow)]
+    data: QueryData<'a>,
+    /// Thanos names the stores that did not answer here.
+    warnings: Option<Vec<String>>,
+    /// VictoriaMetrics sets this for the same reason.
+    #[serde(default, rename = "isPartial")]
+    is_partial: bool,
+}
+
+impl SuccessBody<'_> {
+    fn why_partial(&self) -> Option<&str> {
+        let mut warnings = self.warnings.iter().flatten();
+        // Remarks on the query itself say nothing about missing data.
+        let warning = warnings.find(|text| !text.starts_with("PromQL "));
+        let flagged = self.is_partial.then_some("the answer is marked as partial");
+        warning.map(String::as_str).or(flagged)
+    }
 }
 
 #[derive(Deserialize)]
-struct QueryData {
-    result: Vec<RawSeries>,
+struct QueryData<'a> {
+    #[serde(borrow)]
+    result: Vec<RawSeries<'a>>,
 }
 
 /// An element of a vector has `value`, and one of a matrix has `values`. Native histograms have
 /// neither and yield no points.
 #[derive(Deserialize)]
-struct RawSeries {
+struct RawSeries<'a> {
     metric: BTreeMap<String, String>,
-    value: Option<(f64, String)>,
-    #[serde(default)]
-    values: Vec<(f64, String)>,
+    #[serde(borrow)]
+    value: Option<(f64, &'a str)>,
+    #[serde(borrow, default)]
+    values: Vec<(f64, &'a str)>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ErrorBody {
     error_type: String,
-    error: String,
+    /// A text, or an object with a `message` in the answers of Google's service.
+    error: serde_json::Value,
 }
 
-pub(super) fn series_from_reply(reply: &Reply) -> PortResult<Vec<Series>> {
+pub(super) fn series_from_reply(reply: &Reply, must_be_whole: bool) -> PortResult<Vec<Series>> {
     if !(200..300).contains(&reply.status) {
         return Err(response_error(reply));
     }
-    let answer: SuccessBody = serde_json::from_slice(&reply.body).map_err(|error| {
+    let answer: SuccessBody<'_> = serde_json::from_slice(&reply.body).map_err(|error| {
         refused_error(format!(
             "the response is not a query API result ({error}); check prometheus_url"
         ))
@@ -60,15 +81,21 @@ pub(super) fn series_from_reply(reply: &Reply) -> PortResult<Vec<Series>> {
             "the response has more than {SERIES_MAX} series"
         )));
     }
+    if must_be_whole && let Some(why) = answer.why_partial() {
+        return Err(PortError::Unavailable {
+            what: PART_OF_DATA.to_owned(),
+            why: truncate(why).to_owned(),
+        });
+    }
     answer.data.result.into_iter().map(parse_series).collect()
 }
 
-fn parse_series(sent: RawSeries) -> PortResult<Series> {
-    let point = |(at_s, value): (f64, String)| match value.parse::<f64>() {
+fn parse_series(sent: RawSeries<'_>) -> PortResult<Series> {
+    let point = |(at_s, value): (f64, &str)| match value.parse::<f64>() {
         Ok(value) => Ok((Timestamp((at_s * 1_000.0).round() as i64), value)),
         Err(_) => Err(refused_error(format!(
             "`{}` in the response is not a number",
-            truncate(&value)
+            truncate(value)
         ))),
     };
     let points = sent
@@ -95,7 +122,8 @@ fn response_error(reply: &Reply) -> PortError {
              check prometheus_url"
         )),
         401 | 403 => refused_error(format!(
-            "the server rejected the credentials (status {status}); check prometheus_token_file"
+            "the server rejected the credentials (status {status}); check prometheus_token_file, \
+             and prometheus_headers if the server has tenants"
         )),
         404 | 405 => refused_error(format!(
             "there is no query API at this address (status {status}); check prometheus_url"
@@ -109,10 +137,9 @@ fn response_error(reply: &Reply) -> PortError {
 }
 
 fn describe_failure(status: u16, body: &ErrorBody) -> String {
-    if body.error.is_empty() {
-        format!("status {status}")
-    } else {
-        format!("status {status}, {}", truncate(&body.error))
+    match body.error.as_str().or(body.error["message"].as_str()) {
+        None | Some("") => format!("status {status}"),
+        Some(text) => format!("status {status}, {}", truncate(text)),
     }
 }
 

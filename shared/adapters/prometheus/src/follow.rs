@@ -2,11 +2,13 @@
 
 use super::follower::PrometheusPoller;
 use super::server::{Prometheus, Transport};
+use super::usage::publish_usage;
 use picket_adapters::clock::RunClock;
 use picket_core::config::Cluster;
 use picket_core::ports::{Bus, PortError, PortResult};
 use picket_core::retry::Backoff;
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Maximum pause after the first failure.
@@ -15,8 +17,9 @@ const FIRST_RETRY_PAUSE_MS: u64 = 5_000;
 const RETRY_PAUSE_MAX_MS: u64 = 300_000;
 
 /// Polls the Prometheus server of `cluster` through the transport from `connect`. Publishes the
-/// metrics for detection, and the raw samples of the series in `samples`, on `bus`. Never returns.
-/// Retries with backoff after a failure, and logs only the first of consecutive failures.
+/// metrics for detection, the raw samples of the series in `samples` and the history of usage on
+/// `bus`. Never returns. Retries with backoff after a failure, and logs only the first of
+/// consecutive failures.
 pub async fn poll_prometheus<T, F, B>(
     cluster: Cluster,
     connect: impl Fn() -> F + Send,
@@ -26,23 +29,28 @@ pub async fn poll_prometheus<T, F, B>(
 ) where
     T: Transport,
     F: Future<Output = PortResult<T>> + Send,
-    B: Bus,
+    B: Bus + Clone,
 {
     let mut backoff = RetryState::default();
     let transport = loop {
         match connect().await {
-            Ok(transport) => break transport,
+            Ok(transport) => break Arc::new(transport),
             // The token file may be created later.
             Err(error) => tokio::time::sleep(backoff.record_failure(&error)).await,
         }
     };
     let follower = PrometheusPoller::new(
-        Prometheus::new(transport),
-        bus,
+        Prometheus::new(Arc::clone(&transport)),
+        bus.clone(),
         cluster.name.as_str().into(),
         &cluster.prometheus_matchers,
     );
-    let mut follower = follower.with_samples(samples);
+    let live = poll(follower.with_samples(samples), clock);
+    futures::future::join(live, publish_usage(transport, cluster, bus, clock)).await;
+}
+
+async fn poll<T: Transport, B: Bus>(mut follower: PrometheusPoller<T, B>, clock: RunClock) {
+    let mut backoff = RetryState::default();
     loop {
         let pause = match follower.step(clock.now()).await {
             Ok(pause) => {
@@ -57,12 +65,12 @@ pub async fn poll_prometheus<T, F, B>(
 
 /// Calculates the pauses between consecutive failures.
 #[derive(Debug, Default)]
-struct RetryState {
+pub(super) struct RetryState {
     failures: u32,
 }
 
 impl RetryState {
-    fn record_failure(&mut self, error: &PortError) -> Duration {
+    pub(super) fn record_failure(&mut self, error: &PortError) -> Duration {
         if self.failures == 0 {
             tracing::warn!(%error, "cannot read from Prometheus; retrying");
         }
@@ -74,7 +82,7 @@ impl RetryState {
         backoff.delay(self.failures, rand::random())
     }
 
-    fn record_success(&mut self) {
+    pub(super) fn record_success(&mut self) {
         if self.failures > 0 {
             tracing::info!(
                 failures = self.failures,

@@ -1,6 +1,7 @@
 //! Polls one server. It first reads the recent history, so that baselines are available
 //! immediately, and then each new interval.
 
+use super::answer::PART_OF_DATA;
 use super::request_sources::RequestMetricSources;
 use super::server::{Prometheus, QueryRange, Transport};
 use super::signals::PointConverter;
@@ -28,6 +29,11 @@ const INTERVALS_PER_QUERY_MAX: i64 = 20;
 const HISTORY_PUBLISH_PAUSE: Duration = Duration::from_millis(20);
 /// After this many queries of one poll have timed out, the poller skips the rest and backs off.
 const QUERY_TIMEOUTS_MAX: u32 = 3;
+/// The poller asks this often for an interval whose answer is partial.
+const PARTIAL_READS_MAX: u32 = 3;
+/// It then accepts partial answers for this long, because a store that stays down must not stop
+/// detection.
+const PARTIAL_TOLERANCE_MS: i64 = 600_000;
 
 /// Publishes one cluster's metrics from a Prometheus server.
 pub struct PrometheusPoller<T, B> {
@@ -44,6 +50,9 @@ pub struct PrometheusPoller<T, B> {
     read_until: Option<Timestamp>,
     /// Batches that are not yet published, oldest first.
     waiting: VecDeque<(Timestamp, Vec<SignalBatch>)>,
+    partial_reads: u32,
+    accepts_partial_until: Timestamp,
+    was_empty: bool,
 }
 
 impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
@@ -62,6 +71,9 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             sources,
             read_until: None,
             waiting,
+            partial_reads: 0,
+            accepts_partial_until: Timestamp(0),
+            was_empty: false,
         }
     }
 
@@ -80,7 +92,10 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
     /// point without losing data.
     pub async fn step(&mut self, now: Timestamp) -> PortResult<Duration> {
         if self.waiting.is_empty() {
-            self.read_next_intervals(now).await?;
+            self.server.needs_whole_answers = now >= self.accepts_partial_until;
+            let read = self.read_next_intervals(now).await;
+            self.count_partial_reads(&read, now);
+            read?;
         }
         if let Some((at, batches)) = self.waiting.front() {
             self.publish(*at, batches).await?;
@@ -91,6 +106,19 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
         } else {
             HISTORY_PUBLISH_PAUSE
         })
+    }
+
+    fn count_partial_reads(&mut self, read: &PortResult<()>, now: Timestamp) {
+        match read {
+            Err(PortError::Unavailable { what, why }) if what == PART_OF_DATA => {
+                self.partial_reads += 1;
+                if self.partial_reads >= PARTIAL_READS_MAX {
+                    self.accepts_partial_until = now.plus_ms(PARTIAL_TOLERANCE_MS);
+                    tracing::warn!(%why, "Prometheus keeps giving partial answers; metrics may have gaps until its stores are back");
+                }
+            }
+            _ => self.partial_reads = 0,
+        }
     }
 
     async fn publish(&self, at: Timestamp, batches: &[SignalBatch]) -> PortResult<()> {
@@ -184,6 +212,12 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
         );
         if until > from {
             let points = self.query_points(from, until).await?;
+            if points.is_empty() && !self.was_empty {
+                tracing::warn!(
+                    "Prometheus has the series that Picket reads, but no recent samples of them; check its targets and its clock"
+                );
+            }
+            self.was_empty = points.is_empty();
             self.waiting = points
                 .into_iter()
                 .map(|(at, points)| (at, self.group_into_batches(points)))

@@ -4,6 +4,7 @@ use super::server::{Reply, SERVER_NAME, Transport};
 use picket_core::config::Cluster;
 use picket_core::ports::{PortError, PortResult};
 use picket_files::TokenFile;
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,7 +81,10 @@ impl HttpTransport {
                     .map_err(|error| refused("prometheus_token_file", error.to_string()))?,
             ),
         };
+        let headers = parse_headers(&cluster.prometheus_headers)
+            .map_err(|why| refused("prometheus_headers", why.to_owned()))?;
         let builder = picket_http::client_for(&url)
+            .default_headers(headers)
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(REQUEST_TIMEOUT);
         let http = builder.build().map_err(|error| wrong(error.to_string()))?;
@@ -120,6 +124,20 @@ impl Transport for HttpTransport {
             body: response.body,
         })
     }
+}
+
+fn parse_headers(lines: &[String]) -> Result<HeaderMap, &'static str> {
+    const FORM: &str = "write each header as `Name: value`";
+    let mut headers = HeaderMap::new();
+    for line in lines {
+        let (name, value) = line.split_once(':').ok_or(FORM)?;
+        let name = HeaderName::from_bytes(name.trim().as_bytes()).map_err(|_| FORM)?;
+        if name == AUTHORIZATION {
+            return Err("credentials belong in prometheus_token_file");
+        }
+        headers.append(name, HeaderValue::from_str(value.trim()).map_err(|_| FORM)?);
+    }
+    Ok(headers)
 }
 
 fn request_error(error: reqwest::Error) -> PortError {

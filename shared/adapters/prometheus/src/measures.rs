@@ -49,7 +49,7 @@ pub(super) fn with_matchers(query: &str, matchers: &str) -> String {
 
 /// The labels that identify a container in kube-state-metrics. They have the prefix `exported_` if
 /// `honor_labels` is off.
-const CONTAINER_LABELS: &str =
+pub(super) const CONTAINER_LABELS: &str =
     "namespace, pod, container, exported_namespace, exported_pod, exported_container";
 /// Excludes cAdvisor's series for whole pods and for the pause container.
 const APP_CONTAINER_SELECTOR: &str = r#"{container!="", container!="POD"}"#;

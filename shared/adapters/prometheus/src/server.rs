@@ -4,10 +4,14 @@ use super::answer::{SERIES_MAX, Series, series_from_reply};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 /// The server's name in error messages.
 pub(super) const SERVER_NAME: &str = "Prometheus";
+/// Parameters that a query can do without. Google's service refuses a request that has one.
+const OPTIONAL_PARAMETERS: [&str; 3] = ["limit", "lookback_delta", "latency_offset"];
 
 /// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +33,12 @@ pub trait Transport: Send + Sync {
     ) -> impl Future<Output = PortResult<Reply>> + Send;
 }
 
+impl<T: Transport> Transport for Arc<T> {
+    async fn get(&self, path: &str, parameters: &[(&str, String)]) -> PortResult<Reply> {
+        T::get(self, path, parameters).await
+    }
+}
+
 /// The times at which a query is evaluated.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct QueryRange {
@@ -39,15 +49,22 @@ pub struct QueryRange {
 }
 
 /// A client of the query API.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Prometheus<T> {
     transport: T,
+    refuses_optional_parameters: AtomicBool,
+    /// Whether an answer that lacks the data of a store is an error.
+    pub(super) needs_whole_answers: bool,
 }
 
 impl<T: Transport> Prometheus<T> {
     #[must_use]
     pub const fn new(transport: T) -> Self {
-        Self { transport }
+        Self {
+            transport,
+            refuses_optional_parameters: AtomicBool::new(false),
+            needs_whole_answers: false,
+        }
     }
 
     /// Evaluates `query` at one time, by default the server's current time.
@@ -102,6 +119,23 @@ impl<T: Transport> Prometheus<T> {
             .map(|(_, age_s)| *age_s))
     }
 
+    /// Sends a request, and repeats it without the optional parameters if the server refuses it.
+    async fn send(&self, path: &str, mut parameters: Vec<(&str, String)>) -> PortResult<Reply> {
+        if !self.refuses_optional_parameters.load(Ordering::Relaxed) {
+            let reply = self.transport.get(path, &parameters).await?;
+            if reply.status != 400 {
+                return Ok(reply);
+            }
+        }
+        parameters.retain(|(name, _)| !OPTIONAL_PARAMETERS.contains(name));
+        let reply = self.transport.get(path, &parameters).await?;
+        if reply.status == 200 {
+            self.refuses_optional_parameters
+                .store(true, Ordering::Relaxed);
+        }
+        Ok(reply)
+    }
+
     async fn send_query(
         &self,
         path: &str,
@@ -109,12 +143,13 @@ impl<T: Transport> Prometheus<T> {
     ) -> PortResult<Vec<Series>> {
         // Requests one series more than the maximum, so that a truncated result can be detected.
         parameters.push(("limit", (SERIES_MAX + 1).to_string()));
+        // Without this, VictoriaMetrics holds back the points of the last 30 seconds.
+        parameters.push(("latency_offset", "1s".to_owned()));
         let begun = Instant::now();
         let answer = self
-            .transport
-            .get(path, &parameters)
+            .send(path, parameters)
             .await
-            .and_then(|reply| series_from_reply(&reply));
+            .and_then(|reply| series_from_reply(&reply, self.needs_whole_answers));
         let outcome = match &answer {
             Ok(_) => "answered",
             Err(PortError::Timeout { .. }) => "timed_out",

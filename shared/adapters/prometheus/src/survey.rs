@@ -120,7 +120,7 @@ fn estimate_scrape_interval_ms(per_window: f64) -> i64 {
 
 /// Fails if the label `cluster` has several values, because workloads with the same name in
 /// different clusters would be merged.
-async fn require_one_cluster<T: Transport>(
+pub(super) async fn require_one_cluster<T: Transport>(
     server: &Prometheus<T>,
     matchers: &str,
     at: Timestamp,

@@ -22,7 +22,7 @@ use picket_inventory::published::ObjectSource;
 use picket_inventory::{Inventory, InventoryUpdate, ListedProblem, ProblemTracker};
 use reduced::{ReducedObjects, WatchedObjects};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -38,8 +38,6 @@ const WATCH_DURATION: Duration = Duration::from_secs(4);
 const QUEUED_UPDATES_MAX: usize = 2;
 /// The timeout for the first list of all kinds. Even the largest clusters need less.
 const INITIAL_SYNC_TIMEOUT: Duration = Duration::from_secs(60);
-
-const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the Kubernetes kinds that `ServiceFacts` are computed from.
 fn kinds_needed_for_service_facts() -> impl Iterator<Item = Kind> {
@@ -87,6 +85,8 @@ pub struct WatchingReader {
     changed: watch::Receiver<()>,
     /// The age in ms of the oldest watch data that the last `read` call used.
     unseen_ms: AtomicI64,
+    /// Only the first of consecutive failures is logged.
+    has_usage_failed: AtomicBool,
     problem_state: tokio::sync::Mutex<ProblemState>,
     _tasks: JoinSet<()>,
 }
@@ -176,6 +176,7 @@ impl WatchingReader {
             objects: Arc::new(WatchedObjects::new(reduced, Some(follower))),
             changed,
             unseen_ms: AtomicI64::new(0),
+            has_usage_failed: AtomicBool::new(false),
             problem_state: tokio::sync::Mutex::default(),
             _tasks: tasks,
         }
@@ -200,6 +201,7 @@ impl WatchingReader {
                 objects: Arc::new(WatchedObjects::new(reduced, None)),
                 changed,
                 unseen_ms: AtomicI64::new(0),
+                has_usage_failed: AtomicBool::new(false),
                 problem_state,
                 _tasks: JoinSet::new(),
             },
@@ -328,17 +330,23 @@ impl ClusterReader for WatchingReader {
     }
 
     async fn usage(&self) -> Vec<SignalBatch> {
-        // Many clusters have no metrics server, and a slow one must not delay the reports to the
-        // coordinator.
-        let Ok(Ok(usage)) =
-            tokio::time::timeout(USAGE_TIMEOUT, self.lists.objects().read_pod_metrics()).await
-        else {
-            return Vec::new();
-        };
+        let namespaces = self.lists.allowed_namespaces();
+        let answers = self.lists.objects().read_pod_metrics(namespaces).await;
+        // Many clusters have no metrics server.
+        let mut errors = answers.iter().filter_map(|answer| answer.as_ref().err());
+        let failure = errors.find(|error| !matches!(error, PortError::NotFound { .. }));
+        let had_failed = self
+            .has_usage_failed
+            .swap(failure.is_some(), Ordering::Relaxed);
+        if let Some(error) = failure.filter(|_| !had_failed) {
+            tracing::warn!(%error, "cannot read the usage of containers from the metrics server");
+        }
         let (mirror, cluster) = (lock_mirror(&self.mirror), self.lists.cluster());
-        usage::usage_to_signals(cluster, &usage, |namespace, name| {
-            mirror.pod_info(cluster, namespace, name)
-        })
+        let pod_of = |namespace: &str, name: &str| mirror.pod_info(cluster, namespace, name);
+        let lists = answers.iter().flatten();
+        lists
+            .flat_map(|list| usage::usage_to_signals(cluster, list, pod_of))
+            .collect()
     }
 
     async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {

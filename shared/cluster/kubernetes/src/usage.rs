@@ -4,15 +4,18 @@
 use super::error::CallKind;
 use super::{ApiObjects, reader::text_at};
 use picket_core::ids::{ClusterName, ServiceId};
-use picket_core::ports::PortResult;
+use picket_core::ports::{PortError, PortResult};
 use picket_core::quantity;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// This path exists only if a metrics server is installed.
-const POD_METRICS_PATH: &str = "/apis/metrics.k8s.io/v1beta1/pods";
+const METRICS_API_PATH: &str = "/apis/metrics.k8s.io/v1beta1";
+/// A slow metrics server must not delay the reports to the coordinator.
+const USAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum number of signals in one batch. Messages on the bus are limited to a few megabytes.
 const SIGNALS_PER_BATCH_MAX: usize = 1_500;
@@ -25,17 +28,33 @@ pub(super) struct PodInfo {
 }
 
 impl ApiObjects {
-    /// Reads the usage of all pods.
-    pub(super) async fn read_pod_metrics(&self) -> PortResult<Value> {
-        self.call(
-            "usage of pods".to_owned(),
+    /// Reads the usage of the pods in each of `namespaces`, or in the cluster if there are none.
+    /// A Role cannot grant the request for the whole cluster.
+    pub(super) async fn read_pod_metrics(&self, namespaces: &[String]) -> Vec<PortResult<Value>> {
+        let mut reads = Vec::new();
+        for namespace in namespaces {
+            reads.push(
+                self.read_usage_at(format!("{METRICS_API_PATH}/namespaces/{namespace}/pods")),
+            );
+        }
+        if namespaces.is_empty() {
+            reads.push(self.read_usage_at(format!("{METRICS_API_PATH}/pods")));
+        }
+        futures::future::join_all(reads).await
+    }
+
+    async fn read_usage_at(&self, path: String) -> PortResult<Value> {
+        let what = "usage of pods".to_owned();
+        let read = self.call(
+            what.clone(),
             CallKind::Read,
             "GET",
-            POD_METRICS_PATH.to_owned(),
+            path,
             "application/json",
             Vec::new(),
-        )
-        .await
+        );
+        let answer = tokio::time::timeout(USAGE_TIMEOUT, read).await;
+        answer.unwrap_or(Err(PortError::Timeout { what }))
     }
 }
 
@@ -123,6 +142,19 @@ pub(super) fn usage_to_signals(
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[tokio::test]
+    async fn asks_each_namespace_and_keeps_the_answers_of_the_others() {
+        let router = axum::Router::new().route(
+            "/apis/metrics.k8s.io/v1beta1/namespaces/shop/pods",
+            axum::routing::get(async || axum::Json(json!({"items": []}))),
+        );
+        let objects = ApiObjects::new(crate::client_from_router(router, "t"), 5_000);
+        let answers = objects
+            .read_pod_metrics(&["shop".into(), "other".into()])
+            .await;
+        assert!(matches!(answers.as_slice(), [Ok(_), Err(_)]), "{answers:?}");
+    }
 
     #[test]
     fn each_container_has_its_usage_and_its_limit() {

@@ -151,6 +151,10 @@ pub struct Cluster {
     /// empty for all.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_matchers: String,
+    /// HTTP headers for Prometheus, each as `Name: value`, such as `X-Scope-OrgID: shop` for a
+    /// tenant of Mimir. They must hold no secrets.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub prometheus_headers: Vec<String>,
     /// File that maps namespaces to the git repositories through which the actuator changes them
     /// (docs/gitops.md); empty for none.
     pub gitops_file: String,

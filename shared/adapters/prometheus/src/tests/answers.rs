@@ -1,9 +1,34 @@
 //! Answers and errors of the query API.
 
 use super::{EMPTY_RESPONSE, matrix_response, reply};
-use crate::answer::{Series, series_from_reply};
-use picket_core::ports::PortError;
+use crate::answer::Series;
+use crate::server::Reply;
+use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
+
+fn series_from_reply(reply: &Reply) -> PortResult<Vec<Series>> {
+    crate::answer::series_from_reply(reply, true)
+}
+
+#[test]
+fn only_missing_data_makes_an_answer_partial() {
+    for (field, is_partial) in [
+        (r#""warnings":["store 10.0.0.1 is down"]"#, true),
+        (r#""isPartial":true"#, true),
+        (r#""isPartial":false,"warnings":null"#, false),
+        (
+            r#""warnings":["PromQL warning: bucket label is missing"]"#,
+            false,
+        ),
+    ] {
+        let body = format!(r#"{{{field},"data":{{"result":[]}}}}"#);
+        assert_eq!(
+            series_from_reply(&reply(200, &body)).is_err(),
+            is_partial,
+            "{field}"
+        );
+    }
+}
 
 #[test]
 fn vectors_and_matrices_become_series() {

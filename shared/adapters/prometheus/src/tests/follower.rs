@@ -7,7 +7,7 @@ use picket_adapters::in_memory::InMemoryBus;
 use picket_core::ports::{Bus as _, PortError, PortResult, Subscription};
 use picket_core::signal::MetricValue;
 use picket_core::time::Timestamp;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 /// Five seconds after a full minute.
@@ -234,5 +234,47 @@ async fn values_match_their_timestamps() {
                 value: (point.at.0 / INTERVAL_MS % 1_000) as f64
             }
         );
+    }
+}
+
+#[tokio::test]
+async fn reads_from_a_server_that_refuses_unknown_parameters() {
+    let (bus, refusals) = (InMemoryBus::default(), AtomicU32::new(0));
+    let server = ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
+        let known = ["query", "time", "start", "end", "step"];
+        if parameters.iter().all(|(name, _)| known.contains(name)) {
+            return reply_with_one_deployment(path, parameters);
+        }
+        refusals.fetch_add(1, Ordering::Relaxed);
+        Ok(reply(
+            400,
+            r#"{"error":{"code":400,"message":"Unknown name"}}"#,
+        ))
+    });
+    catch_up(&mut new_poller(server, &bus), NOW).await;
+    assert_eq!(published_times(&bus).await.len(), 60);
+    assert_eq!(refusals.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn asks_again_after_a_partial_answer_but_not_for_ever() {
+    for (partial_answers, failures) in [(1, 1), (u32::MAX, 3)] {
+        let (bus, answers) = (InMemoryBus::default(), AtomicU32::new(0));
+        let server = ScriptedTransport::server(|path: &str, parameters: &[(&str, String)]| {
+            let mut reply = reply_with_one_deployment(path, parameters)?;
+            if path.ends_with("range") && answers.fetch_add(1, Ordering::Relaxed) < partial_answers
+            {
+                reply.body.pop();
+                reply.body.extend(br#","warnings":["a store is down"]}"#);
+            }
+            Ok(reply)
+        });
+        let mut follower = new_poller(server, &bus);
+        for _ in 0..failures {
+            let error = follower.step(NOW).await.unwrap_err();
+            assert!(error.to_string().contains("a store is down"), "{error}");
+        }
+        catch_up(&mut follower, NOW).await;
+        assert_eq!(published_times(&bus).await.len(), 60);
     }
 }

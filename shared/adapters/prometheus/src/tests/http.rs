@@ -17,11 +17,13 @@ fn new_transport(url: &str, token_file: &str) -> Result<HttpTransport, PortError
     })
 }
 
-/// Starts a server that echoes the path and credentials of each request, and returns its address.
+/// Starts a server that echoes the path and the credentials or tenant of each request, and returns
+/// its address.
 async fn start_echo_server() -> String {
     let answer = async |uri: Uri, headers: HeaderMap| {
         let authorization = headers
             .get("authorization")
+            .or(headers.get("x-scope-orgid"))
             .and_then(|value| value.to_str().ok())
             .unwrap_or_default()
             .to_owned();
@@ -103,6 +105,35 @@ fn config_errors_name_the_setting_and_omit_the_password() {
         assert!(
             error.contains(key) && !error.contains("secret"),
             "{url}: {error}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn sends_the_configured_headers() {
+    drop(rustls::crypto::ring::default_provider().install_default());
+    let prometheus_url = format!("http://{}", start_echo_server().await);
+    let with_header = |header: &str| {
+        HttpTransport::new(&Cluster {
+            prometheus_url: prometheus_url.clone(),
+            prometheus_headers: vec![header.to_owned()],
+            ..Cluster::default()
+        })
+    };
+    let transport = with_header("X-Scope-OrgID: shop").unwrap();
+    assert!(
+        transport
+            .get("/", &[])
+            .await
+            .unwrap()
+            .body
+            .ends_with(b" shop")
+    );
+    for wrong in ["shop", "Authorization: Bearer secret"] {
+        let error = with_header(wrong).unwrap_err().to_string();
+        assert!(
+            error.contains("prometheus_headers") && !error.contains("secret"),
+            "{error}"
         );
     }
 }

@@ -1,0 +1,78 @@
+//! Imports the history of usage once, adds each new hour, and publishes it for the agents.
+
+use super::{HISTORY_MS, UsageReader, start_of_hour};
+use crate::follow::RetryState;
+use crate::server::Transport;
+use picket_adapters::clock::RunClock;
+use picket_core::config::Cluster;
+use picket_core::ports::{Bus, PortError, PortResult};
+use picket_core::time::Timestamp;
+use picket_core::usage_history::{HOUR_MS, WorkloadHistory};
+
+/// An hour is read this long after its end, when a remote store has its samples too.
+const SETTLING_MS: i64 = 300_000;
+/// By default, a joined cluster has 51 MiB for all its topics, and incidents need the rest.
+const PUBLISHED_BYTES_MAX: usize = 20 << 20;
+
+/// Never returns.
+pub(crate) async fn publish_usage<T: Transport, B: Bus>(
+    transport: T,
+    cluster: Cluster,
+    bus: B,
+    clock: RunClock,
+) {
+    let mut reader = UsageReader::new(transport, &cluster, clock.now().plus_ms(-HISTORY_MS));
+    let mut backoff = RetryState::default();
+    loop {
+        let until = start_of_hour(clock.now().plus_ms(-SETTLING_MS));
+        let pause = match reader.catch_up_and_publish(&bus, until).await {
+            Ok(()) => {
+                backoff.record_success();
+                clock.real_time_until(until.plus_ms(HOUR_MS + SETTLING_MS))
+            }
+            Err(error) => backoff.record_failure(&error),
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+impl<T: Transport> UsageReader<T> {
+    pub(crate) async fn catch_up_and_publish<B: Bus>(
+        &mut self,
+        bus: &B,
+        until: Timestamp,
+    ) -> PortResult<()> {
+        let from = until.plus_ms(-HISTORY_MS);
+        self.pods.forget_before(from);
+        self.read_until = self.read_until.max(from);
+        while self.read_until < until {
+            self.read_next(until).await?;
+        }
+        let mut histories: Vec<_> = self.histories().into_values().collect();
+        histories.sort_by_cached_key(|history| std::cmp::Reverse(byte_hours(history)));
+        let (count, mut bytes) = (histories.len(), 0);
+        for (published, history) in histories.into_iter().enumerate() {
+            let topic = WorkloadHistory::topic(&history.workload);
+            let value = serde_json::to_vec(&history)
+                .map_err(|error| PortError::refused(topic.as_str(), error.to_string()))?;
+            bytes += value.len();
+            if bytes > PUBLISHED_BYTES_MAX {
+                tracing::warn!(
+                    left_out = count - published,
+                    "the history of usage is too large for the bus, so the smallest workloads get no advice; `picket savings --context` covers all"
+                );
+                break;
+            }
+            bus.put(&topic, value).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Measures the size of a workload by the memory that it has held.
+fn byte_hours(history: &WorkloadHistory) -> u64 {
+    let hours = history.containers.values().flat_map(|one| &one.hours);
+    hours
+        .map(|hour| hour.pods * hour.memory_peak_bytes)
+        .sum::<f64>() as u64
+}
