@@ -2,6 +2,7 @@
 
 pub mod account;
 pub mod act;
+pub mod advice;
 pub mod agent;
 pub mod audit;
 pub mod backup;

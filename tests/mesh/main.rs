@@ -28,6 +28,7 @@ mod replay;
 mod run;
 mod runbooks;
 mod sandbox;
+mod savings;
 mod scripted;
 mod sdk;
 mod signed_in_run;

@@ -105,11 +105,17 @@ async fn cluster_neither_reads_nor_forges_the_data_of_another() {
         bytes(&json!({ "workload": ServiceId::new(cluster, "shop", "cart"), "pods": {} }))
     };
     own.put("names.east.1", names("east")).await.unwrap();
+    let usage = |cluster: &str| {
+        let workload = ServiceId::new(cluster, "shop", "cart");
+        bytes(&json!({ "workload": workload, "until": 0, "containers": {} }))
+    };
+    own.put("usage.east.1", usage("east")).await.unwrap();
     let cluster = "east-2".into();
     let report = PartReport::new(Part::Observer { cluster }, String::new(), Timestamp(0));
     for (topic, value) in [
         ("names.east.1".to_owned(), names("east-2")),
         ("names.east-2.1".to_owned(), names("east")),
+        ("usage.east.1".to_owned(), usage("east-2")),
         ("marker.east-2".to_owned(), Vec::new()),
         ("accepted.east.inc-1".to_owned(), Vec::new()),
         ("part.observer-east".to_owned(), bytes(&report)),

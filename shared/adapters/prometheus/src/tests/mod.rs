@@ -5,6 +5,7 @@ mod follower;
 mod http;
 mod program;
 mod signals;
+mod usage;
 
 use super::server::{Prometheus, Reply, Transport};
 use picket_core::ports::PortResult;

@@ -283,12 +283,8 @@ fn format_point(point: &MetricPoint) -> (String, String) {
     (format!("{} {who}{told}", point.name), value)
 }
 
-#[tokio::test]
-#[cfg_attr(
-    not(has_prometheus),
-    ignore = "Debian's package `prometheus` is not installed"
-)]
-async fn converts_exporter_series_to_detection_metrics() {
+/// Starts a server with these series, which are in the OpenMetrics format.
+pub(super) async fn start_prometheus(series: &str) -> (ServerChild, HttpTransport) {
     drop(rustls::crypto::ring::default_provider().install_default());
     let at = |port: u16| {
         let cluster = Cluster {
@@ -297,11 +293,7 @@ async fn converts_exporter_series_to_detection_metrics() {
         };
         HttpTransport::new(&cluster).unwrap()
     };
-    let files = [("series", open_metrics_text()), ("settings", String::new())];
-    let files: Vec<_> = files
-        .iter()
-        .map(|(name, text)| (*name, text.as_str()))
-        .collect();
+    let files = [("series", series), ("settings", "")];
     let ready = async |ports: &[u16]| {
         at(ports[0])
             .get("/-/ready", &[])
@@ -309,13 +301,20 @@ async fn converts_exporter_series_to_detection_metrics() {
             .is_ok_and(|reply| reply.status == 200)
     };
     let server = ServerChild::start(&PROMETHEUS, &files, ready).await;
+    let transport = at(server.port(0));
+    (server, transport)
+}
+
+#[tokio::test]
+#[cfg_attr(
+    not(has_prometheus),
+    ignore = "Debian's package `prometheus` is not installed"
+)]
+async fn converts_exporter_series_to_detection_metrics() {
+    let (_server, transport) = start_prometheus(&open_metrics_text()).await;
     let bus = InMemoryBus::default();
-    let mut follower = PrometheusPoller::new(
-        Prometheus::new(at(server.port(0))),
-        bus.clone(),
-        "east".into(),
-        "",
-    );
+    let mut follower =
+        PrometheusPoller::new(Prometheus::new(transport), bus.clone(), "east".into(), "");
     let last = Timestamp((FIRST_SAMPLE_S + 15 * SAMPLES_PER_SERIES) * 1_000);
     while follower.step(last.plus_ms(5_000)).await.unwrap() < Duration::from_secs(1) {}
 

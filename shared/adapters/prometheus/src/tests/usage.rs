@@ -1,0 +1,232 @@
+//! Reads two days of usage from Debian's Prometheus, and from servers with limits.
+
+use super::program::start_prometheus;
+use super::{EMPTY_RESPONSE, ScriptedTransport, parameter_value, reply};
+use crate::UsageReader;
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::config::Cluster;
+use picket_core::ids::ServiceId;
+use picket_core::ports::{Bus as _, PortError, PortResult};
+use picket_core::time::Timestamp;
+use picket_core::usage_history::{DAY_MS, HOUR_MS, WorkloadHistory};
+use serde_json::json;
+use std::fmt::Write as _;
+use std::ops::Range;
+use std::sync::Mutex;
+
+/// Midnight.
+const START: Timestamp = Timestamp(20_800 * DAY_MS);
+const END: Timestamp = START.plus_ms(2 * DAY_MS);
+const MINUTES: i64 = 2 * 24 * 60;
+/// The minute in which the pod `new` replaces the pod `old`.
+const ROLLOUT: i64 = 30 * 60 + 20;
+
+fn east() -> Cluster {
+    Cluster {
+        name: "east".to_owned(),
+        ..Cluster::default()
+    }
+}
+
+/// A Deployment whose old pod is busy in every tenth minute and has one spike of memory. Its new pod
+/// is busy only while it starts, is scraped twice, and has been killed for lack of memory.
+fn series() -> String {
+    let mut text = String::new();
+    let mut write = |series: &str, minutes: Range<i64>, value: &dyn Fn(i64) -> i64| {
+        let series = series
+            .replace('\'', "\"")
+            .replace('{', "{namespace=\"shop\",");
+        for minute in minutes {
+            let at_s = START.0 / 1_000 + 60 * minute + 1;
+            writeln!(text, "{series} {} {at_s}", value(minute)).unwrap();
+        }
+    };
+    let (cpu, memory) = (
+        "container_cpu_usage_seconds_total",
+        "container_memory_working_set_bytes",
+    );
+    let old = "{pod='old',container='app'}";
+    write(&format!("{cpu}{old}"), 0..ROLLOUT, &|n| {
+        6 * n + 24 * (n / 10)
+    });
+    write(&format!("{memory}{old}"), 0..ROLLOUT, &|n| {
+        if n == 77 { 900 } else { 100 }
+    });
+    write(&format!("{memory}{{pod='old'}}"), 0..ROLLOUT, &|_| 5_000);
+    for replica in ["a", "b"] {
+        let new = format!("{{pod='new',container='app',replica='{replica}'}}");
+        write(&format!("{cpu}{new}"), ROLLOUT..MINUTES, &|n| {
+            6 * (n - ROLLOUT) + 114 * (n - ROLLOUT).min(4)
+        });
+        write(&format!("{memory}{new}"), ROLLOUT..MINUTES, &|_| 200);
+    }
+    write(
+        "kube_pod_owner{pod='old',owner_kind='ReplicaSet',owner_name='cart-1'}",
+        0..ROLLOUT,
+        &|_| 1,
+    );
+    write(
+        "kube_pod_container_resource_requests{pod='old',container='app',resource='cpu'}",
+        0..ROLLOUT,
+        &|_| 8,
+    );
+    for (series, value) in [
+        (
+            "kube_pod_owner{pod='new',owner_kind='ReplicaSet',owner_name='two'}",
+            1,
+        ),
+        (
+            "kube_replicaset_owner{replicaset='two',owner_kind='Deployment',owner_name='cart'}",
+            1,
+        ),
+        (
+            "kube_pod_container_resource_requests{pod='new',container='app',resource='cpu'}",
+            4,
+        ),
+        (
+            "kube_pod_container_resource_limits{pod='new',container='app',resource='memory'}",
+            1_000,
+        ),
+        (
+            "kube_pod_container_status_last_terminated_reason{pod='new',container='app',reason='OOMKilled'}",
+            1,
+        ),
+        (
+            "jvm_memory_max_bytes{pod='new',container='app',area='heap',id='old'}",
+            700,
+        ),
+        (
+            "jvm_memory_max_bytes{pod='new',container='app',area='heap',id='eden'}",
+            -1,
+        ),
+        (
+            "kube_horizontalpodautoscaler_info{horizontalpodautoscaler='h',scaletargetref_kind='Deployment',scaletargetref_name='cart'}",
+            1,
+        ),
+        (
+            "kube_horizontalpodautoscaler_spec_target_metric{horizontalpodautoscaler='h',metric_name='cpu',metric_target_type='utilization'}",
+            60,
+        ),
+    ] {
+        write(series, ROLLOUT..MINUTES, &|_| value);
+    }
+    text + "# EOF\n"
+}
+
+#[tokio::test]
+#[cfg_attr(
+    not(has_prometheus),
+    ignore = "Debian's package `prometheus` is not installed"
+)]
+async fn imports_a_history_and_keeps_it_current() {
+    let (_server, transport) = start_prometheus(&series()).await;
+    let (mut reader, bus) = (
+        UsageReader::new(transport, &east(), START),
+        InMemoryBus::default(),
+    );
+    let cart = ServiceId::new("east", "shop", "cart");
+    let published = async || {
+        let values = bus.latest(&WorkloadHistory::topic(&cart), 0).await.unwrap();
+        let history: WorkloadHistory = serde_json::from_slice(&values[0].value).unwrap();
+        assert_eq!(history.containers.len(), 1, "a whole pod is no container");
+        history.containers["app"].clone()
+    };
+    let is_near =
+        |value: Option<f64>, expected: f64| (value.unwrap() / expected - 1.0).abs() < 0.01;
+
+    reader
+        .catch_up_and_publish(&bus, START.plus_ms(DAY_MS))
+        .await
+        .unwrap();
+    let app = published().await;
+    assert_eq!(
+        (app.hours.len(), app.startup_cpu_cores, app.oom_kill),
+        (24, None, None)
+    );
+
+    reader.catch_up_and_publish(&bus, END).await.unwrap();
+    let app = published().await;
+    assert_eq!(
+        (app.hours.len(), app.memory_peak_bytes()),
+        (48, Some(900.0))
+    );
+    assert_eq!(
+        (app.hours[1].start, app.hours[1].memory_peak_bytes),
+        (START.plus_ms(HOUR_MS), 900.0)
+    );
+    assert_eq!(app.hours[40].pods, 1.0, "two series are one pod");
+    assert!(is_near(app.cpu_percentile(50.0), 0.1), "{app:?}");
+    assert!(is_near(app.cpu_percentile(95.0), 0.5), "{app:?}");
+    assert!(is_near(app.startup_cpu_cores, 2.0), "{app:?}");
+    assert_eq!(app.oom_kill.unwrap().limit_bytes, Some(1_000.0));
+
+    let manifests = reader.read_manifests().await.unwrap();
+    let container = json!({
+        "name": "app",
+        "resources": {"requests": {"cpu": "4"}, "limits": {"memory": "1000"}},
+        "env": [{"name": "JAVA_TOOL_OPTIONS", "value": "-Xmx700"}],
+    });
+    assert_eq!(
+        manifests[0]["spec"],
+        json!({"replicas": 1, "template": {"spec": {"containers": [container]}}})
+    );
+    assert_eq!(
+        manifests[1]["spec"]["metrics"][0]["resource"]["target"]["averageUtilization"],
+        60
+    );
+
+    // The old pod's hours, with its spike and its busy minutes, leave the history.
+    reader
+        .catch_up_and_publish(&bus, END.plus_ms(13 * DAY_MS + 12 * HOUR_MS))
+        .await
+        .unwrap();
+    let app = published().await;
+    assert_eq!(
+        (app.hours.len(), app.memory_peak_bytes()),
+        (12, Some(200.0))
+    );
+    assert!(is_near(app.cpu_percentile(95.0), 0.1), "{app:?}");
+}
+
+#[tokio::test]
+async fn asks_for_fewer_hours_until_the_server_answers_and_reads_each_once() {
+    let hours = Mutex::new(0);
+    let server = ScriptedTransport(|_: &str, parameters: &[(&str, String)]| -> PortResult<_> {
+        if parameter_value(parameters, "query").starts_with("irate") {
+            let seconds = |name: &str| parameter_value(parameters, name).parse::<f64>().unwrap();
+            let asked = ((seconds("end") - seconds("start")) / 3_600.0).ceil() as i64;
+            if asked > 5 {
+                return Ok(reply(422, r#"{"error":"too many samples"}"#));
+            }
+            *hours.lock().unwrap() += asked;
+        }
+        Ok(reply(200, EMPTY_RESPONSE))
+    });
+    let mut reader = UsageReader::new(server, &east(), START);
+    while reader.read_until() < END {
+        reader.read_next(END).await.unwrap();
+    }
+    assert_eq!(*hours.lock().unwrap(), 48);
+}
+
+#[tokio::test]
+async fn a_partial_answer_is_never_history() {
+    let server = ScriptedTransport(|path: &str, _: &[(&str, String)]| -> PortResult<_> {
+        let partial = r#"{"data":{"result":[]},"warnings":["a store is down"]}"#;
+        Ok(reply(
+            200,
+            if path.ends_with("range") {
+                partial
+            } else {
+                EMPTY_RESPONSE
+            },
+        ))
+    });
+    let mut reader = UsageReader::new(server, &east(), START);
+    let read = reader.read_next(END).await;
+    assert!(
+        matches!(read, Err(PortError::Unavailable { .. })),
+        "{read:?}"
+    );
+    assert_eq!(reader.read_until(), START);
+}
