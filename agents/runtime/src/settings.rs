@@ -17,12 +17,16 @@ use std::sync::Arc;
 pub struct AgentProfile {
     pub kind: AgentKind,
     pub checks: &'static [Check],
+    /// Only the first adviser among the agents of a process runs.
+    pub adviser: Option<crate::Adviser>,
     /// Finds what the cluster's API shows to be broken now. The observer runs these functions, so
     /// only those of built-in agents count.
     pub problems: &'static [FindProblems],
     pub usage_checks: &'static [UsageCheck],
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
+    /// The same for an agent whose prices are supplied. It goes before `monthly_saving_usd`.
+    pub priced_saving_usd: fn(&Action, &Readings, &crate::Supplied) -> Option<f64>,
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
     /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
@@ -46,9 +50,11 @@ impl AgentProfile {
         Self {
             kind,
             checks: &[],
+            adviser: None,
             problems: &[],
             usage_checks: &[],
             monthly_saving_usd: |_, _| None,
+            priced_saving_usd: |_, _, _| None,
             patient: matches!(priority, PriorityClass::Savings),
             priority,
             causes: &[],

@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod action;
+pub mod advice;
 pub mod alert;
 pub mod anomaly;
 pub mod audit;
@@ -55,6 +56,7 @@ pub mod precondition;
 pub mod proposal;
 pub mod quantity;
 pub mod quarantine;
+pub mod requests;
 pub mod restore;
 pub mod retry;
 pub mod revisions;
