@@ -9,6 +9,7 @@ mod certificates;
 pub mod cluster_executor;
 pub mod commands;
 pub mod config_file;
+pub mod cost;
 pub mod counted;
 pub mod election;
 pub mod hub;

@@ -119,6 +119,8 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
+    /// Show what clusters, namespaces, workloads or labels cost, and how much capacity is idle.
+    Cost(picket::cost::CostOptions),
     /// Save configuration, checks, open incidents and recent actions for a bug report.
     SupportBundle(support_bundle::SupportBundleOptions),
     /// Show and change the autonomy phase that limits what each agent may do.
@@ -230,6 +232,7 @@ impl Command {
         match self {
             Self::Config(_)
             | Self::Scan(_)
+            | Self::Cost(_)
             | Self::User(_)
             | Self::Token(_)
             | Self::Doctor(_)
@@ -320,6 +323,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::SignIn => roles::sign_in::run(&wiring()?).await?,
         Command::Up(options) => up::run(&options).await?,
         Command::Scan(options) => return scan::run(&options).await,
+        Command::Cost(cost) => picket::cost::run(&cost, options).await?,
         Command::Uninstall(options) => uninstall::run(&options).await?,
         Command::Config(command) => return config::run(&command),
         Command::Login(options) => login::login(&options).await?,

@@ -45,6 +45,12 @@ impl GlobalOptions {
             .unwrap_or_else(local_mesh::current_config_file)
     }
 
+    /// Returns true if the user has named a configuration file.
+    #[must_use]
+    pub const fn names_config(&self) -> bool {
+        self.config.is_some()
+    }
+
     /// Reads the configuration.
     ///
     /// # Errors

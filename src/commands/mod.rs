@@ -32,7 +32,7 @@ pub mod savings;
 pub mod shadow;
 mod silence;
 pub mod support_bundle;
-mod table;
+pub(crate) mod table;
 pub mod top;
 pub mod uninstall;
 
@@ -58,7 +58,7 @@ pub fn current_user() -> Principal {
 }
 
 /// Returns a coordinator client that uses the active login, or else the current user's certificate.
-fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
+pub(crate) fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
     match Login::active() {
         Some(login) => Ok(login.coordinator_client()),
         None => wiring.coordinator_client(&current_user()),

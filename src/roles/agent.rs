@@ -4,6 +4,7 @@
 mod clusters;
 mod duty;
 mod history;
+mod prices;
 
 use super::pager::Pager;
 use crate::bus_marker::BusMarker;
@@ -261,6 +262,7 @@ async fn run_together(
     let mut watched = WatchedClusters::new(wiring.cluster_names());
     let mut marker = BusMarker::new(MARKER_TOPIC.to_owned());
     let mut current: Option<Term> = None;
+    let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
     let step = async || {
         let duty = duties.borrow().clone();
         let number = match duty {
@@ -287,6 +289,11 @@ async fn run_together(
             term.clusters = watched.update(&status, &bus).await?;
             agents.set_clusters(&term.clusters);
             agents.apply_policy(&policy);
+            let priced = prices.step(&bus, &term.clusters, wiring.clock.now());
+            for (cluster, prices, jumps) in priced.await {
+                agents.supply(&cluster, prices);
+                agents.supply(&cluster, jumps);
+            }
             term.read_at = Some(Instant::now());
         }
         term.must_publish |= !replay && marker.shows_loss(&bus).await?;

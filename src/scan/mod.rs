@@ -1,10 +1,10 @@
 //! `picket scan`: runs the checks of all agents once, on a cluster or on manifests.
 
-mod cluster;
+pub(crate) mod cluster;
 mod report;
 mod sarif;
 
-pub(crate) use report::CheckResults;
+pub(crate) use report::{CheckResults, printable};
 
 use anyhow::{Context as _, anyhow, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
@@ -15,7 +15,7 @@ use picket_core::ids::AgentKind;
 use picket_inventory::{Kind, pluralise};
 use picket_kubernetes::{ApiObjects, Kubeconfig};
 use picket_manifests::Manifests;
-use report::{ScanReport, printable};
+use report::ScanReport;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};

@@ -69,6 +69,9 @@ section! {
         /// The link between a hub and the clusters that have joined it.
         #[serde(skip_serializing_if = "HubSettings::is_default")]
         hub: HubSettings = HubSettings::default(),
+        /// Where the prices of nodes come from.
+        #[serde(skip_serializing_if = "CostSettings::is_default")]
+        cost: CostSettings = CostSettings::default(),
         /// Addresses and credentials of Picket's components.
         mesh: Mesh = Mesh::default(),
     }
@@ -329,6 +332,23 @@ section! {
         keep_measures_60m: Span = Span::from_s(35 * 86_400),
         /// How long the copy of the audit records is kept, 1d to 3650d.
         keep_audit: Span = Span::from_s(400 * 86_400),
+    }
+}
+
+section! {
+    /// Where the prices of nodes come from (docs/cost.md). The agents and `picket cost` read these
+    /// files. Without any, they use default prices.
+    CostSettings {
+        /// CSV file with the hourly price of each instance type; empty for none.
+        price_sheet: String = String::new(),
+        /// FOCUS billing files in CSV, plain or compressed with gzip, or folders of them.
+        bills: Vec<String> = Vec::new(),
+    }
+}
+
+impl CostSettings {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
     }
 }
 

@@ -1,0 +1,280 @@
+use super::*;
+use crate::price::PriceBasis;
+use picket_agent_runtime::{CheckInputs, Supplied};
+use picket_core::time::Timestamp;
+use picket_inventory::ClusterObjects;
+use proptest::prelude::*;
+use serde_json::{Value, json};
+use std::io::Write as _;
+
+const HEADER: &str =
+    "EffectiveCost,BillingCurrency,ChargePeriodStart,ChargePeriodEnd,ServiceName,ResourceId\n";
+
+fn amount(text: &str) -> Decimal {
+    text.parse().unwrap()
+}
+
+fn read_bill(bytes: &[u8], objects: &ClusterObjects) -> Result<Bill, String> {
+    let bill = Bill::for_nodes_of([objects]).add_file(&mut &*bytes);
+    bill.map_err(|error| error.to_string())
+}
+
+fn read_sheet(text: &str) -> Result<PriceSheet, String> {
+    PriceSheet::read(&mut text.as_bytes()).map_err(|error| error.to_string())
+}
+
+/// Returns the row of a charge for one day in September.
+fn charge(day: u32, cost: impl std::fmt::Display, service: &str, id: &str) -> String {
+    let end = day + 1;
+    format!("{cost},USD,2024-09-{day:02},2024-09-{end:02},{service},{id}\n")
+}
+
+/// At default prices, its CPU costs 64.00 a month and its memory 33.60.
+fn node(name: &str, provider_id: &str) -> Value {
+    json!({"kind": "Node", "spec": {"providerID": provider_id},
+        "metadata": {"name": name, "labels": {"node.kubernetes.io/instance-type": "m5.xlarge"}},
+        "status": {"capacity": {"cpu": "4", "memory": "16Gi"}}})
+}
+
+fn pod(namespace: &str, name: &str, node: &str, cpu: &str, memory: &str) -> Value {
+    let container =
+        json!({"name": "app", "resources": {"requests": {"cpu": cpu, "memory": memory}}});
+    json!({"kind": "Pod", "metadata": {"namespace": namespace, "name": name},
+        "spec": {"nodeName": node, "containers": [container]}})
+}
+
+fn cluster(manifests: &[Value]) -> ClusterState {
+    ClusterState {
+        name: "east".to_owned(),
+        objects: ClusterObjects::of_manifests(manifests),
+        used: ContainerUse::new(),
+    }
+}
+
+fn with_bill(rows: &str, cluster: &ClusterState) -> PriceSources {
+    let bill = read_bill(format!("{HEADER}{rows}").as_bytes(), &cluster.objects);
+    PriceSources {
+        sheet: None,
+        bill: Some(bill.unwrap()),
+    }
+}
+
+fn groups(cluster: &ClusterState, sources: &PriceSources, by: &Grouping) -> Vec<String> {
+    let report = allocate(std::slice::from_ref(cluster), sources, by).unwrap();
+    let line = |(name, cost): &(String, Decimal)| format!("{name} {}", cost.normalize());
+    report.groups.iter().map(line).collect()
+}
+
+#[test]
+fn every_way_to_save_a_bill_gives_the_same_sums() {
+    let none = ClusterObjects::default();
+    let header = "EffectiveCost,BillingCurrency,ChargePeriodStart,ServiceName";
+    let plain = format!(
+        "{header}\n1234.5,USD,2024-09-08T02:00:00Z,\"a, b\"\n-0.0000008,USD,2024-09-18T00:00:00Z,NULL\n"
+    );
+    let expected = read_bill(plain.as_bytes(), &none).unwrap();
+    assert_eq!((expected.total, expected.rows), (amount("1234.4999992"), 2));
+    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    packed.write_all(plain.as_bytes()).unwrap();
+    let packed = packed.finish().unwrap();
+    assert_eq!(read_bill(&packed, &none).as_ref(), Ok(&expected));
+    let cut_off = read_bill(&packed[..packed.len() - 9], &none).unwrap_err();
+    assert!(cut_off.starts_with("cannot be read"), "{cut_off}");
+    for text in [
+        format!(
+            "\u{feff}Costs, September\r\n\r\n{}",
+            plain.replace('\n', "\r\n")
+        ),
+        "sep=;\nEFFECTIVECOST;billing_currency;Charge Period Start;servicename\n\
+         1.234,50;usd;08.09.2024 2:00;a, b\n;;;\n-8,0E-07;Usd;18.9.2024;\n"
+            .to_owned(),
+        format!(
+            "{}\n1,234.5\tUSD\t2024/9/8 02:00:00 UTC\ta, b\n-8e-7\tUSD\t2024-09-18 02:00+02:00\tnull",
+            header.replace(',', "\t")
+        ),
+    ] {
+        let bill = read_bill(text.as_bytes(), &none);
+        assert_eq!(bill.as_ref(), Ok(&expected), "{text}");
+    }
+}
+
+#[test]
+fn a_bad_bill_names_the_cause() {
+    let rows = |rows: &str| format!("EffectiveCost;BillingCurrency;ChargePeriodStart\n{rows}");
+    for (text, cause) in [
+        (String::new(), "is empty"),
+        ("PAR1".to_owned(), "Parquet"),
+        ("E\0f\0".to_owned(), "UTF-16"),
+        (HEADER.replace("Effective", "Billed"), "with EffectiveCost;"),
+        (
+            rows("1;USD;2024-09-01\n1;EUR;2024-09-01"),
+            "row 3: BillingC",
+        ),
+        (rows("1,234;USD;2024-09-01"), "separate thousands"),
+        (rows("1.234;USD;2024-09-01\n0,5;USD;2024-09-01"), "marks"),
+        (rows("1.2.3;USD;2024-09-01"), "`1.2.3` is not an amount"),
+        (rows("$5;USD;2024-09-01"), "`$5` is not an amount"),
+        (rows("1e20;USD;2024-09-01"), "above the limit"),
+        (rows("1;USD;9/8/2024 10:00"), "order of day, month"),
+        (rows("1;USD;2024-02-30"), "is not a date"),
+        (rows("1;USD"), "row 2: it has 2 cells"),
+        (rows(&format!("\"{}", "x\n".repeat(1 << 20))), "quote"),
+    ] {
+        let error = read_bill(text.as_bytes(), &ClusterObjects::default()).unwrap_err();
+        assert!(error.contains(cause), "{cause}: {error}");
+    }
+}
+
+#[test]
+fn a_price_sheet_prices_nodes_and_mixes_no_currencies() {
+    let plain = read_sheet("instance_type,hourly_price,currency\nm5.xlarge,0.2,EUR\n").unwrap();
+    let saved = read_sheet("Prices\nInstance Type;Price per hour;CURRENCY\nM5.XLarge;0,20;eur");
+    assert_eq!(saved.as_ref(), Ok(&plain));
+    let twice = read_sheet("instance_type,price\na,1\nA,2\n").unwrap_err();
+    assert_eq!(twice, "row 3: A already has another price");
+
+    let sources = PriceSources {
+        sheet: Some(plain),
+        bill: None,
+    };
+    let known = cluster(&[node("a", "")]);
+    assert_eq!(groups(&known, &sources, &Grouping::Cluster), ["(idle) 146"]);
+    let half = sources.prices(&known.objects).monthly(2.0, 8_589_934_592.0);
+    assert_eq!(
+        half.to_string(),
+        "73.00 EUR a month at the prices of the price sheet"
+    );
+    let mut other = node("b", "");
+    other["metadata"]["labels"] = json!({});
+    let error = allocate(&[cluster(&[other])], &sources, &Grouping::Cluster).unwrap_err();
+    assert!(error.contains("in EUR and lacks 1 node"), "{error}");
+}
+
+#[test]
+fn a_pod_pays_for_its_request_or_its_use() {
+    let mut web = pod("shop", "web-0", "a", "1", "4Gi");
+    web["metadata"]["ownerReferences"] =
+        json!([{"kind": "StatefulSet", "name": "web", "controller": true}]);
+    let mut done = pod("shop", "done", "a", "1", "1Gi");
+    done["status"] = json!({"phase": "Succeeded"});
+    let owner = json!({"namespace": "shop", "name": "web", "labels": {"team": "red"}});
+    let mut east = cluster(&[
+        node("a", ""),
+        json!({"kind": "StatefulSet", "metadata": owner}),
+        web,
+        done,
+        pod("lab", "pending", "", "1", "1Gi"),
+        pod("lab", "busy", "a", "100m", "1Gi"),
+    ]);
+    let used = NodeSize {
+        cores: 0.5,
+        bytes: 1000.0,
+        gpus: 0.0,
+    };
+    let container = ["lab", "busy", "app"].map(str::to_owned);
+    east.used.insert(container, used);
+    for (by, web, busy) in [
+        (Grouping::Namespace, "shop", "lab"),
+        (Grouping::Workload, "shop/StatefulSet/web", "lab/Pod/busy"),
+        (Grouping::Label("team".to_owned()), "red", "(no label)"),
+    ] {
+        assert_eq!(
+            groups(&east, &PriceSources::default(), &by).join(", "),
+            format!("{web} 24.4, {busy} 10.1, (idle) 63.1")
+        );
+    }
+}
+
+#[test]
+fn nodes_are_found_in_the_bills_of_each_cloud() {
+    let set = "/subscriptions/s/resourceGroups/g/providers/c/virtualMachineScaleSets/pool";
+    let east = cluster(&[
+        node("aws", "aws:///us-east-1a/i-0a"),
+        node("azure-0", &format!("azure://{set}/virtualMachines/0")),
+        node("azure-1", &format!("azure://{set}/virtualMachines/1")),
+        node("google", "gce://project/zone/gke-1"),
+        pod("aws", "p", "aws", "4", "16Gi"),
+        pod("azure", "p", "azure-0", "4", "16Gi"),
+        pod("google", "p", "google", "4", "16Gi"),
+    ]);
+    let google = "//compute.googleapis.com/projects/1/zones/zone/instances/gke-1";
+    let day = |day| {
+        charge(day, 24, "VM", "arn:aws:ec2:us-east-1:1:instance/i-0a")
+            + charge(day, 20, "VM", &set.to_lowercase()).as_str()
+            + charge(day, 4, "VM", google).as_str()
+            + charge(day, 1, "Storage", "i-0a-backup").as_str()
+    };
+    let sources = with_bill(&[1, 2].map(day).concat(), &east);
+    assert_eq!(
+        groups(&east, &sources, &Grouping::Namespace).join(", "),
+        "aws 48, azure 20, google 8, (idle) 20, (other charges) 2"
+    );
+    // The four nodes cost 2 an hour.
+    let prices = sources.prices(&east.objects);
+    let (_, billed) = prices.billed_day.unwrap();
+    let one_node = prices.monthly(4.0, 17_179_869_184.0).amount.round_dp(6);
+    assert_eq!(
+        (prices.basis, one_node, billed.amount),
+        (PriceBasis::Bill, amount("365"), amount("1460"))
+    );
+}
+
+#[test]
+fn a_jump_is_a_finding_that_names_what_grew() {
+    let findings = |days: &[u32]| {
+        let rows = days.iter().map(|&day| {
+            let weekly = if day % 7 == 3 { 150 } else { 100 };
+            let queues = if day >= 20 { 90 } else { 10 };
+            charge(day, weekly, "Compute", "") + charge(day, queues, "Queues", "").as_str()
+        });
+        let sources = with_bill(&rows.collect::<String>(), &cluster(&[]));
+        let mut supplied = Supplied::default();
+        supplied.insert(sources.bill.unwrap().recent_jumps());
+        let objects = ClusterObjects::default();
+        let mut inputs = CheckInputs::new(None, &objects, Timestamp::default());
+        inputs.supplied = &supplied;
+        let check = crate::checks::ALL.iter().find(|c| c.name == "spend-jump");
+        let found = (check.unwrap().run)(&inputs).into_iter();
+        found.map(|found| found.summary).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        findings(&Vec::from_iter(1..=26)),
+        ["spend on 2024-09-20 was 190.00 USD, where 110.00 is usual; Queues grew by 80.00"]
+    );
+    assert!(findings(&Vec::from_iter(1..=27)).is_empty(), "it is old");
+    assert!(findings(&Vec::from_iter(1..=19)).is_empty());
+    assert!(findings(&[18, 19, 20]).is_empty(), "a week is needed");
+}
+
+proptest! {
+    #[test]
+    fn allocated_plus_idle_is_what_the_nodes_cost(
+        charges in prop::collection::vec((0..5_usize, 0..i64::from(u32::MAX), 0..12_u32), 1..30),
+        pods in prop::collection::vec((0..5_usize, 0..3000_u32, 0..9000_u32), 0..30),
+        has_credit in any::<bool>(),
+    ) {
+        // Node 4 is not in the cluster, and the pods often ask for more than a node has.
+        let node_of = |n: usize| node(&format!("n{n}"), &format!("aws:///zone/i-{n}"));
+        let mut manifests: Vec<_> = (0..4).map(node_of).collect();
+        for (number, (on, cpu, memory)) in pods.into_iter().enumerate() {
+            let (namespace, name) = (format!("ns{}", number % 3), format!("p{number}"));
+            let (cpu, memory) = (format!("{cpu}m"), format!("{memory}Mi"));
+            manifests.push(pod(&namespace, &name, &format!("n{on}"), &cpu, &memory));
+        }
+        let (mut rows, mut nodes, mut total) = (String::new(), Decimal::ZERO, Decimal::ZERO);
+        for (number, (on, digits, places)) in charges.into_iter().enumerate() {
+            let sign = if has_credit && number % 2 == 0 { -1 } else { 1 };
+            let cost = Decimal::new(sign * digits, places);
+            rows.push_str(&charge(1, cost, "VM", &format!("i-{on}")));
+            total += cost;
+            nodes += if on < 4 { cost } else { Decimal::ZERO };
+        }
+        let east = cluster(&manifests);
+        let sources = with_bill(&rows, &east);
+        let report = allocate(&[east], &sources, &Grouping::Namespace).unwrap();
+        let costs = || report.groups.iter().map(|(_, cost)| *cost);
+        prop_assert_eq!((report.allocated + report.idle, report.nodes), (nodes, nodes));
+        prop_assert_eq!((costs().sum::<Decimal>(), report.total), (total, total));
+        prop_assert!(has_credit || costs().all(|cost| cost >= Decimal::ZERO));
+    }
+}
