@@ -19,6 +19,7 @@ mod knowledge;
 mod ledger_symptoms;
 mod left_open;
 mod objects_mirror;
+mod requests;
 mod rollouts;
 mod settings;
 mod supplied;
@@ -27,7 +28,7 @@ mod usage_check;
 mod worsening;
 
 pub use case::IncidentCase;
-pub use check::{Check, CheckInputs, Found, WORKLOAD_KIND_COUNT, with_workloads};
+pub use check::{Adviser, Check, CheckInputs, Found, WORKLOAD_KIND_COUNT, with_workloads};
 pub use early_policy::AgentPolicyCheck;
 pub use group::AgentGroup;
 pub use knowledge::{Runbook, catalogue_of, documents_of};
