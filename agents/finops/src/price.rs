@@ -4,6 +4,7 @@ use crate::cost::{Currency, Decimal, NodeSize, to_f64};
 use picket_agent_runtime::{Found, Supplied};
 use picket_core::action::{Action, Remediation};
 use picket_core::ports::Readings;
+use picket_core::requests::Requested;
 use picket_core::time::Timestamp;
 use rust_decimal::prelude::FromPrimitive as _;
 use std::fmt;
@@ -181,24 +182,31 @@ impl fmt::Display for Monthly {
 /// nothing is saved.
 pub(crate) fn monthly_saving(action: &Action, now: &Readings, prices: &Prices) -> Option<Monthly> {
     let replicas = f64::from(now.replicas_desired?);
-    let (cores, bytes) = (now.cpu_request_cores?, now.memory_request_bytes?);
-    let (pods, cores_after, bytes_after) = match &action.remediation {
+    let requests = now.cpu_request_cores.zip(now.memory_request_bytes);
+    let (cores, bytes) = match &action.remediation {
+        Remediation::SetRequests { changes } => {
+            let freed = |resource: Requested| {
+                let changes = changes.iter().filter(|change| change.resource == resource);
+                let amounts = changes.map(|change| change.from as f64 - change.to as f64);
+                replicas * amounts.sum::<f64>() / resource.per_unit()
+            };
+            (freed(Requested::Cpu), freed(Requested::Memory))
+        }
         Remediation::SetResources {
             cpu_request_millicores,
             memory_bytes,
             ..
         } => (
-            replicas,
-            *cpu_request_millicores as f64 / 1000.0,
-            *memory_bytes as f64,
+            replicas * (requests?.0 - *cpu_request_millicores as f64 / 1000.0),
+            replicas * (requests?.1 - *memory_bytes as f64),
         ),
-        Remediation::Scale { replicas, .. } => (f64::from(*replicas), cores, bytes),
+        Remediation::Scale { replicas: to, .. } => {
+            let stopped = replicas - f64::from(*to);
+            (stopped * requests?.0, stopped * requests?.1)
+        }
         _ => return None,
     };
-    let saved = prices.monthly(
-        replicas * cores - pods * cores_after,
-        replicas * bytes - pods * bytes_after,
-    );
+    let saved = prices.monthly(cores, bytes);
     (saved.amount > Decimal::ZERO).then_some(saved)
 }
 
@@ -214,6 +222,33 @@ pub(crate) fn monthly_saving_usd(
 mod tests {
     use super::*;
     use picket_core::ids::ServiceId;
+    use picket_core::requests::RequestChange;
+
+    #[test]
+    fn a_raised_request_counts_against_a_lowered_one() {
+        let change = |resource, from, to| RequestChange {
+            container: "app".to_owned(),
+            resource,
+            from,
+            to,
+        };
+        let changes = vec![
+            change(Requested::Cpu, 1500, 500),
+            change(Requested::Memory, 1 << 30, 2 << 30),
+        ];
+        let action = Action {
+            service: ServiceId::new("c", "n", "s"),
+            remediation: Remediation::SetRequests { changes },
+        };
+        let now = Readings {
+            replicas_desired: Some(2),
+            ..Readings::default()
+        };
+        assert_eq!(
+            monthly_saving_usd(&action, &now, Supplied::none()),
+            Some(27.8)
+        );
+    }
 
     #[test]
     fn scaling_to_zero_saves_all_requests_at_the_supplied_prices() {

@@ -45,7 +45,7 @@ impl fmt::Display for Currency {
 /// Returns the nearest floating-point number, for output.
 #[must_use]
 pub fn to_f64(amount: Decimal) -> f64 {
-    // `Decimal::to_f64` rounds twice, and turns 54.3 into 54.300000000000004 and the like.
+    // Parsing rounds only once, so JSON shows the same digits.
     amount.normalize().to_string().parse().unwrap_or(f64::NAN)
 }
 
