@@ -1,9 +1,12 @@
-//! `picket savings`.
+//! `picket savings` in a mesh: what was found, applied and realised, and the open proposals.
 
 use super::overview::{MeshOverview, OverviewReader};
 use super::table;
+use crate::records::{RecordQuery, RecordSource};
 use crate::wiring::Wiring;
+use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
+use picket_core::saving::{RequestedResource, SavingAmounts, SavingsReport, UsageCurve};
 use std::collections::BTreeSet;
 
 /// Large enough to read all ended entries in the ledger. They are needed because the proposals of
@@ -31,10 +34,82 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
         .await?;
     let findings = keep_largest_saving_per_service(collect_waste_findings(&overview));
     let total = total_monthly_saving_usd(&findings);
+    let prefix = FindingRecord::TOPIC_PREFIX.to_owned();
+    let source = RecordSource::connect(wiring).await?;
+    let records = source.read(RecordQuery::Findings { prefix }).await?;
+    let report = SavingsReport::of(records.findings.iter(), overview.status.now);
     if json {
-        let report = serde_json::json!({ "monthly_saving_usd": total, "findings": findings });
-        return super::print_json(&report);
+        let savings: Vec<_> = report.rows.iter().map(row_as_json).collect();
+        return super::print_json(&serde_json::json!({
+            "total": report.total, "savings": savings,
+            "monthly_saving_usd": total, "findings": findings,
+        }));
     }
+    print_report(&report);
+    if !findings.is_empty() {
+        println!();
+        print_proposals(findings);
+    }
+    Ok(())
+}
+
+fn usage_of(record: &FindingRecord) -> &[UsageCurve] {
+    let progress = record.progress.as_deref();
+    progress.map_or(&[], |progress| progress.usage.as_slice())
+}
+
+fn row_as_json((record, amounts): &(&FindingRecord, SavingAmounts)) -> serde_json::Value {
+    let finding = &record.finding;
+    serde_json::json!({
+        "finding": finding.id, "check": finding.check, "cluster": record.cluster,
+        "subject": finding.subject, "amounts": amounts, "usage": usage_of(record),
+    })
+}
+
+fn print_report(report: &SavingsReport<'_>) {
+    let rows = report.rows.iter().map(|(record, amounts)| {
+        [
+            record.finding.id.clone(),
+            format!("{}/{}", record.cluster, record.finding.subject),
+            record.finding.check.clone(),
+            format!("{:.2}", amounts.found_usd),
+            format!("{:.2}", amounts.applied_usd),
+            format!("{:.2}", amounts.realised_usd),
+            usage_bars(usage_of(record), RequestedResource::Cpu),
+            usage_bars(usage_of(record), RequestedResource::Memory),
+        ]
+    });
+    let header = [
+        "FINDING", "SUBJECT", "CHECK", "FOUND", "APPLIED", "REALISED", "CPU", "MEMORY",
+    ];
+    let empty = "the FinOps agent measures no waste; `picket finding ls` lists all findings";
+    table::print(header, &Vec::from_iter(rows), empty);
+    if !report.rows.is_empty() {
+        let total = report.total;
+        println!(
+            "\nUSD a month: {:.2} found, {:.2} applied, {:.2} of that realised\n\
+             a bar is one day's use, and a full bar is the request; `picket finding show` names the prices",
+            total.found_usd, total.applied_usd, total.realised_usd
+        );
+    }
+}
+
+/// Draws one bar a day for the container with the largest request.
+fn usage_bars(curves: &[UsageCurve], resource: RequestedResource) -> String {
+    const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+    let largest = curves
+        .iter()
+        .filter(|curve| curve.resource == resource)
+        .filter_map(|curve| Some((curve.request.filter(|request| *request > 0.0)?, curve)))
+        .max_by(|a, b| a.0.total_cmp(&b.0));
+    let Some((request, curve)) = largest else {
+        return "-".to_owned();
+    };
+    let bar = |used: f64| BARS[((used / request * 7.0) as usize).min(7)];
+    curve.days.iter().map(|day| day.map_or(' ', bar)).collect()
+}
+
+fn print_proposals(findings: Vec<WasteFinding>) {
     let rows = findings.into_iter().map(|finding| {
         [
             finding.incident.to_string(),
@@ -47,15 +122,7 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
         ]
     });
     let header = ["EPISODE", "SERVICE", "USD/MONTH", "ACTION", "DECISION"];
-    table::print(
-        header,
-        &Vec::from_iter(rows),
-        "the FinOps agent measures no waste; `picket finding ls` lists all findings",
-    );
-    if let Some(total) = total {
-        println!("\nthe known estimates add up to {total:.2} USD a month");
-    }
-    Ok(())
+    table::print(header, &Vec::from_iter(rows), "");
 }
 
 fn collect_waste_findings(overview: &MeshOverview) -> Vec<WasteFinding> {
@@ -98,6 +165,20 @@ fn total_monthly_saving_usd(findings: &[WasteFinding]) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn bars_show_use_against_the_request_and_leave_gaps_empty() {
+        let curve = UsageCurve {
+            container: "app".into(),
+            resource: RequestedResource::Cpu,
+            request: Some(2.0),
+            start: picket_core::time::Timestamp(0),
+            days: vec![Some(0.0), None, Some(1.0), Some(5.0)],
+        };
+        let curves = [curve];
+        assert_eq!(usage_bars(&curves, RequestedResource::Cpu), "▁ ▄█");
+        assert_eq!(usage_bars(&curves, RequestedResource::Memory), "-");
+    }
 
     #[test]
     fn total_counts_each_service_once_and_skips_unknown_savings() {

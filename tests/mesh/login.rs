@@ -81,6 +81,7 @@ async fn publish_records_of_two_teams(run: &SignedInRun) {
             gone_at: None,
             accepted: None,
             episode: None,
+            progress: None,
         });
     }
     let topic = format!("{}0", FindingRecord::topic_prefix(&cluster, agent));

@@ -1,5 +1,6 @@
 //! An agent's track record.
 
+use crate::incidents::Curve;
 use crate::list::Page;
 use crate::wire::{Agent, Incident};
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,39 @@ pub struct ToJudge {
     pub incident: Incident,
     /// When the diagnosis counts as wrong unless someone judges it.
     pub due_ms: Option<i64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Savings {
+    /// Of all pages.
+    pub total: Amounts,
+    /// Largest first.
+    pub page: Page<Saving>,
+}
+
+/// Amounts per month. What is applied is no longer found, and what is realised is also applied.
+#[derive(Copy, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Amounts {
+    pub found_usd: f64,
+    pub applied_usd: f64,
+    pub realised_usd: f64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Saving {
+    /// The id of its finding.
+    pub finding: String,
+    pub cluster: String,
+    pub subject: String,
+    pub summary: String,
+    pub evidence: Vec<String>,
+    pub amounts: Amounts,
+    pub applied_ms: Option<i64>,
+    /// The usage of each container. A curve's limit is the request.
+    pub curves: Vec<Curve>,
 }
 
 /// What an agent in Observe would have done.

@@ -103,6 +103,8 @@ pub const PHASE: Route = post("/api/agents/{id}/phase", Role::Operator);
 pub const SHADOW: Route = get("/api/agents/{id}/shadow");
 /// Downloads the shadow report.
 pub const SHADOW_CSV: Route = get("/api/agents/{id}/shadow.csv");
+/// Takes a list's query and returns [`crate::agents::Savings`].
+pub const SAVINGS: Route = get("/api/agents/{id}/savings");
 /// Returns a [`crate::policy::PolicyPage`].
 pub const POLICY: Route = get("/api/agents/{id}/policy");
 /// Takes a [`crate::policy::PolicyRequest`] and returns a [`crate::policy::Validation`].
@@ -168,6 +170,7 @@ pub const ROUTES: &[Route] = &[
     PHASE,
     SHADOW,
     SHADOW_CSV,
+    SAVINGS,
     POLICY,
     VALIDATE_POLICY,
     PREVIEW_POLICY,

@@ -25,6 +25,7 @@ pub enum Page {
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum AgentTab {
     Record,
+    Savings,
     Judge,
     Policy,
     Versions,
@@ -32,8 +33,9 @@ pub enum AgentTab {
 }
 
 impl AgentTab {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Record,
+        Self::Savings,
         Self::Judge,
         Self::Policy,
         Self::Versions,
@@ -43,6 +45,7 @@ impl AgentTab {
     const fn segment(self) -> &'static str {
         match self {
             Self::Record => "",
+            Self::Savings => "savings",
             Self::Judge => "judge",
             Self::Policy => "policy",
             Self::Versions => "versions",

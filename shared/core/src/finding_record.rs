@@ -4,6 +4,7 @@ use crate::access::Target;
 use crate::finding::Finding;
 use crate::ids::{AgentKind, ClusterName, IncidentId};
 use crate::ports::{Bus, PortResult};
+use crate::saving::SavingProgress;
 use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -40,12 +41,15 @@ pub struct FindingRecord {
     pub finding: Finding,
     pub cluster: ClusterName,
     pub first_seen: Timestamp,
-    /// The time of the last change. Until the finding is gone, it also advances once a day.
+    /// The time of the last change. It also advances once a day, until the finding is gone and has
+    /// no applied saving.
     pub updated_at: Timestamp,
     pub gone_at: Option<Timestamp>,
     pub accepted: Option<FindingAcceptance>,
     /// The latest incident record through which the finding proposes an action.
     pub episode: Option<IncidentId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Box<SavingProgress>>,
 }
 
 impl FindingRecord {

@@ -59,6 +59,7 @@ pub mod restore;
 pub mod retry;
 pub mod revisions;
 pub mod rules;
+pub mod saving;
 pub mod scope;
 pub mod secret;
 pub mod severity;

@@ -3,6 +3,7 @@
 use picket_core::finding::Finding;
 use picket_core::finding_record::{CheckCoverage, FindingAcceptance, FindingRecord, FindingState};
 use picket_core::ids::{AgentKind, ClusterName, IncidentId};
+use picket_core::saving::SavingProgress;
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,8 @@ const EVIDENCE_BYTES_MAX: usize = 200;
 const REWRITE_INTERVAL_MS: i64 = 86_400_000;
 /// How long a finding that is gone stays on the bus. The store keeps it longer.
 const GONE_RETENTION_MS: i64 = 7 * 86_400_000;
+/// How long a finding that is gone stays if its saving was applied, and so counts in the totals.
+const APPLIED_RETENTION_MS: i64 = 90 * 86_400_000;
 
 pub(super) struct FindingBook {
     records: BTreeMap<String, FindingRecord>,
@@ -97,6 +100,7 @@ impl FindingBook {
         self.edit(&id, now, |record| {
             record.first_seen = record.first_seen.min(earlier.first_seen);
             record.accepted = record.accepted.take().or(earlier.accepted);
+            record.progress = record.progress.take().or(earlier.progress);
             if !is_checked {
                 record.gone_at.get_or_insert(now);
             }
@@ -160,13 +164,14 @@ impl FindingBook {
         }
         self.coverage.left_out = self.left_out.values().sum();
         for finding in new {
-            // A finding that returns keeps its age and its acceptance.
+            // A finding that returns keeps its age, its acceptance and what was applied.
             let earlier = self.records.remove(&finding.id);
             let record = FindingRecord {
                 cluster: self.coverage.cluster.clone(),
                 first_seen: earlier.as_ref().map_or(now, |record| record.first_seen),
                 updated_at: now,
                 gone_at: None,
+                progress: earlier.as_ref().and_then(|record| record.progress.clone()),
                 accepted: earlier.and_then(|record| record.accepted),
                 episode: None,
                 finding,
@@ -198,11 +203,23 @@ impl FindingBook {
         });
     }
 
+    pub fn set_progress(&mut self, id: &str, progress: Option<SavingProgress>, now: Timestamp) {
+        self.edit(id, now, |record| record.progress = progress.map(Box::new));
+    }
+
     /// Ends acceptances that have run out, forgets old findings, and keeps the topics alive.
     pub fn expire(&mut self, now: Timestamp) {
         let mut gone: Vec<_> = self.records().filter(|r| r.gone_at.is_some()).collect();
-        gone.sort_by_key(|record| Reverse(record.gone_at));
-        let kept = gone.partition_point(|r| r.gone_at >= Some(now.plus_ms(-GONE_RETENTION_MS)));
+        let kept_until = |record: &FindingRecord| {
+            let retention_ms = if is_applied(record) {
+                APPLIED_RETENTION_MS
+            } else {
+                GONE_RETENTION_MS
+            };
+            record.gone_at.map(|at| at.plus_ms(retention_ms))
+        };
+        gone.sort_by_key(|record| Reverse(kept_until(record)));
+        let kept = gone.partition_point(|record| kept_until(record) >= Some(now));
         let old = gone[kept.min(FINDINGS_MAX)..].iter();
         for id in old.map(|r| r.finding.id.clone()).collect::<Vec<_>>() {
             self.remove(&id);
@@ -214,7 +231,7 @@ impl FindingBook {
         }
         for (id, record) in &mut self.records {
             let has_run_out = record.accepted.take_if(|a| now >= a.until).is_some();
-            if has_run_out || (is_due && record.gone_at.is_none()) {
+            if has_run_out || (is_due && (record.gone_at.is_none() || is_applied(record))) {
                 record.updated_at = now.max(record.updated_at);
                 self.unwritten_pages.insert(FindingRecord::page_of(id));
             }
@@ -269,6 +286,11 @@ impl FindingBook {
             self.unwritten_pages.insert(FindingRecord::page_of(id));
         }
     }
+}
+
+fn is_applied(record: &FindingRecord) -> bool {
+    let progress = record.progress.as_ref();
+    progress.is_some_and(|progress| progress.applied_at.is_some())
 }
 
 fn shorten_texts(finding: &mut Finding) {

@@ -11,3 +11,4 @@ mod lists;
 pub mod overview;
 pub mod policy;
 mod policy_form;
+pub mod savings;

@@ -141,6 +141,7 @@ async fn publish_findings(running: &RunningDashboard, cluster: &ClusterName) {
                 gone_at: None,
                 accepted: None,
                 episode: None,
+                progress: None,
             }
         };
         let page: Vec<FindingRecord> = (0..FINDINGS / 2).map(record).collect();

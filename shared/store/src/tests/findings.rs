@@ -37,6 +37,7 @@ pub fn sample_finding(number: u32) -> FindingRecord {
         gone_at: None,
         accepted: None,
         episode: Some("ep-4111111111111111-6b49d200".into()),
+        progress: None,
     }
 }
 

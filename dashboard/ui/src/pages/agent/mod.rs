@@ -1,8 +1,9 @@
-//! One agent: its track record and phase, its diagnoses to judge, its policy, and its shadow report.
+//! One agent: its track record and phase, savings, diagnoses to judge, policy and shadow report.
 
 mod judge;
 mod record;
 mod report;
+mod savings;
 
 pub use record::accuracy_in_words;
 
@@ -13,9 +14,13 @@ use leptos::prelude::AnyView;
 use picket_dashboard_presentation::address::{AgentTab, Page};
 
 pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
-    let links = AgentTab::ALL.map(|other| {
+    let protects = matches!(name.as_str(), "sre" | "secops");
+    let shown = AgentTab::ALL.into_iter();
+    let shown = shown.filter(|other| !(protects && *other == AgentTab::Savings));
+    let links = shown.map(|other| {
         let text = match other {
             AgentTab::Record => "Track record",
+            AgentTab::Savings => "Savings",
             AgentTab::Judge => "Judge",
             AgentTab::Policy => "Policy",
             AgentTab::Versions => "Versions",
@@ -27,14 +32,16 @@ pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
             other == tab,
         )
     });
+    let links = tabs("This agent", links.collect());
     let id = name.clone();
     let heading = live(move || title("", &format!("{} agent", app().agent_title(&id))));
     let content = match tab {
         AgentTab::Record => record::tab(name),
+        AgentTab::Savings => savings::tab(&name),
         AgentTab::Judge => judge::tab(name),
         AgentTab::Policy => policy::tab(name),
         AgentTab::Versions => policy::versions::tab(name),
         AgentTab::Report => report::tab(name),
     };
-    vec![heading, tabs("This agent", links.into()), content]
+    vec![heading, links, content]
 }

@@ -1,0 +1,88 @@
+//! An agent's savings: found, applied and realised.
+
+use super::lists;
+use crate::caller::Caller;
+use crate::failure::Reply;
+use axum::Json;
+use axum::extract::{Path, Query};
+use picket_core::finding_record::FindingRecord;
+use picket_core::saving::{RequestedResource, SavingAmounts, SavingsReport, UsageCurve};
+use picket_core::usage_history::DAY_MS;
+use picket_dashboard_api::agents::{Amounts, Saving, Savings};
+use picket_dashboard_api::incidents::{Curve, Point, Unit};
+use picket_dashboard_api::list::ListQuery;
+
+const fn to_amounts(amounts: SavingAmounts) -> Amounts {
+    Amounts {
+        found_usd: amounts.found_usd,
+        applied_usd: amounts.applied_usd,
+        realised_usd: amounts.realised_usd,
+    }
+}
+
+fn to_curve(usage: &UsageCurve) -> Curve {
+    let (title, series, unit) = match usage.resource {
+        RequestedResource::Cpu => (
+            "CPU",
+            "a pod's mean in each day's busiest hour",
+            Unit::Cores,
+        ),
+        RequestedResource::Memory => ("Memory", "each day's largest working set", Unit::Bytes),
+    };
+    let points = (0_i64..).zip(&usage.days).filter_map(|(day, value)| {
+        Some(Point {
+            at_ms: usage.start.plus_ms(day * DAY_MS).0,
+            value: (*value)?,
+            ..Point::default()
+        })
+    });
+    Curve {
+        service: usage.container.clone(),
+        title: title.to_owned(),
+        series: series.to_owned(),
+        unit,
+        points: points.collect(),
+        limit: usage.request,
+        step_ms: DAY_MS,
+    }
+}
+
+fn to_saving((record, amounts): (&FindingRecord, SavingAmounts)) -> Saving {
+    let progress = record.progress.as_deref();
+    let usage = progress.into_iter().flat_map(|progress| &progress.usage);
+    let applied_at = progress.and_then(|progress| progress.applied_at);
+    Saving {
+        finding: record.finding.id.clone(),
+        cluster: record.cluster.to_string(),
+        subject: record.finding.subject.clone(),
+        summary: record.finding.summary.clone(),
+        evidence: record.finding.evidence.clone(),
+        amounts: to_amounts(amounts),
+        applied_ms: applied_at.map(|at| at.0),
+        curves: usage.map(to_curve).collect(),
+    }
+}
+
+pub async fn show(
+    caller: Caller,
+    Path(name): Path<String>,
+    Query(list): Query<ListQuery>,
+) -> Reply<Savings> {
+    let (agent, view) = (caller.agent(&name)?, caller.view());
+    let filters = lists::to_filters(&caller, &list)?;
+    let records = view.inventory.findings().filter(|record| {
+        let target = record.target();
+        record.finding.agent == agent && view.access.sees(&target) && filters.fits(&target)
+    });
+    let report = SavingsReport::of(records, view.now);
+    let mut page = lists::slice(report.rows, &list.after, filters.max, |row| {
+        Some(to_saving(row))
+    })?;
+    if !view.inventory.is_loaded || view.polled.bus.is_old {
+        page.notice = "The bus has not answered, so savings may be missing.".to_owned();
+    }
+    Ok(Json(Savings {
+        total: to_amounts(report.total),
+        page,
+    }))
+}
