@@ -6,7 +6,8 @@ use crate::records::{RecordQuery, RecordSource};
 use crate::wiring::Wiring;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
-use picket_core::saving::{RequestedResource, SavingAmounts, SavingsReport, UsageCurve};
+use picket_core::requests::Requested;
+use picket_core::saving::{SavingAmounts, SavingsReport, UsageCurve};
 use std::collections::BTreeSet;
 
 /// Large enough to read all ended entries in the ledger. They are needed because the proposals of
@@ -41,7 +42,7 @@ pub async fn run(wiring: &Wiring, json: bool) -> anyhow::Result<()> {
     if json {
         let savings: Vec<_> = report.rows.iter().map(row_as_json).collect();
         return super::print_json(&serde_json::json!({
-            "total": report.total, "savings": savings,
+            "totals": report.totals, "savings": savings,
             "monthly_saving_usd": total, "findings": findings,
         }));
     }
@@ -72,30 +73,36 @@ fn print_report(report: &SavingsReport<'_>) {
             record.finding.id.clone(),
             format!("{}/{}", record.cluster, record.finding.subject),
             record.finding.check.clone(),
-            format!("{:.2}", amounts.found_usd),
-            format!("{:.2}", amounts.applied_usd),
-            format!("{:.2}", amounts.realised_usd),
-            usage_bars(usage_of(record), RequestedResource::Cpu),
-            usage_bars(usage_of(record), RequestedResource::Memory),
+            format!("{:.2}", amounts.found),
+            format!("{:.2}", amounts.applied),
+            format!("{:.2}", amounts.realised),
+            amounts.currency.clone(),
+            usage_bars(usage_of(record), Requested::Cpu),
+            usage_bars(usage_of(record), Requested::Memory),
         ]
     });
     let header = [
-        "FINDING", "SUBJECT", "CHECK", "FOUND", "APPLIED", "REALISED", "CPU", "MEMORY",
+        "FINDING", "SUBJECT", "CHECK", "FOUND", "APPLIED", "REALISED", "CURRENCY", "CPU", "MEMORY",
     ];
     let empty = "the FinOps agent measures no waste; `picket finding ls` lists all findings";
     table::print(header, &Vec::from_iter(rows), empty);
     if !report.rows.is_empty() {
-        let total = report.total;
+        println!("\na bar is one day's use, and a full bar is the request");
+    }
+    for total in &report.totals {
+        let unit = format!("{} a month {}", total.currency, total.prices_in_words());
         println!(
-            "\nUSD a month: {:.2} found, {:.2} applied, {:.2} of that realised\n\
-             a bar is one day's use, and a full bar is the request; `picket finding show` names the prices",
-            total.found_usd, total.applied_usd, total.realised_usd
+            "{}: {:.2} found, {:.2} applied, {:.2} of that realised",
+            unit.trim_end(),
+            total.found,
+            total.applied,
+            total.realised
         );
     }
 }
 
 /// Draws one bar a day for the container with the largest request.
-fn usage_bars(curves: &[UsageCurve], resource: RequestedResource) -> String {
+fn usage_bars(curves: &[UsageCurve], resource: Requested) -> String {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let largest = curves
         .iter()
@@ -170,14 +177,14 @@ mod tests {
     fn bars_show_use_against_the_request_and_leave_gaps_empty() {
         let curve = UsageCurve {
             container: "app".into(),
-            resource: RequestedResource::Cpu,
+            resource: Requested::Cpu,
             request: Some(2.0),
             start: picket_core::time::Timestamp(0),
             days: vec![Some(0.0), None, Some(1.0), Some(5.0)],
         };
         let curves = [curve];
-        assert_eq!(usage_bars(&curves, RequestedResource::Cpu), "▁ ▄█");
-        assert_eq!(usage_bars(&curves, RequestedResource::Memory), "-");
+        assert_eq!(usage_bars(&curves, Requested::Cpu), "▁ ▄█");
+        assert_eq!(usage_bars(&curves, Requested::Memory), "-");
     }
 
     #[test]

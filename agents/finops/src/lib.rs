@@ -4,7 +4,9 @@
 mod causes;
 mod checks;
 pub mod cost;
+mod pod_size;
 pub mod price;
+mod progress;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
@@ -16,6 +18,7 @@ pub fn profile() -> AgentProfile {
         checks: checks::ALL,
         usage_checks: checks::usage::ALL,
         priced_saving_usd: price::monthly_saving_usd,
+        follow_savings: progress::follow,
         causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),

@@ -43,19 +43,22 @@ pub struct ToJudge {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Savings {
-    /// Of all pages.
-    pub total: Amounts,
+    /// Of all pages; one for each currency.
+    pub totals: Vec<Amounts>,
     /// Largest first.
     pub page: Page<Saving>,
 }
 
 /// Amounts per month. What is applied is no longer found, and what is realised is also applied.
-#[derive(Copy, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Amounts {
-    pub found_usd: f64,
-    pub applied_usd: f64,
-    pub realised_usd: f64,
+    pub currency: String,
+    /// For example `at default prices`.
+    pub prices: String,
+    pub found: f64,
+    pub applied: f64,
+    pub realised: f64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

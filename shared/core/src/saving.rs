@@ -2,9 +2,10 @@
 //! *applied* once the cluster has changed, and *realised* once less is paid for.
 
 use crate::finding_record::{FindingRecord, FindingState};
+use crate::requests::Requested;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The course of one finding's saving. Amounts are per month.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -15,11 +16,16 @@ pub struct SavingProgress {
     /// The least that the cluster's nodes offered before anything was applied.
     pub nodes_before: Option<Holding>,
     /// The least that the bill charged for the cluster's nodes before anything was applied.
-    pub billed_before_usd: Option<f64>,
+    pub billed_before: Option<f64>,
     pub applied_at: Option<Timestamp>,
-    pub applied_usd: f64,
-    /// A part of `applied_usd`.
-    pub realised_usd: f64,
+    pub currency: String,
+    /// The words that follow a figure, such as `at default prices`.
+    pub prices: String,
+    /// What following the advice would still save.
+    pub found: f64,
+    pub applied: f64,
+    /// A part of `applied`.
+    pub realised: f64,
     pub usage: Vec<UsageCurve>,
 }
 
@@ -36,7 +42,7 @@ pub struct Holding {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct UsageCurve {
     pub container: String,
-    pub resource: RequestedResource,
+    pub resource: Requested,
     pub request: Option<f64>,
     /// The start of the first day.
     pub start: Timestamp,
@@ -44,25 +50,51 @@ pub struct UsageCurve {
     pub days: Vec<Option<f64>>,
 }
 
-#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RequestedResource {
-    Cpu,
-    Memory,
+/// Amounts per month, in one currency. What is applied is no longer found.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct SavingAmounts {
+    pub currency: String,
+    /// The prices that the amounts rest on, each as the words that follow a figure.
+    pub prices: BTreeSet<String>,
+    pub found: f64,
+    pub applied: f64,
+    pub realised: f64,
 }
 
-/// Amounts per month. What is applied is no longer found.
-#[derive(Copy, Clone, Debug, Default, PartialEq, Serialize)]
-pub struct SavingAmounts {
-    pub found_usd: f64,
-    pub applied_usd: f64,
-    pub realised_usd: f64,
+impl SavingAmounts {
+    fn of(record: &FindingRecord, now: Timestamp) -> Self {
+        let mut amounts = match record.progress.as_deref() {
+            Some(progress) => Self {
+                currency: progress.currency.clone(),
+                prices: BTreeSet::from([progress.prices.clone()]),
+                found: progress.found,
+                applied: progress.applied,
+                realised: progress.realised,
+            },
+            None => Self {
+                currency: "USD".to_owned(),
+                found: record.finding.monthly_saving_usd.unwrap_or(0.0),
+                ..Self::default()
+            },
+        };
+        if record.state(now) != FindingState::Open {
+            amounts.found = 0.0;
+        }
+        amounts
+    }
+
+    /// Returns for example `at default prices`, or nothing if the prices are unknown.
+    #[must_use]
+    pub fn prices_in_words(&self) -> String {
+        Vec::from_iter(self.prices.iter().map(String::as_str)).join(" and ")
+    }
 }
 
 /// The findings that save something or have, the largest first.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct SavingsReport<'a> {
-    pub total: SavingAmounts,
+    /// One for each currency.
+    pub totals: Vec<SavingAmounts>,
     pub rows: Vec<(&'a FindingRecord, SavingAmounts)>,
 }
 
@@ -71,32 +103,29 @@ impl<'a> SavingsReport<'a> {
     /// free the same resources.
     #[must_use]
     pub fn of(records: impl Iterator<Item = &'a FindingRecord>, now: Timestamp) -> Self {
-        let mut rows: Vec<_> = records.map(|one| (one, amounts_of(one, now))).collect();
-        rows.sort_by(|(_, a), (_, b)| b.found_usd.total_cmp(&a.found_usd));
-        let (mut total, mut subjects) = (SavingAmounts::default(), BTreeSet::new());
-        for (record, amounts) in &mut rows {
+        let rows = records.map(|record| (record, SavingAmounts::of(record, now)));
+        let mut rows: Vec<_> = rows.collect();
+        rows.sort_by(|(_, a), (_, b)| b.found.total_cmp(&a.found));
+        let size = |amounts: &SavingAmounts| amounts.found + amounts.applied;
+        let mut subjects = BTreeSet::new();
+        rows.retain_mut(|(record, amounts)| {
             if !subjects.insert((record.cluster.clone(), record.finding.subject.clone())) {
-                amounts.found_usd = 0.0;
+                amounts.found = 0.0;
             }
-            total.found_usd += amounts.found_usd;
-            total.applied_usd += amounts.applied_usd;
-            total.realised_usd += amounts.realised_usd;
-        }
-        let size = |amounts: &SavingAmounts| amounts.found_usd + amounts.applied_usd;
-        rows.retain(|(_, amounts)| size(amounts) > 0.0);
+            size(amounts) > 0.0
+        });
         rows.sort_by(|(_, a), (_, b)| size(b).total_cmp(&size(a)));
-        Self { total, rows }
-    }
-}
-
-fn amounts_of(record: &FindingRecord, now: Timestamp) -> SavingAmounts {
-    let is_open = record.state(now) == FindingState::Open;
-    let found = record.finding.monthly_saving_usd;
-    let progress = record.progress.as_deref();
-    SavingAmounts {
-        found_usd: found.filter(|usd| is_open && *usd > 0.0).unwrap_or(0.0),
-        applied_usd: progress.map_or(0.0, |progress| progress.applied_usd),
-        realised_usd: progress.map_or(0.0, |progress| progress.realised_usd),
+        let mut totals = BTreeMap::<String, SavingAmounts>::new();
+        for (_, amounts) in &rows {
+            let total = totals.entry(amounts.currency.clone()).or_default();
+            total.currency.clone_from(&amounts.currency);
+            total.prices.extend(amounts.prices.iter().cloned());
+            total.found += amounts.found;
+            total.applied += amounts.applied;
+            total.realised += amounts.realised;
+        }
+        let totals = totals.into_values().collect();
+        Self { totals, rows }
     }
 }
 
@@ -110,14 +139,14 @@ mod tests {
             "id": "f-1", "agent": "finops", "check": "waste", "controls": [], "subject": subject,
             "severity": "low", "summary": "", "monthly_saving_usd": saving, "cluster": "east",
             "first_seen": 0, "updated_at": 0,
-            "progress": (subject == "done").then(|| json!({"applied_usd": 9.0, "realised_usd": 4.0})),
+            "progress": (subject == "done").then(|| json!({"currency": "EUR", "found": 1.0, "applied": 9.0, "realised": 4.0})),
         });
         record[more.0] = more.1;
         serde_json::from_value(record).unwrap()
     }
 
     #[test]
-    fn found_counts_each_subject_once_and_only_while_it_is_open() {
+    fn totals_count_each_open_subject_once_and_keep_currencies_apart() {
         let open = || ("gone_at", Value::Null);
         let acceptance = json!({"until": 9, "by": "lee", "why": "needed", "at": 0});
         let records = [
@@ -129,12 +158,15 @@ mod tests {
             record("done", Some(9.0), ("gone_at", json!(1))),
         ];
         let report = SavingsReport::of(records.iter(), Timestamp(2));
-        let total = SavingAmounts {
-            found_usd: 27.0,
-            applied_usd: 9.0,
-            realised_usd: 4.0,
-        };
-        assert_eq!(report.total, total);
+        let totals = report.totals.iter();
+        let totals = totals.map(|one| {
+            (
+                one.currency.as_str(),
+                [one.found, one.applied, one.realised],
+            )
+        });
+        let expected = [("EUR", [0.0, 9.0, 4.0]), ("USD", [27.0, 0.0, 0.0])];
+        assert_eq!(Vec::from_iter(totals), expected);
         let subjects = report.rows.iter().map(|(one, _)| &one.finding.subject);
         assert_eq!(Vec::from_iter(subjects), ["twice", "done", "once"]);
     }

@@ -6,28 +6,31 @@ use crate::failure::Reply;
 use axum::Json;
 use axum::extract::{Path, Query};
 use picket_core::finding_record::FindingRecord;
-use picket_core::saving::{RequestedResource, SavingAmounts, SavingsReport, UsageCurve};
+use picket_core::requests::Requested;
+use picket_core::saving::{SavingAmounts, SavingsReport, UsageCurve};
 use picket_core::usage_history::DAY_MS;
 use picket_dashboard_api::agents::{Amounts, Saving, Savings};
 use picket_dashboard_api::incidents::{Curve, Point, Unit};
 use picket_dashboard_api::list::ListQuery;
 
-const fn to_amounts(amounts: SavingAmounts) -> Amounts {
+fn to_amounts(amounts: SavingAmounts) -> Amounts {
     Amounts {
-        found_usd: amounts.found_usd,
-        applied_usd: amounts.applied_usd,
-        realised_usd: amounts.realised_usd,
+        prices: amounts.prices_in_words(),
+        currency: amounts.currency,
+        found: amounts.found,
+        applied: amounts.applied,
+        realised: amounts.realised,
     }
 }
 
 fn to_curve(usage: &UsageCurve) -> Curve {
     let (title, series, unit) = match usage.resource {
-        RequestedResource::Cpu => (
+        Requested::Cpu => (
             "CPU",
             "a pod's mean in each day's busiest hour",
             Unit::Cores,
         ),
-        RequestedResource::Memory => ("Memory", "each day's largest working set", Unit::Bytes),
+        Requested::Memory => ("Memory", "each day's largest working set", Unit::Bytes),
     };
     let points = (0_i64..).zip(&usage.days).filter_map(|(day, value)| {
         Some(Point {
@@ -82,7 +85,7 @@ pub async fn show(
         page.notice = "The bus has not answered, so savings may be missing.".to_owned();
     }
     Ok(Json(Savings {
-        total: to_amounts(report.total),
+        totals: report.totals.into_iter().map(to_amounts).collect(),
         page,
     }))
 }

@@ -6,10 +6,9 @@ use crate::remote::{Refresh, remote_rows};
 use crate::time::day;
 use crate::widgets::{block, bullets, details, link, list, panel, paragraph, row, span};
 use leptos::prelude::AnyView;
-use picket_dashboard_api::agents::{Saving, Savings};
+use picket_dashboard_api::agents::{Amounts, Saving, Savings};
 use picket_dashboard_api::routes;
 use picket_dashboard_presentation::address::Page;
-use picket_dashboard_presentation::figures::monthly;
 
 /// So many of the largest savings show their charts without a click.
 const CHARTED_ROWS: usize = 3;
@@ -27,42 +26,45 @@ fn ids(savings: &Savings) -> Vec<String> {
     items.map(|saving| saving.finding.clone()).collect()
 }
 
-fn results(savings: Savings) -> AnyView {
-    let tile = |name: &str, usd: f64, meaning: &str| {
+fn monthly(amount: f64, currency: &str) -> String {
+    let decimals: usize = if amount < 10.0 { 2 } else { 0 };
+    format!("{amount:.decimals$} {currency} a month")
+}
+
+fn tiles(total: &Amounts) -> AnyView {
+    let tile = |name: &str, amount: f64, meaning: &str| {
         let parts = vec![
-            span("number", &monthly(usd)),
+            span("number", &monthly(amount, &total.currency)),
+            paragraph("small", &total.prices),
             paragraph("small quiet", meaning),
         ];
         panel(name, parts)
     };
-    let total = savings.total;
+    let applied = "Picket or your team has freed this. It may still be paid for.";
+    let realised = "The part of what was applied for which capacity went away or the bill fell.";
     let tiles = vec![
-        tile("Found", total.found_usd, "Open advice would free this."),
-        tile(
-            "Applied",
-            total.applied_usd,
-            "Picket or your team has freed this. It may still be paid for.",
-        ),
-        tile(
-            "Realised",
-            total.realised_usd,
-            "The part of what was applied for which capacity went away or the bill fell.",
-        ),
+        tile("Found", total.found, "Open advice would free this."),
+        tile("Applied", total.applied, applied),
+        tile("Realised", total.realised, realised),
     ];
+    block("tiles", tiles)
+}
+
+fn results(savings: Savings) -> AnyView {
     let rows = savings.page.items.iter().enumerate();
     let rows = rows.map(|(index, saving)| saving_row(saving, index < CHARTED_ROWS));
     let empty =
         "The agent has found no saving. Oversized requests and unused resources appear here.";
-    let parts = vec![list("rows", rows.collect(), empty), page_end(&savings.page)];
-    block(
-        "stack",
-        vec![block("tiles", tiles), panel("Largest first", parts)],
-    )
+    let rows = vec![list("rows", rows.collect(), empty), page_end(&savings.page)];
+    let mut parts: Vec<AnyView> = savings.totals.iter().map(tiles).collect();
+    parts.push(panel("Largest first", rows));
+    block("stack", parts)
 }
 
 fn saving_row(saving: &Saving, is_charted: bool) -> AnyView {
-    let amount = |name: &str, usd: f64| {
-        let text = (usd > 0.0).then(|| format!("{name} {}", monthly(usd)));
+    let currency = &saving.amounts.currency;
+    let amount = |name: &str, amount: f64| {
+        let text = (amount > 0.0).then(|| format!("{name} {}", monthly(amount, currency)));
         span("", &text.unwrap_or_default())
     };
     let finding = Page::Findings
@@ -72,9 +74,10 @@ fn saving_row(saving: &Saving, is_charted: bool) -> AnyView {
     let heading = vec![
         link("strong", &finding.href(), &saving.subject),
         span("small quiet", &saving.cluster),
-        amount("found", saving.amounts.found_usd),
-        amount("applied", saving.amounts.applied_usd),
-        amount("realised", saving.amounts.realised_usd),
+        amount("found", saving.amounts.found),
+        amount("applied", saving.amounts.applied),
+        amount("realised", saving.amounts.realised),
+        span("small quiet", &saving.amounts.prices),
         span("small quiet", &since.unwrap_or_default()),
     ];
     let time = time_scale(&saving.curves);
