@@ -48,6 +48,7 @@ pub(crate) struct ClusterFindings {
 struct AgentFindings {
     checks: &'static [Check],
     usage_checks: &'static [UsageCheck],
+    follow_savings: crate::settings::FollowSavings,
     settings: SettingValues,
     book: FindingBook,
     /// The symptoms in each check's last result, by the id of their finding.
@@ -74,6 +75,7 @@ impl ClusterFindings {
             let findings = AgentFindings {
                 checks: profile.checks,
                 usage_checks: profile.usage_checks,
+                follow_savings: profile.follow_savings,
                 settings: SettingValues::default(),
                 book: FindingBook::new(cluster, profile.kind, names.collect()),
                 symptoms: BTreeMap::new(),
@@ -178,6 +180,9 @@ impl ClusterFindings {
         let next = self.queue.pop();
         if let Some((kind, check)) = next {
             self.run_check(kind, check, now);
+            if self.queue.last().is_none_or(|(next, _)| *next != kind) {
+                self.follow_savings(kind, now);
+            }
         }
         Ok(must_read || next.is_some())
     }
@@ -253,6 +258,22 @@ impl ClusterFindings {
             }
             Err(why) => agent.book.set_unknown(check.name, Some(why)),
         }
+    }
+
+    fn follow_savings(&mut self, kind: AgentKind, now: Timestamp) {
+        let Some(agent) = self.agents.get_mut(&kind) else {
+            return;
+        };
+        let inputs = CheckInputs {
+            history: &self.history.workloads,
+            advice: &self.advice,
+            supplied: &self.supplied,
+            settings: &agent.settings,
+            ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
+        };
+        let records: Vec<_> = agent.book.records().collect();
+        let progress = (agent.follow_savings)(&records, &inputs);
+        agent.book.set_progress(progress, now);
     }
 
     /// Runs an agent's usage checks, and returns the symptoms of the findings that nobody has

@@ -4,13 +4,20 @@ use crate::causes::CauseProfile;
 use crate::knowledge::Runbook;
 use crate::{Check, UsageCheck};
 use picket_core::action::Action;
+use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::manifest::PriorityClass;
 use picket_core::policy::SettingSpec;
 use picket_core::ports::Readings;
+use picket_core::saving::SavingProgress;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_inventory::FindProblems;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Returns what has become of the savings of an agent's findings, by the findings' ids.
+pub type FollowSavings =
+    fn(&[&FindingRecord], &crate::CheckInputs<'_>) -> BTreeMap<String, SavingProgress>;
 
 /// The behaviour that distinguishes the SRE, FinOps and SecOps agents.
 #[derive(Clone)]
@@ -27,6 +34,8 @@ pub struct AgentProfile {
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
     /// The same for an agent whose prices are supplied. It goes before `monthly_saving_usd`.
     pub priced_saving_usd: fn(&Action, &Readings, &crate::Supplied) -> Option<f64>,
+    /// Runs after the checks.
+    pub follow_savings: FollowSavings,
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
     /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
@@ -55,6 +64,7 @@ impl AgentProfile {
             usage_checks: &[],
             monthly_saving_usd: |_, _| None,
             priced_saving_usd: |_, _, _| None,
+            follow_savings: |_, _| BTreeMap::new(),
             patient: matches!(priority, PriorityClass::Savings),
             priority,
             causes: &[],

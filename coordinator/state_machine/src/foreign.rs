@@ -4,14 +4,15 @@
 use crate::phase::{self, DiagnosisVerdict, IncidentCountResult};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, bounds, confinement, grade, ledger, sample};
+use crate::{authority, bounds, confinement, grade, lasting, ledger, sample};
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::EntryId;
 use picket_core::limits::LimitRule;
 
 /// Records whether an operator's manual change agreed with a proposal. Counts once per entry, and
-/// only if Picket did not carry out the action itself. A joined cluster's report is only shown,
-/// because the agent's track record decides its phase in all clusters.
+/// only if Picket did not carry out the action itself, or the change takes a watched saving back.
+/// A joined cluster's report is only shown, because the agent's track record decides its phase in
+/// all clusters.
 pub(crate) fn record_manual_change_evidence(
     state: &mut State,
     id: &EntryId,
@@ -28,6 +29,9 @@ pub(crate) fn record_manual_change_evidence(
     }
     let proposal = &entry.view.proposal;
     if entry.was_claimed() || entry.is_undo() || proposal.replay {
+        if !evidence.agrees && lasting::mark_failed(state, |one| one.entry == *id) {
+            return Reply::Done;
+        }
         return Reply::refused(LimitRule::NotAllowed, state.wording().not_evidence(id));
     }
     if entry.view.by_others.is_some() {

@@ -7,7 +7,7 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{budget, cooldown, history_limits, lease, planted};
+use crate::{budget, cooldown, history_limits, lasting, lease, planted};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent, next_state};
@@ -123,6 +123,7 @@ pub(crate) fn transition_with(
     }
     if claimed {
         history_limits::record_outcome(state, &cluster, to);
+        lasting::follow_action(state, id);
     }
     append_to_change_log(state, id);
     if let Some(parent) = parent {

@@ -35,6 +35,7 @@ mod grade;
 mod guard;
 mod history_limits;
 mod in_memory;
+mod lasting;
 mod lease;
 mod ledger;
 mod level;

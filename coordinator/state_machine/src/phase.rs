@@ -60,6 +60,7 @@ pub(crate) fn reset_accuracy_record(
     };
     state.phases.by_agent.insert(agent, fresh);
     sample::clear_unjudged_diagnoses_of_agent(state, agent);
+    state.phases.watched.retain(|one| one.agent != agent);
     Reply::Done
 }
 
@@ -260,6 +261,8 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
     match count_judged_incident(state, judged) {
         IncidentCountResult::Yes | IncidentCountResult::Already => {
             sample::remove_judged_diagnosis(state, &judgement.incident);
+            let watched = &mut state.phases.watched;
+            watched.retain(|one| one.has_failed || one.incident != judgement.incident);
             Reply::Done
         }
         IncidentCountResult::Full => {

@@ -6,7 +6,7 @@ use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
 use crate::{
     admission, bounds, cluster_cap, confinement, denials, first_cluster, guard, history_limits,
-    ledger, obstacles, permitted, phase, queue, sample,
+    lasting, ledger, obstacles, permitted, phase, queue, sample,
 };
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -88,6 +88,7 @@ pub(crate) fn propose(state: &mut State, proposal: &Proposal, rules: Option<&Rul
         return decision_reply(state, &entry.id().clone());
     }
     sample::queue_if_sampled(state, proposal);
+    lasting::follow_proposal(state, proposal);
     let id = state.next_entry_id();
     let mut entry = new_entry(
         id,

@@ -18,6 +18,7 @@ mod guards;
 mod happy;
 mod history_limits;
 mod joining;
+mod lasting;
 mod leaders;
 mod lease_queue;
 mod leases;

@@ -3,6 +3,7 @@
 
 use crate::action::Remediation;
 use crate::ports::Readings;
+use crate::requests::RequestChange;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -38,12 +39,23 @@ pub enum ForeignChange {
         /// Limit after the change, in bytes.
         to: f64,
     },
+    Requests(Vec<RequestChange>),
 }
 
 impl fmt::Display for ForeignChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Scaled { from, to } => write!(f, "scaled it from {from} to {to} replicas"),
+            Self::Requests(changes) => {
+                // One change is enough to find the rest, and the text is stored.
+                let more = if changes.len() > 1 { " and more" } else { "" };
+                let first = changes.first().map(ToString::to_string);
+                write!(
+                    f,
+                    "changed the requested {}{more}",
+                    first.unwrap_or_default()
+                )
+            }
             Self::RolledBack => f.write_str("rolled it back"),
             Self::MemoryLimit { from, to } => {
                 let mebibytes = |bytes: &f64| bytes / f64::from(1 << 20);
@@ -103,12 +115,26 @@ pub fn detect_manual_changes(before: &Readings, after: &Readings) -> Vec<(Foreig
     {
         found.push((ForeignChange::MemoryLimit { from, to }, by.to_owned()));
     }
+    let changes = before.requests.iter().filter_map(|old| {
+        let mut change = RequestChange {
+            container: old.container.clone(),
+            resource: old.resource,
+            from: old.amount,
+            to: old.amount,
+        };
+        change.to = change.amount_among(&after.requests)?;
+        (change.to != change.from).then_some(change)
+    });
+    let changes: Vec<_> = changes.collect();
+    if !changes.is_empty() {
+        found.push((ForeignChange::Requests(changes), by.to_owned()));
+    }
     found
 }
 
 /// Returns whether a change by people agrees with a proposed action. The same remedy agrees, and
 /// the opposite one disagrees. A rollback by people means that a release was the cause, so it
-/// disagrees with all other remedies. `None` if the change says nothing about the action.
+/// disagrees with all other repairs. `None` if the change says nothing about the action.
 #[must_use]
 pub fn change_agrees_with_proposal(proposed: &Remediation, change: &ForeignChange) -> Option<bool> {
     match (proposed, change) {
@@ -119,6 +145,16 @@ pub fn change_agrees_with_proposal(proposed: &Remediation, change: &ForeignChang
             },
             ForeignChange::Scaled { from, to },
         ) => Some((replicas > had) == (to > from)),
+        (Remediation::SetRequests { changes }, ForeignChange::Requests(made)) => {
+            let agreements = changes.iter().filter_map(|advised| {
+                let mut made = made.iter();
+                let same = made.find(|one| one.is_of(&advised.container, advised.resource))?;
+                Some(same.lowers() == advised.lowers())
+            });
+            agreements.reduce(|all, one| all && one)
+        }
+        // Advice stays open for weeks, in which releases come and go.
+        (Remediation::SetRequests { .. }, _) => None,
         (Remediation::Rollback { .. }, ForeignChange::RolledBack) => Some(true),
         (_, ForeignChange::RolledBack) => Some(false),
         (Remediation::SetMemoryLimit { .. }, ForeignChange::MemoryLimit { from, to }) => {
@@ -206,6 +242,42 @@ mod tests {
                 }
             ),
             []
+        );
+    }
+
+    #[test]
+    fn requests_that_move_as_advised_agree() {
+        use crate::requests::{ContainerRequest, Requested};
+        let with_cpu = |container: &str, amount, by| Readings {
+            requests: vec![ContainerRequest {
+                container: container.into(),
+                resource: Requested::Cpu,
+                amount,
+            }],
+            ..readings(3, "v2", "v1", 512.0, by)
+        };
+        let changes = vec![RequestChange {
+            container: "app".into(),
+            resource: Requested::Cpu,
+            from: 800,
+            to: 400,
+        }];
+        let advice = Remediation::SetRequests { changes };
+        for (container, to, by, agrees) in [
+            ("app", 250, "helm", Some(true)),
+            ("app", 900, "helm", Some(false)),
+            ("app", 400, "picket", None),
+            ("proxy", 400, "helm", None),
+        ] {
+            let found =
+                detect_manual_changes(&with_cpu(container, 800, by), &with_cpu(container, to, by));
+            let mut all = found.iter();
+            let verdict = all.find_map(|(change, _)| change_agrees_with_proposal(&advice, change));
+            assert_eq!(verdict, agrees, "{container} {to} {by}");
+        }
+        assert_eq!(
+            change_agrees_with_proposal(&advice, &ForeignChange::RolledBack),
+            None
         );
     }
 

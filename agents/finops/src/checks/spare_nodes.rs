@@ -178,7 +178,7 @@ fn drain(mut pool: Vec<PackedNode<'_>>) -> Vec<&Object> {
         }
         emptiest.pods.sort_by(|a, b| b.0[0].total_cmp(&a.0[0]));
         let mut free: Vec<Size> = pool.iter().map(|one| one.free).collect();
-        let mut place = |(size, selector): &(Size, &Value)| {
+        let place = |(size, selector): &(Size, &Value)| {
             let index = pool.iter().zip(&free).position(|(target, room)| {
                 let labels = &target.node.fields["metadata"]["labels"];
                 let mut wanted = selector.as_object().into_iter().flatten();
@@ -188,7 +188,7 @@ fn drain(mut pool: Vec<PackedNode<'_>>) -> Vec<&Object> {
             take(&mut free[index], *size);
             Some(index)
         };
-        let targets: Option<Vec<usize>> = emptiest.pods.iter().map(&mut place).collect();
+        let targets: Option<Vec<usize>> = emptiest.pods.iter().map(place).collect();
         let Some(targets) = targets else {
             continue;
         };

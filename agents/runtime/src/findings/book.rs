@@ -203,8 +203,15 @@ impl FindingBook {
         });
     }
 
-    pub fn set_progress(&mut self, id: &str, progress: Option<SavingProgress>, now: Timestamp) {
-        self.edit(id, now, |record| record.progress = progress.map(Box::new));
+    /// Replaces the progress of all findings.
+    pub fn set_progress(&mut self, mut all: BTreeMap<String, SavingProgress>, now: Timestamp) {
+        for (id, record) in &mut self.records {
+            let progress = all.remove(id).map(Box::new);
+            if record.progress != progress {
+                (record.progress, record.updated_at) = (progress, now.max(record.updated_at));
+                self.unwritten_pages.insert(FindingRecord::page_of(id));
+            }
+        }
     }
 
     /// Ends acceptances that have run out, forgets old findings, and keeps the topics alive.

@@ -461,4 +461,17 @@ fn worst_findings_are_kept_and_topics_are_rewritten_daily() {
         std::iter::from_fn(write).count()
     };
     assert_eq!([0, 23, 24].map(&mut writes_at), [2, 0, 2]);
+
+    let id = book.records().next().unwrap().finding.id.clone();
+    let applied = picket_core::saving::SavingProgress {
+        applied_at: Some(Timestamp(0)),
+        ..Default::default()
+    };
+    book.set_progress([(id, applied)].into(), Timestamp(0));
+    book.record_result("low", Vec::new(), |_| true, Timestamp(0));
+    let kept_after = |days: i64| {
+        book.expire(Timestamp(days * 86_400_000));
+        book.records().count()
+    };
+    assert_eq!([89, 91].map(kept_after), [1, 0], "an applied saving stays");
 }

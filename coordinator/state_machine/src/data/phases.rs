@@ -1,7 +1,7 @@
 //! The autonomy phase of each agent, and the diagnoses that an operator has yet to mark as correct
 //! or wrong.
 
-use picket_core::ids::{AgentKind, IncidentId};
+use picket_core::ids::{AgentKind, EntryId, IncidentId, ServiceId};
 use picket_core::phase::{Phase, PhaseState};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,20 @@ pub(crate) struct AgentPhases {
     /// Randomly sampled diagnoses that an operator must mark as correct or wrong.
     #[serde(default)]
     pub sample: PendingJudgements,
+    /// Ordered by deadline.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub watched: VecDeque<WatchedSaving>,
+}
+
+/// Lowered requests that count in the agent's accuracy record at the time `by`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WatchedSaving {
+    pub entry: EntryId,
+    pub incident: IncidentId,
+    pub agent: AgentKind,
+    pub service: ServiceId,
+    pub has_failed: bool,
+    pub by: Timestamp,
 }
 
 impl AgentPhases {

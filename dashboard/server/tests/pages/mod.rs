@@ -134,6 +134,33 @@ pub async fn publish_team(
 }
 
 #[tokio::test]
+async fn savings_have_their_amounts_and_curves_and_follow_the_filter() {
+    let running = fake::start_dashboard().await;
+    let usage = json!({"container": "app", "resource": "cpu", "request": 2.0, "start": 0, "days": [0.5, null, 0.25]});
+    let findings = ["shop", "treasury"].map(|team| {
+        json!({
+            "id": format!("f-{team}"), "agent": "finops", "check": "over-requested", "controls": [],
+            "subject": format!("{team}/Deployment/web"), "severity": "low", "summary": "",
+            "cluster": "east", "first_seen": 0, "updated_at": 0,
+            "progress": {"currency": "EUR", "found": 3.0, "applied": 2.0, "realised": 1.0, "usage": [usage]},
+        })
+    });
+    publish(&running, "finding.east.finops.0", &findings).await;
+    let path = "/api/agents/finops/savings?namespace=shop";
+    let text = wait_for(&running, "", path, "f-shop").await;
+    let savings: picket_dashboard_api::agents::Savings = serde_json::from_str(&text).unwrap();
+    let (total, curve) = (&savings.totals[0], &savings.page.items[0].curves[0]);
+    assert_eq!(
+        [total.found, total.applied, total.realised],
+        [3.0, 2.0, 1.0]
+    );
+    let points = curve.points.iter().map(|point| (point.at_ms, point.value));
+    assert_eq!(Vec::from_iter(points), [(0, 0.5), (2 * 86_400_000, 0.25)]);
+    assert_eq!(curve.limit, Some(2.0));
+    running.shut_down().await;
+}
+
+#[tokio::test]
 async fn incident_has_its_curves_and_the_exact_change_and_can_be_judged() {
     let running = fake::start_dashboard().await;
     let incident = publish_team(&running, 1, "shop", "cart").await.incident;

@@ -13,6 +13,13 @@ use std::collections::{BTreeMap, VecDeque};
 const RESPONSE_WINDOW_MS: i64 = 3_600_000;
 /// Maximum number of tracked proposals. The oldest are dropped first.
 pub(super) const PROPOSALS_MAX: usize = 64;
+/// Teams take days to apply advice on requests, so it has a window and a maximum of its own.
+const ADVICE_WINDOW_MS: i64 = 30 * 86_400_000;
+const ADVICE_MAX: usize = 1024;
+
+fn is_advice(entry: &LedgerEntry) -> bool {
+    !entry.work.action().remediation.request_changes().is_empty()
+}
 
 /// Matches proposals that Picket did not execute with later manual changes to the same service.
 #[derive(Debug, Default)]
@@ -28,17 +35,24 @@ impl ExternalChangeTracker {
         let Some((at, _)) = entry.history.first() else {
             return;
         };
-        let done = entry.claim.is_some() || entry.by_others.is_some() || entry.proposal.replay;
+        // People can take back the requests that Picket has set.
+        let is_applied = entry.claim.is_some() && !is_advice(entry);
+        let done = is_applied || entry.by_others.is_some() || entry.proposal.replay;
         if done || matches!(entry.work, Work::Undo { .. }) {
             self.proposals.remove(&entry.id);
             return;
         }
         self.proposals
             .insert(entry.id.clone(), (*at, entry.clone()));
-        if self.proposals.len() > PROPOSALS_MAX
-            && let Some(oldest) = self
-                .proposals
-                .iter()
+        let max = if is_advice(entry) {
+            ADVICE_MAX
+        } else {
+            PROPOSALS_MAX
+        };
+        let all = self.proposals.iter();
+        let alike = all.filter(|(_, (_, other))| is_advice(other) == is_advice(entry));
+        if alike.clone().count() > max
+            && let Some(oldest) = alike
                 .min_by_key(|(_, (at, _))| *at)
                 .map(|(id, _)| id.clone())
         {
@@ -66,15 +80,21 @@ impl ExternalChangeTracker {
                 .filter(|(_, (_, entry))| entry.work.action().service == *service);
             // The previous read must not predate the proposal. Otherwise the manual change could
             // have been made before the proposal.
-            let of_now = of_service.filter(|(_, (at, _))| {
-                before_at >= *at && echo.since_ms(*at) <= RESPONSE_WINDOW_MS
+            let of_now = of_service.filter(|(_, (at, entry))| {
+                let window_ms = if is_advice(entry) {
+                    ADVICE_WINDOW_MS
+                } else {
+                    RESPONSE_WINDOW_MS
+                };
+                before_at >= *at && echo.since_ms(*at) <= window_ms
             });
             let judged: Vec<_> = of_now
                 .filter_map(|(id, (_, entry))| {
                     let agrees = foreign::change_agrees_with_proposal(
                         &entry.work.action().remediation,
                         &change,
-                    )?;
+                    )
+                    .filter(|agrees| entry.claim.is_none() || !agrees)?;
                     Some((
                         id.clone(),
                         ForeignEvidence {

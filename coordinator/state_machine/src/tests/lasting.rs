@@ -1,0 +1,84 @@
+//! Lowered requests count in the agent's track record after a week.
+
+use super::world::*;
+use crate::Reply;
+use picket_core::action::Remediation;
+use picket_core::coordination::Command;
+use picket_core::foreign::ForeignEvidence;
+use picket_core::ids::{AgentKind, EntryId};
+use picket_core::proposal::Proposal;
+use picket_core::requests::{REQUESTS_TOO_LOW, RequestChange, Requested};
+
+const DAY_MS: i64 = 86_400_000;
+
+fn cpu_proposal(from: u64, to: u64) -> Proposal {
+    let mut proposal = resize_proposal(service("shop", 1));
+    let changes = vec![RequestChange {
+        container: "s1".into(),
+        resource: Requested::Cpu,
+        from,
+        to,
+    }];
+    proposal.action.remediation = Remediation::SetRequests { changes };
+    proposal
+}
+
+/// Lowers a request, lets `meanwhile` happen, and returns the judged and the correct episodes.
+fn record_after_a_week(meanwhile: fn(&mut World, &EntryId)) -> (u32, u32) {
+    let record = |w: &World| {
+        let known = w.state.phases.state_of(AgentKind::FinOps);
+        (known.episodes, known.correct)
+    };
+    // Sampled diagnoses that nobody judges would count too.
+    let mut w = World::with_settings_and_phase(
+        crate::Settings {
+            judge_one_in: u32::MAX,
+            ..demo_settings()
+        },
+        picket_core::phase::Phase::Autonomous,
+    );
+    let id = w.propose_and_apply(cpu_proposal(800, 400));
+    assert_eq!(w.grade(&id, recovered_outcome()), Reply::Done);
+    meanwhile(&mut w, &id);
+    w.reload_second_replica_from_snapshot();
+    w.advance_ms(6 * DAY_MS);
+    assert_eq!(record(&w), (0, 0));
+    w.advance_ms(2 * DAY_MS);
+    record(&w)
+}
+
+#[test]
+fn a_saving_that_held_is_right_and_one_that_was_raised_again_is_wrong() {
+    assert_eq!(record_after_a_week(|_, _| {}), (1, 1));
+    let by_agent = record_after_a_week(|w, _| {
+        w.propose(Proposal {
+            cause: REQUESTS_TOO_LOW,
+            ..cpu_proposal(400, 800)
+        });
+    });
+    let by_user = record_after_a_week(|w, id| {
+        let evidence = ForeignEvidence {
+            agrees: false,
+            what: "raised it".into(),
+            by: "kubectl-edit".into(),
+            at: w.now,
+        };
+        let command = Command::ForeignEvidence {
+            entry: id.clone(),
+            observer_epoch: w.observer,
+            evidence: Box::new(evidence),
+        };
+        assert_eq!(w.send(&observer(), command), Reply::Done);
+    });
+    assert_eq!([by_agent, by_user], [(1, 0); 2]);
+}
+
+#[test]
+fn a_workload_without_ready_pods_proves_nothing() {
+    let stopped = record_after_a_week(|w, _| {
+        let known = w.facts.services.get_mut(&service("shop", 1));
+        known.unwrap().ready = 0;
+        w.advance_and_post_facts();
+    });
+    assert_eq!(stopped, (0, 0));
+}
