@@ -2,9 +2,9 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    account, act, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb, lease,
-    login, member, model, openapi, phase, pki, policy, reference, replay, role, savings, shadow,
-    support_bundle, top, uninstall,
+    account, act, advice, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb,
+    lease, login, member, model, openapi, phase, pki, policy, reference, replay, role, savings,
+    shadow, support_bundle, top, uninstall,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
@@ -114,11 +114,10 @@ enum Command {
     /// Show agents' autonomy phases, open incidents and open actions, refreshed every two seconds.
     Top(top::TopOptions),
     /// List the waste that the FinOps agent sees, with estimates of what removing it would save.
-    Savings {
-        /// Print JSON.
-        #[arg(long)]
-        json: bool,
-    },
+    ///
+    /// With --context or --prometheus, the command needs no mesh. It then reads the history in
+    /// Prometheus and advises on the requests of each container.
+    Savings(advice::SavingsOptions),
     /// Show what clusters, namespaces, workloads or labels cost, and how much capacity is idle.
     Cost(picket::cost::CostOptions),
     /// Save configuration, checks, open incidents and recent actions for a bug report.
@@ -237,7 +236,7 @@ impl Command {
             | Self::Token(_)
             | Self::Doctor(_)
             | Self::Top(_)
-            | Self::Savings { .. }
+            | Self::Savings(_)
             | Self::SupportBundle(_)
             | Self::Phase(_)
             | Self::Role(_)
@@ -332,7 +331,10 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Token(command) => account::run_token(&wiring()?, &command).await?,
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Top(options) => top::run(&wiring()?, &options).await?,
-        Command::Savings { json } => savings::run(&wiring()?, json).await?,
+        Command::Savings(options) if options.needs_mesh() => {
+            savings::run(&wiring()?, options.json).await?
+        }
+        Command::Savings(options) => advice::run(&options).await?,
         Command::SupportBundle(options) => support_bundle::run(&wiring()?, &options).await?,
         Command::Phase(command) => phase::run(&wiring()?, &command).await?,
         Command::Role(command) => role::run(&wiring()?, &command).await?,

@@ -100,7 +100,9 @@ impl SavingsOptions {
     /// Returns true if the options ask for the savings of a mesh.
     #[must_use]
     pub fn needs_mesh(&self) -> bool {
-        self.context.is_none() && self.kubeconfig.is_none() && self.prometheus.is_none()
+        let names_cluster = self.context.is_some() || self.kubeconfig.is_some();
+        // A mesh has its own prices, so files with prices are meant for the current context.
+        !names_cluster && self.prometheus.is_none() && self.files.is_empty()
     }
 
     fn setting(&self, spec: &SettingSpec) -> f64 {
