@@ -9,8 +9,9 @@ pub use self::unused_load_balancer::is_load_balancer;
 picket_agent_runtime::checks! {
     mod autoscaler_at_minimum;
     mod missing_requests;
+    mod requests_too_low;
     mod spare_nodes;
+    mod spend_jump;
     mod unmounted_claim;
     mod unused_load_balancer;
-    mod spend_jump;
 }
