@@ -158,6 +158,11 @@ impl ClusterFindings {
         let must_read = is_due(self.read_at, READ_INTERVAL_MS);
         if must_read {
             self.read_at = Some(now);
+            // A saving is measured from the objects as they were when a usage check found it.
+            let with_new = self.agents.iter().filter(|(_, agent)| agent.book.has_new);
+            for kind in Vec::from_iter(with_new.map(|(kind, _)| *kind)) {
+                self.follow_savings(kind, now);
+            }
             if self.mirror.refresh(bus, now).await? {
                 self.queued_at = None;
             }

@@ -33,6 +33,8 @@ pub(super) struct FindingBook {
     unwritten_pages: BTreeSet<u8>,
     written_coverage: Option<CheckCoverage>,
     rewritten_at: Option<Timestamp>,
+    /// Whether findings were added since the last [`Self::set_progress`].
+    pub has_new: bool,
 }
 
 /// A value that the bus does not have yet.
@@ -59,6 +61,7 @@ impl FindingBook {
             unwritten_pages: BTreeSet::new(),
             written_coverage: None,
             rewritten_at: None,
+            has_new: false,
         }
     }
 
@@ -163,6 +166,7 @@ impl FindingBook {
             }
         }
         self.coverage.left_out = self.left_out.values().sum();
+        self.has_new |= !new.is_empty();
         for finding in new {
             // A finding that returns keeps its age, its acceptance and what was applied.
             let earlier = self.records.remove(&finding.id);
@@ -205,6 +209,7 @@ impl FindingBook {
 
     /// Replaces the progress of all findings.
     pub fn set_progress(&mut self, mut all: BTreeMap<String, SavingProgress>, now: Timestamp) {
+        self.has_new = false;
         for (id, record) in &mut self.records {
             let progress = all.remove(id).map(Box::new);
             if record.progress != progress {
