@@ -167,7 +167,9 @@ fn advance(
         (progress.before, progress.applied_at) = (now, None);
         remember_lowest_cost(&mut progress, prices, nodes);
     }
-    progress.found = found(waste, now, advice, prices).value().max(0.0);
+    let found = found(waste, now, advice, prices);
+    let stated = found.usd().and(record.finding.monthly_saving_usd);
+    progress.found = stated.unwrap_or(found.value()).max(0.0);
     progress.usage = usage_curves(inputs, &service, advice);
     Some(progress)
 }
@@ -196,18 +198,11 @@ fn holding(
     let Some(object) = object else {
         return Some(Holding::default());
     };
+    let replicas = u32_at(&object.fields, "/spec/replicas").map(f64::from);
     let of_template = || pod_size::reserved(objects.template_of(object));
     let (count, (cores, bytes)) = match waste {
-        Waste::Requests => {
-            let containers = || advice.into_iter().flat_map(|advice| &advice.containers);
-            let cores: f64 = containers().filter_map(|one| one.cpu.now).sum();
-            let bytes: f64 = containers().filter_map(|one| one.memory.now).sum();
-            (advice?.pods, (cores, bytes))
-        }
-        Waste::IdlePods => {
-            let replicas = u32_at(&object.fields, "/spec/replicas")?;
-            (f64::from(replicas), of_template())
-        }
+        Waste::Requests => (advice.map(|one| one.pods).or(replicas)?, of_template()),
+        Waste::IdlePods => (replicas?, of_template()),
         Waste::MinimumPods => {
             let mut all = objects.in_namespace(Kind::HorizontalPodAutoscaler, &object.namespace);
             let own = all.find(|one| {

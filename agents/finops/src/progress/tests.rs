@@ -41,7 +41,8 @@ impl Cluster {
         let (mut manifests, mut advice) = (self.others.clone(), BTreeMap::new());
         for (name, cores) in ["a", "b"].into_iter().zip(requests) {
             let metadata = json!({"namespace": "shop", "name": name});
-            manifests.push(json!({"kind": "Deployment", "metadata": metadata}));
+            manifests.push(json!({"kind": "Deployment", "metadata": metadata,
+                "spec": {"template": {"spec": {"containers": [{"resources": {"requests": {"cpu": cores}}}]}}}}));
             let mut container = ContainerAdvice::default();
             (container.cpu.now, container.cpu.advised) = (Some(cores), Some(1.0));
             let one = WorkloadAdvice {
