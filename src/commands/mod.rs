@@ -2,6 +2,7 @@
 
 pub mod account;
 pub mod act;
+pub mod advice;
 pub mod agent;
 pub mod audit;
 pub mod backup;
@@ -32,7 +33,7 @@ pub mod savings;
 pub mod shadow;
 mod silence;
 pub mod support_bundle;
-mod table;
+pub(crate) mod table;
 pub mod top;
 pub mod uninstall;
 
@@ -58,7 +59,7 @@ pub fn current_user() -> Principal {
 }
 
 /// Returns a coordinator client that uses the active login, or else the current user's certificate.
-fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
+pub(crate) fn user_client(wiring: &Wiring) -> anyhow::Result<CoordinatorClient> {
     match Login::active() {
         Some(login) => Ok(login.coordinator_client()),
         None => wiring.coordinator_client(&current_user()),

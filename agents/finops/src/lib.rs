@@ -1,9 +1,14 @@
 //! The FinOps agent, which reduces waste. It looks at resource use over long periods, while the
 //! other agents look for deviations from a baseline.
 
+mod apply;
 mod causes;
 mod checks;
-mod price;
+pub mod cost;
+mod pod_size;
+pub mod price;
+mod progress;
+pub mod sizing;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
@@ -12,9 +17,11 @@ use picket_core::manifest::PriorityClass;
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
+        adviser: Some(sizing::ADVISER),
         checks: checks::ALL,
         usage_checks: checks::usage::ALL,
-        monthly_saving_usd: price::monthly_saving_usd,
+        priced_saving_usd: price::monthly_saving_usd,
+        follow_savings: progress::follow,
         causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),
@@ -23,4 +30,4 @@ pub fn profile() -> AgentProfile {
 }
 
 const RUNBOOKS: &[picket_agent_runtime::Runbook] =
-    picket_agent_runtime::runbooks!["idle-service", "over-requested",];
+    picket_agent_runtime::runbooks!["idle-service", "over-requested", "requests-too-low",];

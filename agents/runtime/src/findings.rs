@@ -2,12 +2,15 @@
 
 mod book;
 mod episodes;
+mod history;
 
 pub(crate) use episodes::is_episode_of_check;
 
 use crate::usage_check::{UsageCheck, UsageResult, WorkloadUsage};
-use crate::{AgentProfile, Check, CheckInputs, Found, ObjectsMirror};
+use crate::{Adviser, AgentProfile, Check, CheckInputs, Found, ObjectsMirror};
 use book::FindingBook;
+use history::HistoryMirror;
+use picket_core::advice::WorkloadAdvice;
 use picket_core::anomaly::Anomaly;
 use picket_core::facts::ClusterFacts;
 use picket_core::finding::Finding;
@@ -27,8 +30,12 @@ const WRITES_PER_STEP_MAX: usize = 8;
 
 /// The findings of all agents of a process in one cluster.
 pub(crate) struct ClusterFindings {
+    supplied: crate::Supplied,
     cluster: ClusterName,
     mirror: ObjectsMirror,
+    adviser: Option<(AgentKind, Adviser)>,
+    history: HistoryMirror,
+    pub advice: BTreeMap<ServiceId, WorkloadAdvice>,
     agents: BTreeMap<AgentKind, AgentFindings>,
     is_loaded: bool,
     accepted_revision: u64,
@@ -41,6 +48,7 @@ pub(crate) struct ClusterFindings {
 struct AgentFindings {
     checks: &'static [Check],
     usage_checks: &'static [UsageCheck],
+    follow_savings: crate::settings::FollowSavings,
     settings: SettingValues,
     book: FindingBook,
     /// The symptoms in each check's last result, by the id of their finding.
@@ -57,13 +65,17 @@ struct CheckedSymptom {
 impl ClusterFindings {
     pub fn new(cluster: &ClusterName, profiles: &[AgentProfile]) -> Self {
         let checks = profiles.iter().flat_map(|profile| profile.checks);
-        let kinds = checks.flat_map(|check| check.kinds).copied();
+        let adviser = profiles.iter().find_map(|p| Some((p.kind, p.adviser?)));
+        let kinds = checks.flat_map(|check| check.kinds);
+        let for_advice = adviser.map_or(&[][..], |(_, adviser)| adviser.kinds);
+        let kinds = kinds.chain(for_advice).copied();
         let agents = profiles.iter().map(|profile| {
             let names = profile.checks.iter().map(|check| check.name);
             let names = names.chain(profile.usage_checks.iter().map(|check| check.name));
             let findings = AgentFindings {
                 checks: profile.checks,
                 usage_checks: profile.usage_checks,
+                follow_savings: profile.follow_savings,
                 settings: SettingValues::default(),
                 book: FindingBook::new(cluster, profile.kind, names.collect()),
                 symptoms: BTreeMap::new(),
@@ -71,8 +83,12 @@ impl ClusterFindings {
             (profile.kind, findings)
         });
         Self {
+            supplied: crate::Supplied::default(),
             cluster: cluster.clone(),
             mirror: ObjectsMirror::new(cluster.clone(), kinds),
+            adviser,
+            history: HistoryMirror::default(),
+            advice: BTreeMap::new(),
             agents: agents.collect(),
             is_loaded: false,
             accepted_revision: 0,
@@ -90,6 +106,18 @@ impl ClusterFindings {
                 agent.settings = settings.clone();
                 self.queued_at = None;
             }
+        }
+    }
+
+    pub const fn supplied(&self) -> &crate::Supplied {
+        &self.supplied
+    }
+
+    /// Replaces the supplied value of this type. If it has changed, the checks run again.
+    pub fn supply<T: PartialEq + Send + Sync + 'static>(&mut self, value: T) {
+        if self.supplied.get() != Some(&value) {
+            self.supplied.insert(value);
+            self.queued_at = None;
         }
     }
 
@@ -130,7 +158,15 @@ impl ClusterFindings {
         let must_read = is_due(self.read_at, READ_INTERVAL_MS);
         if must_read {
             self.read_at = Some(now);
+            // A saving is measured from the objects as they were when a usage check found it.
+            let with_new = self.agents.iter().filter(|(_, agent)| agent.book.has_new);
+            for kind in Vec::from_iter(with_new.map(|(kind, _)| *kind)) {
+                self.follow_savings(kind, now);
+            }
             if self.mirror.refresh(bus, now).await? {
+                self.queued_at = None;
+            }
+            if self.adviser.is_some() && self.history.refresh(bus, &self.cluster, now).await? {
                 self.queued_at = None;
             }
             self.read_acceptances(bus, now).await?;
@@ -139,6 +175,7 @@ impl ClusterFindings {
             }
             if self.queue.is_empty() && is_due(self.queued_at, RECHECK_INTERVAL_MS) {
                 self.queued_at = Some(now);
+                self.advise(now);
                 for (kind, agent) in &self.agents {
                     let checks = agent.checks.iter();
                     self.queue.extend(checks.map(|check| (*kind, check)));
@@ -148,6 +185,9 @@ impl ClusterFindings {
         let next = self.queue.pop();
         if let Some((kind, check)) = next {
             self.run_check(kind, check, now);
+            if self.queue.last().is_none_or(|(next, _)| *next != kind) {
+                self.follow_savings(kind, now);
+            }
         }
         Ok(must_read || next.is_some())
     }
@@ -189,11 +229,27 @@ impl ClusterFindings {
         Ok(())
     }
 
+    fn advise(&mut self, now: Timestamp) {
+        if let Some((kind, adviser)) = self.adviser
+            && let Some(agent) = self.agents.get(&kind)
+        {
+            let inputs = CheckInputs {
+                settings: &agent.settings,
+                history: &self.history.workloads,
+                ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
+            };
+            self.advice = adviser.by_workload(&self.cluster, &inputs);
+        }
+    }
+
     fn run_check(&mut self, kind: AgentKind, check: &'static Check, now: Timestamp) {
         let Some(agent) = self.agents.get_mut(&kind) else {
             return;
         };
         let result = check.run_on(&CheckInputs {
+            history: &self.history.workloads,
+            advice: &self.advice,
+            supplied: &self.supplied,
             settings: &agent.settings,
             ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
         });
@@ -207,6 +263,22 @@ impl ClusterFindings {
             }
             Err(why) => agent.book.set_unknown(check.name, Some(why)),
         }
+    }
+
+    fn follow_savings(&mut self, kind: AgentKind, now: Timestamp) {
+        let Some(agent) = self.agents.get_mut(&kind) else {
+            return;
+        };
+        let inputs = CheckInputs {
+            history: &self.history.workloads,
+            advice: &self.advice,
+            supplied: &self.supplied,
+            settings: &agent.settings,
+            ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
+        };
+        let records: Vec<_> = agent.book.records().collect();
+        let progress = (agent.follow_savings)(&records, &inputs);
+        agent.book.set_progress(progress, now);
     }
 
     /// Runs an agent's usage checks, and returns the symptoms of the findings that nobody has
@@ -225,6 +297,7 @@ impl ClusterFindings {
             let (mut found, mut passed) = (Vec::new(), BTreeSet::new());
             for workload in workloads {
                 let tuned = WorkloadUsage {
+                    supplied: &self.supplied,
                     settings: &agent.settings,
                     ..workload.clone()
                 };
@@ -245,7 +318,7 @@ impl ClusterFindings {
                 continue;
             }
             let is_over = |finding: &Finding| {
-                let service = workload_of(&self.cluster, finding);
+                let service = workload_of(&self.cluster, &finding.subject);
                 let is_deleted = |facts: &ClusterFacts| !facts.services.contains_key(&service);
                 round.may_end && (passed.contains(&service) || round.facts.is_some_and(is_deleted))
             };
@@ -319,8 +392,8 @@ impl AgentFindings {
     }
 }
 
-fn workload_of(cluster: &ClusterName, finding: &Finding) -> ServiceId {
-    let (namespace, rest) = finding.subject.split_once('/').unwrap_or_default();
+fn workload_of(cluster: &ClusterName, subject: &str) -> ServiceId {
+    let (namespace, rest) = subject.split_once('/').unwrap_or_default();
     let (kind, name) = rest.split_once('/').unwrap_or_default();
     ServiceId::of_workload(cluster.clone(), namespace, kind, name)
 }

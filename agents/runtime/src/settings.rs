@@ -4,25 +4,38 @@ use crate::causes::CauseProfile;
 use crate::knowledge::Runbook;
 use crate::{Check, UsageCheck};
 use picket_core::action::Action;
+use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::manifest::PriorityClass;
 use picket_core::policy::SettingSpec;
 use picket_core::ports::Readings;
+use picket_core::saving::SavingProgress;
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_inventory::FindProblems;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Returns what has become of the savings of an agent's findings, by the findings' ids.
+pub type FollowSavings =
+    fn(&[&FindingRecord], &crate::CheckInputs<'_>) -> BTreeMap<String, SavingProgress>;
 
 /// The behaviour that distinguishes the SRE, FinOps and SecOps agents.
 #[derive(Clone)]
 pub struct AgentProfile {
     pub kind: AgentKind,
     pub checks: &'static [Check],
+    /// Only the first adviser among the agents of a process runs.
+    pub adviser: Option<crate::Adviser>,
     /// Finds what the cluster's API shows to be broken now. The observer runs these functions, so
     /// only those of built-in agents count.
     pub problems: &'static [FindProblems],
     pub usage_checks: &'static [UsageCheck],
     /// Returns the saving of an action in US dollars per month.
     pub monthly_saving_usd: fn(&Action, &Readings) -> Option<f64>,
+    /// The same for an agent whose prices are supplied. It goes before `monthly_saving_usd`.
+    pub priced_saving_usd: fn(&Action, &Readings, &crate::Supplied) -> Option<f64>,
+    /// Runs after the checks.
+    pub follow_savings: FollowSavings,
     /// Whether the agent's findings can wait. Such an agent runs one action at a time, only in
     /// clusters without other open incidents, and never pages the on-call engineer.
     pub patient: bool,
@@ -46,9 +59,12 @@ impl AgentProfile {
         Self {
             kind,
             checks: &[],
+            adviser: None,
             problems: &[],
             usage_checks: &[],
             monthly_saving_usd: |_, _| None,
+            priced_saving_usd: |_, _, _| None,
+            follow_savings: |_, _| BTreeMap::new(),
             patient: matches!(priority, PriorityClass::Savings),
             priority,
             causes: &[],

@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod action;
+pub mod advice;
 pub mod alert;
 pub mod anomaly;
 pub mod audit;
@@ -55,10 +56,12 @@ pub mod precondition;
 pub mod proposal;
 pub mod quantity;
 pub mod quarantine;
+pub mod requests;
 pub mod restore;
 pub mod retry;
 pub mod revisions;
 pub mod rules;
+pub mod saving;
 pub mod scope;
 pub mod secret;
 pub mod severity;
@@ -67,5 +70,6 @@ pub mod telemetry_coverage;
 pub mod time;
 pub mod token_vectors;
 pub mod topics;
+pub mod usage_history;
 pub mod workload;
 pub mod workload_names;
