@@ -35,6 +35,15 @@ impl InMemoryCoordinator {
     /// an observer posts cluster facts.
     #[must_use]
     pub fn new(settings: Settings, signing_key: SigningKey, clock: Clock) -> Self {
+        let made = Self::at_first_level(settings, signing_key, clock);
+        // No older node or log exists, so the newest rule level can apply at once.
+        made.raise_rule_level();
+        made
+    }
+
+    /// Creates a coordinator as a real group is in its first seconds.
+    #[must_use]
+    pub fn at_first_level(settings: Settings, signing_key: SigningKey, clock: Clock) -> Self {
         let made = Self {
             shared: Arc::new(SharedCoordinator {
                 state: Mutex::new(State::new(settings)),
@@ -43,14 +52,17 @@ impl InMemoryCoordinator {
             }),
         };
         made.tick();
-        // No older node or log exists, so the newest rule level can apply at once.
+        made
+    }
+
+    /// Puts the newest rule level in force.
+    pub fn raise_rule_level(&self) {
         let raise = Command::RaiseRules {
             level: RuleLevel::NEWEST.0,
         };
-        let _ = made
+        let _ = self
             .shared
             .submit(&Principal::Node(0), RequestId::from("rules"), raise);
-        made
     }
 
     /// Returns a client for one principal.

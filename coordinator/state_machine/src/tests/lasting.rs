@@ -2,25 +2,16 @@
 
 use super::world::*;
 use crate::Reply;
-use picket_core::action::Remediation;
 use picket_core::coordination::Command;
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::{AgentKind, EntryId};
 use picket_core::proposal::Proposal;
-use picket_core::requests::{REQUESTS_TOO_LOW, RequestChange, Requested};
+use picket_core::requests::REQUESTS_TOO_LOW;
 
 const DAY_MS: i64 = 86_400_000;
 
 fn cpu_proposal(from: u64, to: u64) -> Proposal {
-    let mut proposal = resize_proposal(service("shop", 1));
-    let changes = vec![RequestChange {
-        container: "s1".into(),
-        resource: Requested::Cpu,
-        from,
-        to,
-    }];
-    proposal.action.remediation = Remediation::SetRequests { changes };
-    proposal
+    requests_proposal(service("shop", 1), &[(from, to)])
 }
 
 /// Lowers a request, lets `meanwhile` happen, and returns the judged and the correct episodes.

@@ -3,27 +3,17 @@
 use super::workload_kinds::world_at_rule_level;
 use super::world::*;
 use crate::{RuleLevel, UnsignedDecision};
-use picket_core::action::{Remediation, RemediationKind};
+use picket_core::action::RemediationKind;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::limits::LimitRule as L;
 use picket_core::phase::Phase;
 use picket_core::policy::{PhaseCap, Policy};
 use picket_core::proposal::Proposal;
-use picket_core::requests::{REQUESTS_TOO_LOW, RequestChange, Requested};
+use picket_core::requests::REQUESTS_TOO_LOW;
 
 fn set_requests(amounts: &[(u64, u64)]) -> Proposal {
-    let change = |&(from, to): &(u64, u64)| RequestChange {
-        container: "app".into(),
-        resource: Requested::Cpu,
-        from,
-        to,
-    };
-    let mut proposal = resize_proposal(service("shop", 1));
-    proposal.action.remediation = Remediation::SetRequests {
-        changes: amounts.iter().map(change).collect(),
-    };
-    proposal
+    requests_proposal(service("shop", 1), amounts)
 }
 
 fn propose(proposal: Proposal) -> Command {

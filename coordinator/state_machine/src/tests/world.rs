@@ -21,6 +21,7 @@ use picket_core::manifest::{AgentManifest, PriorityClass};
 use picket_core::outcome::{Outcome, Receipt, Report};
 use picket_core::phase::Phase;
 use picket_core::proposal::Proposal;
+use picket_core::requests::{RequestChange, Requested};
 use picket_core::restore::JournaledAct;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
@@ -156,6 +157,20 @@ pub fn resize_proposal(service: ServiceId) -> Proposal {
         action,
         ..memory_limit_proposal(service)
     }
+}
+
+/// `amounts` are CPU requests before and after.
+pub fn requests_proposal(service: ServiceId, amounts: &[(u64, u64)]) -> Proposal {
+    let change = |&(from, to): &(u64, u64)| RequestChange {
+        container: service.name.clone(),
+        resource: Requested::Cpu,
+        from,
+        to,
+    };
+    let changes = amounts.iter().map(change).collect();
+    let mut proposal = resize_proposal(service);
+    proposal.action.remediation = Remediation::SetRequests { changes };
+    proposal
 }
 
 pub fn cache_manifest(priority: PriorityClass, remedies: &[RemediationKind]) -> AgentManifest {

@@ -359,6 +359,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::SEVENTH, 36),
         (RuleLevel::EIGHTH, 37),
         (RuleLevel::NINTH, 38),
+        (RuleLevel::TENTH, 38),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

@@ -1,4 +1,4 @@
-//! Tests an observer of a cluster whose facts do not fit into one message.
+//! Tests that all of an observer's facts arrive, also if they do not fit into one message.
 
 use ed25519_dalek::SigningKey;
 use picket_adapters::in_memory::InMemoryBus;
@@ -7,7 +7,7 @@ use picket_core::ids::Principal;
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_kubernetes::{InMemoryObjects, ObjectReader};
-use picket_state_machine::{InMemoryCoordinator, Settings};
+use picket_state_machine::{InMemoryCoordinator, InMemoryHandle, Settings};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -15,6 +15,47 @@ const NOW: Timestamp = Timestamp(1_700_000_000_000);
 const WORKLOADS: usize = 2000;
 /// The default limit of a NATS server.
 const MESSAGE_BYTES_MAX: usize = 1 << 20;
+
+fn observer_of(
+    objects: InMemoryObjects,
+    coordinator: &InMemoryCoordinator,
+    bus: &InMemoryBus,
+) -> Observer<InMemoryBus, InMemoryHandle, ObjectReader<InMemoryObjects>> {
+    let settings = ObserverSettings {
+        cluster: "east".into(),
+        name: "observer".into(),
+        facts_period_ms: 2000,
+        graph_refresh_ms: 30_000,
+        tick_ms: 5000,
+        monitor_window_ms: 600_000,
+        detection: Default::default(),
+    };
+    let client = coordinator.handle_for(Principal::Observer("east".into()));
+    Observer::new(
+        settings,
+        bus.clone(),
+        client,
+        ObjectReader::new("east".into(), objects),
+    )
+}
+
+#[tokio::test]
+async fn facts_that_rule_level_1_dropped_arrive_once_the_level_is_raised() {
+    let objects = InMemoryObjects::default();
+    objects.put(json!({"kind": "Deployment", "metadata": {"namespace": "shop", "name": "web"}}));
+    let (key, clock) = (SigningKey::from_bytes(&[7; 32]), Arc::new(|| NOW));
+    let coordinator = InMemoryCoordinator::at_first_level(Settings::default(), key, clock);
+    let mut observer = observer_of(objects, &coordinator, &InMemoryBus::default());
+    let kept_ready = || {
+        let state = serde_json::to_value(coordinator.clone_state()).unwrap();
+        state["clusters"]["east"]["facts"]["services"]["east/shop/web"]["kept_ready"].as_u64()
+    };
+    observer.step(NOW).await.unwrap();
+    assert_eq!(kept_ready(), None);
+    coordinator.raise_rule_level();
+    observer.step(NOW.plus_ms(2000)).await.unwrap();
+    assert_eq!(kept_ready(), Some(1));
+}
 
 #[tokio::test]
 async fn facts_of_every_workload_arrive_in_small_messages() {
@@ -26,23 +67,8 @@ async fn facts_of_every_workload_arrive_in_small_messages() {
     }
     let key = SigningKey::from_bytes(&[7; 32]);
     let coordinator = InMemoryCoordinator::new(Settings::default(), key, Arc::new(|| NOW));
-    let settings = ObserverSettings {
-        cluster: "east".into(),
-        name: "observer".into(),
-        facts_period_ms: 2000,
-        graph_refresh_ms: 30_000,
-        tick_ms: 5000,
-        monitor_window_ms: 600_000,
-        detection: Default::default(),
-    };
     let bus = InMemoryBus::default();
-    let client = coordinator.handle_for(Principal::Observer("east".into()));
-    let mut observer = Observer::new(
-        settings,
-        bus.clone(),
-        client,
-        ObjectReader::new("east".into(), objects),
-    );
+    let mut observer = observer_of(objects, &coordinator, &bus);
     observer.step(NOW).await.unwrap();
 
     let state = serde_json::to_value(coordinator.clone_state()).unwrap();

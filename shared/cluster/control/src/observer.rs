@@ -111,6 +111,8 @@ pub struct Observer<B, C, R> {
     foreign_changes: ExternalChangeTracker,
     /// The last report of the cluster's state that the coordinator accepted.
     posted: Option<ClusterFacts>,
+    /// Whether that report began with a full one, of which rule level 1 stores only some fields.
+    was_posted_in_full: bool,
     published: ServicePublisher,
     objects: Option<ObjectPublisher>,
     revision_health: RevisionHealthTracker,
@@ -163,6 +165,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             grades: Vec::new(),
             foreign_changes: ExternalChangeTracker::default(),
             posted: None,
+            was_posted_in_full: false,
             published: ServicePublisher::default(),
             objects: None,
             revision_health: RevisionHealthTracker::default(),

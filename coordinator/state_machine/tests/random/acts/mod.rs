@@ -254,6 +254,7 @@ impl CheckedWorld {
                     4 if self.w.state.status().phases.contains_key(&CACHE_AGENT) => {
                         cache_proposal(target)
                     }
+                    _ if n % 2 == 0 => requests_proposal(target, &[(400, 200)]),
                     _ => resize_proposal(target),
                 };
                 proposal.severity = Severity::try_from(*severity).unwrap();

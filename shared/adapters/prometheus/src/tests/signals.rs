@@ -19,7 +19,10 @@ fn convert_response(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> 
         cluster: &"east".into(),
         sources: &mut RequestMetricSources::default(),
     };
-    reader.convert_series(&measure, series_from_reply(&reply(200, answer)).unwrap())
+    reader.convert_series(
+        &measure,
+        series_from_reply(&reply(200, answer), false).unwrap(),
+    )
 }
 
 #[test]

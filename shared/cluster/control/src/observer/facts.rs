@@ -139,7 +139,14 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .take()
             .filter(|known| known.observer_epoch == facts.observer_epoch)
         {
-            Some(known) => (known, false),
+            Some(mut known) => {
+                // A workload that never changes would otherwise lack the dropped fields for good.
+                if std::mem::take(&mut self.was_posted_in_full) {
+                    let services = &mut known.services;
+                    services.retain(|id, _| !facts.services.contains_key(id));
+                }
+                (known, false)
+            }
             None => {
                 // The first command of a large cluster contains only some of the services. Its old
                 // timestamp prevents actions until the rest has followed.
@@ -180,6 +187,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     }
 
     async fn report_full_cluster_state(&mut self, facts: &ClusterFacts) -> PortResult<()> {
+        self.was_posted_in_full = true;
         match self
             .submit_facts(
                 "",
