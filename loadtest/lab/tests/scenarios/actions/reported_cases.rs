@@ -8,7 +8,7 @@ use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
-use serde_json::{Deserializer, Value};
+use serde_json::{Deserializer, Value, json};
 
 const JAVA_HEAP_CASE: &str = "10-java-heap-cut-below-its-maximum";
 
@@ -52,14 +52,33 @@ async fn minutes_of_low_usage_are_not_waste() {
 
 #[tokio::test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
-async fn rightsizing_leaves_room_for_the_java_heap() {
-    let (mut mesh, _) = start_case(JAVA_HEAP_CASE, Phase::Observe).await;
+async fn rightsizing_leaves_room_for_the_java_heap_and_yields_to_an_incident() {
+    let (mut mesh, deployment) = start_case(JAVA_HEAP_CASE, Phase::Assist).await;
+    let mut request = read_periodic_otlp_request(JAVA_HEAP_CASE);
     mesh.step_s = 120;
-    mesh.send_telemetry_for(&read_periodic_otlp_request(JAVA_HEAP_CASE), 25 * 3600)
-        .await;
+    mesh.send_telemetry_for(&request, 22 * 3600).await;
+    // Longer steps would leave the cluster's state too old for an action.
+    mesh.step_s = 5;
+    for _ in 0..3 * 720 {
+        if !mesh.ledger().await.is_empty() {
+            break;
+        }
+        mesh.send_telemetry(&request).await;
+    }
     let remedy = mesh.first_entry().await.proposal.action.remediation;
     let new: Vec<_> = remedy.request_changes().iter().map(|one| one.to).collect();
     assert_eq!(new, [500, 1280 << 20], "{remedy:?}");
+
+    let duration = "/resourceMetrics/0/scopeMetrics/0/metrics/5/histogram/dataPoints/0";
+    let point = request.pointer_mut(duration).unwrap();
+    (point["sum"], point["bucketCounts"]) = (json!(200.0), json!(["0", "50"]));
+    mesh.send_telemetry_for(&request, 60).await;
+    mesh.approve_first_entry().await;
+    mesh.send_telemetry_for(&request, 15).await;
+    let entry = mesh.first_entry().await;
+    assert_eq!(entry.state, EntryState::Cancelled);
+    assert_contains(&entry.why_not_done().unwrap(), "open incident");
+    assert_eq!(mesh.read_object(&deployment)["spec"], deployment["spec"]);
 }
 
 #[tokio::test]
