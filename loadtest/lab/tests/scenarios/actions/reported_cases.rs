@@ -56,7 +56,7 @@ async fn rightsizing_leaves_room_for_the_java_heap_and_yields_to_an_incident() {
     let (mut mesh, deployment) = start_case(JAVA_HEAP_CASE, Phase::Assist).await;
     let mut request = read_periodic_otlp_request(JAVA_HEAP_CASE);
     mesh.step_s = 120;
-    mesh.send_telemetry_for(&request, 22 * 3600).await;
+    mesh.send_telemetry_for(&request, 23 * 3600 - 600).await;
     // Longer steps would leave the cluster's state too old for an action.
     mesh.step_s = 5;
     for _ in 0..3 * 720 {
@@ -70,9 +70,11 @@ async fn rightsizing_leaves_room_for_the_java_heap_and_yields_to_an_incident() {
     assert_eq!(new, [500, 1280 << 20], "{remedy:?}");
 
     let duration = "/resourceMetrics/0/scopeMetrics/0/metrics/5/histogram/dataPoints/0";
-    let point = request.pointer_mut(duration).unwrap();
-    (point["sum"], point["bucketCounts"]) = (json!(200.0), json!(["0", "50"]));
+    request.pointer_mut(duration).unwrap()["attributes"] =
+        json!([{"key": "http.response.status_code", "value": {"intValue": "500"}}]);
     mesh.send_telemetry_for(&request, 60).await;
+    let incidents = mesh.incidents().await;
+    assert_eq!(incidents.len(), 2, "{incidents:?}");
     mesh.approve_first_entry().await;
     mesh.send_telemetry_for(&request, 15).await;
     let entry = mesh.first_entry().await;
