@@ -22,7 +22,7 @@ AFTER_ONE_STEP = {"api": {"cpu": "150m", "memory": "100Mi"}, "proxy": {"cpu": "5
 PAST_USE = {"api": (0.03, 70), "proxy": (0.005, 8)}
 PAST_S = 9 * 86_400
 # The pods then need more than their new request, and far less than their limit.
-RISE = Traffic(query="data_mib=70")
+RISE = Traffic(query="data_mib=100")
 # Covers the import of the history, a grade, or the cooldown.
 STAGE_S_MAX = 900
 
