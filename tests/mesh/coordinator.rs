@@ -508,7 +508,7 @@ fn registers_an_agent_and_refuses_misspelt_ones() {
     ];
     let error = error_of(&config, &verdict);
     assert!(error.contains("unknown cause `stael`"), "{error}");
-    assert!(error.contains("suspicious_workload, stale"), "{error}");
+    assert!(error.contains("requests_too_low, stale"), "{error}");
 }
 
 #[test]
