@@ -26,17 +26,21 @@ use PlantedFault::{PermitUnverified, Port, Rule};
 /// Each fault, with the invariants that may reveal it and the first seed to try. That seed is known
 /// to find the fault, which keeps the test fast.
 const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
-    (Rule(rule::Fault::BudgetOutsideCommand), &[Invariant::I4], 2),
-    (Rule(rule::Fault::PermitReused), &[Invariant::I9], 1),
-    (PermitUnverified, &[Invariant::I9], 13),
+    (
+        Rule(rule::Fault::BudgetOutsideCommand),
+        &[Invariant::I4],
+        16,
+    ),
+    (Rule(rule::Fault::PermitReused), &[Invariant::I9], 3),
+    (PermitUnverified, &[Invariant::I9], 14),
     (Port(planted::Fault::MonitorSkipped), &[Invariant::I10], 1),
     (Port(planted::Fault::TokenNotStamped), &[Invariant::I3], 1),
     (
         Rule(rule::Fault::ApprovalOfAnotherDigest),
         &[Invariant::I7],
-        3,
+        7,
     ),
-    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 12),
+    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 20),
     (
         Port(planted::Fault::TargetReadAfterClaim),
         &[Invariant::I8],
@@ -45,12 +49,12 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
     (
         Port(planted::Fault::ResumeWrites),
         &[Invariant::I6, Invariant::I8],
-        3,
+        4,
     ),
-    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 84),
-    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 22),
+    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 118),
+    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 30),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
-    (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 3),
+    (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 4),
 ];
 
 /// Returns the step between the seeds to try. Only multiples of it create the conditions that
