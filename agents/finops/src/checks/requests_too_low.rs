@@ -27,7 +27,7 @@ fn find(record: &RequestRecord) -> Option<Found> {
     };
     let changes = record.changes.iter();
     let back: Vec<_> = changes.map(|one| one.reversed().to_string()).collect();
-    let summary = format!("After Picket lowered its requests, {harm}");
+    let summary = format!("after Picket lowered its requests, {harm}");
     let found = Found::new(subject.clone(), FindingSeverity::Medium, summary)
         .with_fix(format!("Raise the requests again: {}", back.join(", ")))
         .with_symptom(subject, FoundSymptom::new(HARM_AFTER_RIGHTSIZING, 1.0));

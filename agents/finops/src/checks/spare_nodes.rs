@@ -4,8 +4,9 @@
 use crate::cost::NodeSize;
 use crate::pod_size::reserved_with;
 use crate::price::Prices;
+use crate::sizing::Resource;
 use picket_agent_runtime::{Check, CheckInputs, Found};
-use picket_core::advice::{ContainerAdvice, RequestAdvice, WorkloadAdvice};
+use picket_core::advice::WorkloadAdvice;
 use picket_core::finding::FindingSeverity;
 use picket_core::quantity::parse_json_field;
 use picket_inventory::fields::{array_at, bool_at, str_at};
@@ -130,16 +131,15 @@ fn empty_worker(node: &Object) -> Option<PackedNode<'_>> {
 }
 
 fn advised_size(pod: &Object, advice: Option<&WorkloadAdvice>) -> Size {
-    let amount = |resource: &str, request_of: fn(&ContainerAdvice) -> &RequestAdvice| {
+    let amount = |resource: Resource| {
         reserved_with(pod, resource, |name, now| {
             let mut containers = advice.into_iter().flat_map(|advice| &advice.containers);
             let container = containers.find(|one| one.container == name);
-            let advised = container.and_then(|one| request_of(one).advised);
+            let advised = container.and_then(|one| resource.of(one).advised);
             advised.unwrap_or(now)
         })
     };
-    let cores = amount("cpu", |one| &one.cpu);
-    [cores, amount("memory", |one| &one.memory), 1.0]
+    [amount(Resource::Cpu), amount(Resource::Memory), 1.0]
 }
 
 /// Returns true if more than room and a node selector decides where a workload's pods may run.
@@ -204,6 +204,7 @@ fn drain(mut pool: Vec<PackedNode<'_>>) -> Vec<&Object> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use picket_core::advice::ContainerAdvice;
     use picket_core::ids::{ClusterName, ServiceId};
     use picket_core::time::Timestamp;
     use picket_inventory::ClusterObjects;
