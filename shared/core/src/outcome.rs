@@ -103,6 +103,41 @@ pub enum Outcome {
     Inconclusive { why: String },
 }
 
+/// What the observer found after a step of a containment.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub enum Containment {
+    /// The deny rule was written. It has no effect until a pod has the quarantine label, so the next
+    /// step can begin.
+    Prepared,
+    /// A probe connected to the pod before its quarantine, and fails since.
+    Isolated,
+    /// Nothing shows that the pod is isolated, so a person must look.
+    NotVerified,
+}
+
+impl Containment {
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Prepared => "prepared",
+            Self::Isolated => "isolated",
+            Self::NotVerified => "not verified",
+        }
+    }
+
+    /// Returns the grade with this result. It begins the reason, because a variant of its own would
+    /// be unreadable to nodes of earlier releases.
+    #[must_use]
+    pub fn because(self, why: &str) -> Outcome {
+        let why = format!("{}: {why}", self.as_str());
+        match self {
+            Self::Prepared => Outcome::NoEffect { why },
+            Self::Isolated => Outcome::Recovered { why },
+            Self::NotVerified => Outcome::Inconclusive { why },
+        }
+    }
+}
+
 impl Outcome {
     /// Begins the reason of a `NoEffect` whose action improved the service. A variant of its own
     /// would be unreadable to nodes of earlier releases.
@@ -115,6 +150,28 @@ impl Outcome {
             Self::NoEffect { .. } => "no_effect",
             Self::Regressed { .. } => "regressed",
             Self::Inconclusive { .. } => "inconclusive",
+        }
+    }
+
+    /// Returns the result if [`Containment::because`] made this grade.
+    #[must_use]
+    pub fn containment(&self) -> Option<Containment> {
+        let result = match self {
+            Self::NoEffect { .. } => Containment::Prepared,
+            Self::Recovered { .. } => Containment::Isolated,
+            Self::Inconclusive { .. } => Containment::NotVerified,
+            Self::Regressed { .. } => return None,
+        };
+        let (word, _) = self.why().split_once(": ")?;
+        (word == result.as_str()).then_some(result)
+    }
+
+    /// Returns the grade and its reason for people.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        match self.containment() {
+            Some(_) => self.why().to_owned(),
+            None => format!("{}: {}", self.as_str().replace('_', " "), self.why()),
         }
     }
 
