@@ -1,5 +1,6 @@
 //! The actions that Picket can take, and their targets.
 
+use crate::hardening::HardeningChange;
 use crate::ids::ServiceId;
 use crate::requests::RequestChange;
 use schemars::JsonSchema;
@@ -33,6 +34,12 @@ pub enum RemediationKind {
     SetReplicaBounds,
     /// Changes the requests of containers, and no limit.
     SetRequests,
+    /// Denies all traffic of a workload's quarantined pods.
+    DenyTraffic,
+    /// Takes one pod out of its workload and labels it as quarantined.
+    QuarantinePod,
+    /// Takes privileges away from a workload's pods.
+    Harden,
 }
 
 /// Whether an action can be undone.
@@ -49,7 +56,7 @@ pub enum Reversibility {
 }
 
 impl RemediationKind {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 13] = [
         Self::RolloutRestart,
         Self::Rollback,
         Self::Scale,
@@ -60,6 +67,9 @@ impl RemediationKind {
         Self::Quarantine,
         Self::SetReplicaBounds,
         Self::SetRequests,
+        Self::DenyTraffic,
+        Self::QuarantinePod,
+        Self::Harden,
     ];
 
     /// Returns the name used in JSON and in the front matter of runbooks.
@@ -76,17 +86,27 @@ impl RemediationKind {
             Self::Quarantine => "quarantine",
             Self::SetReplicaBounds => "set_replica_bounds",
             Self::SetRequests => "set_requests",
+            Self::DenyTraffic => "deny_traffic",
+            Self::QuarantinePod => "quarantine_pod",
+            Self::Harden => "harden",
         }
     }
 
     /// Returns the kind whose rules apply. Whoever has forbidden or allowed `set_resources` meant
-    /// every change of requests.
+    /// every change of requests, and `quarantine` covers both steps of a containment.
     #[must_use]
     pub const fn ruled_as(self) -> Self {
         match self {
             Self::SetRequests => Self::SetResources,
+            Self::DenyTraffic | Self::QuarantinePod => Self::Quarantine,
             other => other,
         }
+    }
+
+    /// Returns true for a quarantine, and for each of its steps.
+    #[must_use]
+    pub const fn is_containment(self) -> bool {
+        matches!(self.ruled_as(), Self::Quarantine)
     }
 
     /// Returns true if the action starts a rollout.
@@ -99,6 +119,7 @@ impl RemediationKind {
                 | Self::SetMemoryLimit
                 | Self::SetResources
                 | Self::SetRequests
+                | Self::Harden
         )
     }
 
@@ -111,6 +132,9 @@ impl RemediationKind {
             | Self::SetResources
             | Self::SetRequests
             | Self::Quarantine
+            | Self::DenyTraffic
+            | Self::QuarantinePod
+            | Self::Harden
             | Self::SetReplicaBounds => Reversibility::Exact,
             Self::Rollback => Reversibility::Compensating,
             Self::RolloutRestart | Self::ExpandVolume | Self::RenewCertificate => {
@@ -165,7 +189,8 @@ pub enum Remediation {
         /// The Secret that contains the certificate.
         secret: String,
     },
-    /// Denies all traffic of the workload's pods except DNS.
+    /// Adds a NetworkPolicy without allow rules for all pods of the workload. What other policies
+    /// allow stays allowed, so the built-in agents use `deny_traffic` and `quarantine_pod`.
     Quarantine,
     /// Sets the minimum and maximum replicas of the workload's autoscaler.
     SetReplicaBounds {
@@ -179,6 +204,17 @@ pub enum Remediation {
     },
     /// Sets requests of several containers in one rollout. Limits stay as they are.
     SetRequests { changes: Vec<RequestChange> },
+    /// Denies all traffic of the pods that have the workload's quarantine label. It has no effect
+    /// until a pod has the label.
+    DenyTraffic {
+        /// True for a ClusterNetworkPolicy, false for a NetworkPolicy.
+        cluster_wide: bool,
+    },
+    /// Gives a Deployment's pod the quarantine label, and removes and records the labels by which
+    /// its ReplicaSet, Services and allow rules select it.
+    QuarantinePod { pod: String },
+    /// Sets fields of security contexts, or turns off the token's mount, in one rollout.
+    Harden { changes: Vec<HardeningChange> },
 }
 
 impl Remediation {
@@ -195,6 +231,9 @@ impl Remediation {
             Self::Quarantine => RemediationKind::Quarantine,
             Self::SetReplicaBounds { .. } => RemediationKind::SetReplicaBounds,
             Self::SetRequests { .. } => RemediationKind::SetRequests,
+            Self::DenyTraffic { .. } => RemediationKind::DenyTraffic,
+            Self::QuarantinePod { .. } => RemediationKind::QuarantinePod,
+            Self::Harden { .. } => RemediationKind::Harden,
         }
     }
 
@@ -318,6 +357,15 @@ impl Action {
             Remediation::SetRequests { changes } => {
                 let changes: Vec<_> = changes.iter().map(ToString::to_string).collect();
                 format!("set the requests of {service}: {}", changes.join(", "))
+            }
+            Remediation::DenyTraffic { cluster_wide } => {
+                let scope = if *cluster_wide { "Cluster" } else { "" };
+                format!("deny the traffic of quarantined pods of {service} by {scope}NetworkPolicy")
+            }
+            Remediation::QuarantinePod { pod } => format!("quarantine pod {pod} of {service}"),
+            Remediation::Harden { changes } => {
+                let changes: Vec<_> = changes.iter().map(ToString::to_string).collect();
+                format!("harden {service}: set {}", changes.join(", "))
             }
         }
     }

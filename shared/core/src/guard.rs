@@ -80,12 +80,16 @@ fn pods_kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
         | Remediation::Rollback { .. }
         | Remediation::SetMemoryLimit { .. }
         | Remediation::SetResources { .. }
-        | Remediation::SetRequests { .. } => known.kept_ready,
+        | Remediation::SetRequests { .. }
+        | Remediation::Harden { .. } => known.kept_ready,
+        // The pod leaves its Services before its replacement is ready.
+        Remediation::QuarantinePod { .. } => Some(known.ready.saturating_sub(1)),
         Remediation::Scale { replicas: kept, .. }
         | Remediation::SetReplicaBounds { min: kept, .. } => Some(*kept),
         // A NetworkPolicy blocks the traffic of a workload, but its pods stay ready.
         Remediation::ExpandVolume { .. }
         | Remediation::RenewCertificate { .. }
+        | Remediation::DenyTraffic { .. }
         | Remediation::Quarantine => Some(known.ready),
     }
 }

@@ -26,6 +26,7 @@ pub mod foreign;
 pub mod freeze;
 pub mod graph;
 pub mod guard;
+pub mod hardening;
 pub mod ids;
 pub mod incident;
 pub mod incident_curves;

@@ -282,6 +282,7 @@ fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts)
             facts.total.max(facts.desired).saturating_sub(*replicas)
         }
         Remediation::Quarantine => facts.total,
+        Remediation::QuarantinePod { .. } => facts.ready.min(1),
         _ => 0,
     }
 }

@@ -63,7 +63,8 @@ impl ManagingTool {
         use RemediationKind as R;
         const SYNC_REVERTS_WARNING: &str = "the next sync reverts a change that is not in git";
         Some(match (self, action) {
-            (_, R::ExpandVolume | R::RenewCertificate | R::Quarantine) => return None,
+            (_, R::ExpandVolume | R::RenewCertificate) => return None,
+            _ if action.is_containment() => return None,
             (Self::Operator { kind, name }, _) => format!(
                 "An operator manages it and may revert this at once: change the {kind} {name} too."
             ),

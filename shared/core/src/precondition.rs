@@ -55,7 +55,7 @@ impl RemediationKind {
     #[must_use]
     pub const fn preconditions(self) -> &'static [Precondition] {
         match self {
-            Self::RolloutRestart => &[
+            Self::RolloutRestart | Self::Harden => &[
                 Precondition::NotPaused,
                 Precondition::NoBlockingPod,
                 Precondition::NoForeignRollout,
@@ -81,7 +81,7 @@ impl RemediationKind {
             // A rollback is the remedy for a rollout that does not finish, and ends it.
             Self::Rollback => &[Precondition::NotPaused, Precondition::WithinQuota],
             // A quarantine has no preconditions, because it must not be delayed.
-            Self::Quarantine => &[],
+            Self::Quarantine | Self::DenyTraffic | Self::QuarantinePod => &[],
         }
     }
 }

@@ -1,7 +1,42 @@
-//! The NetworkPolicy that isolates a workload, and the same policy after the quarantine is lifted.
+//! The names that a quarantine uses in a cluster, and its NetworkPolicy before and after it is lifted.
 
+use crate::action::{Digest, RemediationKind};
+use crate::cause::Cause;
+use crate::hardening::MISSING_HARDENING;
+use crate::manifest::AgentManifest;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+
+/// The label of a quarantined pod. Its value is [`label_value`].
+pub const LABEL: &str = "picket.dev/quarantine";
+/// The value of [`LABEL`] that a lifted policy selects. No pod has it.
+pub const LIFTED: &str = "lifted";
+/// The annotation of a quarantined pod that records its removed labels, as a JSON object.
+pub const REMOVED_LABELS_ANNOTATION: &str = "picket.dev/removed-labels";
+/// The annotation of a quarantined pod that names the workload that it was taken from.
+pub const WORKLOAD_ANNOTATION: &str = "picket.dev/quarantined-from";
+
+/// Returns the value of [`LABEL`] for a workload's pods: its name, or a digest if the name is too
+/// long for a label, has a kind in front of it, or is [`LIFTED`].
+#[must_use]
+pub fn label_value(service: &str) -> String {
+    if service.len() <= 63 && !service.contains('/') && service != LIFTED {
+        return service.to_owned();
+    }
+    Digest::of(service.as_bytes()).0[..32].to_owned()
+}
+
+/// Returns a built-in manifest as it is from rule level 11 on. The steps of a containment do less
+/// than `quarantine`, and `harden` always needs approval, so what the agent has earned covers them.
+#[must_use]
+pub fn with_containment(mut manifest: AgentManifest) -> AgentManifest {
+    use RemediationKind as R;
+    if let Some(remedies) = manifest.causes.get_mut(&Cause::SuspiciousWorkload) {
+        *remedies = vec![R::DenyTraffic, R::QuarantinePod, R::Quarantine];
+        manifest.causes.insert(MISSING_HARDENING, vec![R::Harden]);
+    }
+    manifest
+}
 
 /// Returns the name of a service's policy.
 #[must_use]
@@ -74,7 +109,7 @@ impl PodSelector {
 #[must_use]
 pub fn lifted_policy_spec() -> Value {
     json!({
-        "podSelector": {"matchLabels": {"picket.dev/quarantine": "lifted"}},
+        "podSelector": {"matchLabels": {LABEL: LIFTED}},
         "policyTypes": ["Ingress", "Egress"],
         "ingress": [{}],
         "egress": [{}],

@@ -51,7 +51,7 @@ pub fn unsupported_reason(action: &Action) -> Option<Message> {
         }
         (
             Some(WorkloadKind::Rollout),
-            R::Rollback | R::SetMemoryLimit | R::SetResources | R::SetRequests,
+            R::Rollback | R::SetMemoryLimit | R::SetResources | R::SetRequests | R::Harden,
         ) => Wording::Current.rollout_has_own_steps(),
         _ => return None,
     };
