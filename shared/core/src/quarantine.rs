@@ -3,6 +3,7 @@
 use crate::action::{Digest, RemediationKind};
 use crate::cause::Cause;
 use crate::hardening::MISSING_HARDENING;
+use crate::ids::ServiceId;
 use crate::manifest::AgentManifest;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -47,6 +48,45 @@ pub fn policy_name(service: &str) -> String {
     }
 }
 
+/// Returns the name of the NetworkPolicy for a workload's quarantined pods.
+#[must_use]
+pub fn pod_policy_name(service: &str) -> String {
+    format!("picket-quarantine.pods.{}", label_value(service))
+}
+
+/// Returns the name of the ClusterNetworkPolicy for a workload's quarantined pods.
+#[must_use]
+pub fn cluster_policy_name(service: &ServiceId) -> String {
+    let value = label_value(&service.name);
+    format!("picket-quarantine.{}.{value}", service.namespace)
+}
+
+/// Returns the spec of a NetworkPolicy that allows nothing to pods with this value of [`LABEL`].
+#[must_use]
+pub fn deny_policy_spec(value: &str) -> Value {
+    json!({"podSelector": {"matchLabels": {LABEL: value}}, "policyTypes": ["Ingress", "Egress"]})
+}
+
+/// Same as [`deny_policy_spec`], for a ClusterNetworkPolicy. It overrides every NetworkPolicy, but
+/// cannot name senders outside the cluster.
+#[must_use]
+pub fn cluster_deny_policy_spec(namespace: &str, value: &str) -> Value {
+    let everywhere = [
+        json!({"namespaces": {}}),
+        json!({"networks": ["0.0.0.0/0", "::/0"]}),
+    ];
+    json!({
+        "tier": "Admin",
+        "priority": 0,
+        "subject": {"pods": {
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+            "podSelector": {"matchLabels": {LABEL: value}},
+        }},
+        "ingress": [{"action": "Deny", "from": [{"namespaces": {}}]}],
+        "egress": [{"action": "Deny", "to": everywhere}],
+    })
+}
+
 /// The selector of a workload's pods. Journals store it, and older ones contain only the labels.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PodSelector {
@@ -70,10 +110,10 @@ impl PodSelector {
         }
     }
 
-    /// Returns the spec that denies all traffic of the pods except name resolution.
+    /// Returns the spec that allows the pods nothing.
     ///
-    /// Network policies are additive: traffic that another policy allows stays allowed. Blocking
-    /// that too needs an admin policy.
+    /// Network policies are additive: traffic that another policy allows stays allowed, and a rule
+    /// for name resolution here would open a port that the namespace has closed.
     ///
     /// # Errors
     /// Returns a message if the selector is empty, because it would match the whole namespace.
@@ -88,32 +128,17 @@ impl PodSelector {
         if selector.is_empty() {
             return Err("the workload has no selector for its pods");
         }
-        let dns = [
-            json!({"protocol": "UDP", "port": 53}),
-            json!({"protocol": "TCP", "port": 53}),
-        ];
-        Ok(json!({
-            "podSelector": selector,
-            "policyTypes": ["Ingress", "Egress"],
-            "egress": [{"ports": dns}],
-        }))
+        Ok(json!({"podSelector": selector, "policyTypes": ["Ingress", "Egress"]}))
     }
 }
 
-/// Returns the spec of a lifted quarantine. It allows everything, but selects no pod.
+/// Returns the spec of a lifted quarantine. It selects no pod.
 ///
 /// The policy is not deleted, because Picket's role has no permission for that, and a GitOps
-/// controller that does not prune would keep the policy although its file is gone. The spec does
-/// not select the service's pods, because policies are additive: allowing all traffic would open
-/// what the site's own policies block.
+/// controller that does not prune would keep the policy although its file is gone.
 #[must_use]
 pub fn lifted_policy_spec() -> Value {
-    json!({
-        "podSelector": {"matchLabels": {LABEL: LIFTED}},
-        "policyTypes": ["Ingress", "Egress"],
-        "ingress": [{}],
-        "egress": [{}],
-    })
+    deny_policy_spec(LIFTED)
 }
 
 #[cfg(test)]
