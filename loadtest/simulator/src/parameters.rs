@@ -46,9 +46,9 @@ pub struct SimParameters {
     pub person_after_failed_remedy_s: (f64, f64),
     /// Time from a page until the on-call operator repairs the fault.
     pub person_after_page_s: (f64, f64),
-    /// True if an operator lifts a quarantine `person_after_failed_remedy_s` after the fault has
-    /// ended.
-    pub lift_quarantine: bool,
+    /// True if an operator deletes a quarantined pod `person_after_failed_remedy_s` after the fault
+    /// has ended.
+    pub delete_quarantined_pods: bool,
     /// Share of wrong remedies that temporarily hide the symptoms.
     pub wrong_seems_right_share: f64,
     /// Time for which these remedies hide the symptoms.
@@ -84,7 +84,7 @@ impl Default for SimParameters {
             remedy_slow_s: (30.0, 40.0),
             person_after_failed_remedy_s: (50.0, 60.0),
             person_after_page_s: (15.0, 25.0),
-            lift_quarantine: false,
+            delete_quarantined_pods: false,
             wrong_seems_right_share: 0.3,
             wrong_seems_right_s: (15.0, 25.0),
             sli_error_ratio: 0.02,

@@ -19,11 +19,19 @@ const FAULT_OVERLAP_WINDOW_S: f64 = 110.0;
 /// Duration of a catalogued fault if no remedy is applied.
 const UNTREATED_FAULT_DURATION_S: f64 = 600.0;
 
+/// The FinOps agent finds the waste shortly after this time.
+const WASTE_FOUND_AFTER_S: f64 = 290.0;
+/// Time that the containment of an intruder takes.
+const CONTAINED_AFTER_S: f64 = 30.0;
+/// The faults of a shorter demo leave no quiet time in which the FinOps agent could act.
+const LONG_DEMO_S: f64 = 1800.0;
+
 /// A named set of rules for planning the faults of a run.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Scenario {
     /// At least ten incidents, covering every kind of fault that Picket can fix. It also has four
-    /// faults on which Picket should not act, and one that the usual remedy makes worse.
+    /// faults on which Picket should not act, and one that the usual remedy makes worse. A long run
+    /// also has a workload that all three agents want to change.
     Demo,
     /// A day without faults, with varying load, autoscaling and releases. Any waste exists from the
     /// start.
@@ -32,7 +40,7 @@ pub enum Scenario {
     Earn,
     /// A single OOM kill.
     OneOom,
-    /// Two agents compete for the same namespace.
+    /// Two agents compete for the same namespace, and then all three want to change one workload.
     Conflict,
 }
 
@@ -59,9 +67,8 @@ impl Scenario {
 
     #[must_use]
     pub fn parameters(self) -> SimParameters {
-        let lift_quarantine = self == Self::Earn;
         SimParameters {
-            lift_quarantine,
+            delete_quarantined_pods: self == Self::Earn,
             routine: self == Self::Quiet,
             ..SimParameters::default()
         }
@@ -214,8 +221,14 @@ pub fn plan_faults(
             planner.plan(FaultKind::IdleService, first, "exporter", 0.0);
             planner.plan(FaultKind::OomKill, first, "stream", warmup_s);
             planner.plan(FaultKind::LatencySpike, first, "reports", warmup_s + 60.0);
+            planner.plan_contested_workload(first, warmup_s);
         }
-        Scenario::Demo => planner.plan_demo(clusters, duration_s, warmup_s),
+        Scenario::Demo => {
+            planner.plan_demo(clusters, duration_s, warmup_s);
+            if duration_s >= LONG_DEMO_S {
+                planner.plan_contested_workload(first, warmup_s);
+            }
+        }
         Scenario::Earn => planner.plan_earn_scenario(clusters, duration_s, warmup_s),
     }
     planner.assign_remedy_outcomes();
@@ -310,6 +323,19 @@ impl FaultPlanner {
             self.plan(FaultKind::OverRequested, cluster, wasteful, 0.0);
         }
         self.plan(FaultKind::IdleService, cluster, "exporter", 0.0);
+    }
+
+    /// Plans an intruder and a bad release on an over-requested service. SecOps then wants to
+    /// quarantine one of its pods, SRE to roll it back, and FinOps to lower its requests.
+    fn plan_contested_workload(&mut self, cluster: &ClusterName, warmup_s: f64) {
+        let (service, at_s) = ("batch-scorer", WASTE_FOUND_AFTER_S.max(warmup_s));
+        self.plan(FaultKind::SuspiciousWorkload, cluster, service, at_s);
+        self.plan(
+            FaultKind::ErrorSurge,
+            cluster,
+            service,
+            at_s + CONTAINED_AFTER_S,
+        );
     }
 
     /// Makes the configured share of remedies slow or failing. Picks an exact number, so that short

@@ -128,8 +128,17 @@ fn other_scenarios_meet_their_constraints() {
         })
         .collect();
     assert_eq!(namespaces.len(), 1, "all faults should be in one namespace");
-    let agents: BTreeSet<_> = conflict.iter().map(|p| p.kind.agent()).collect();
-    assert_eq!(agents.len(), 2);
+    let demo = plan_faults(Scenario::Demo, 1, &clusters(), LONG_DEMO_S, 75.0);
+    for plans in [conflict, demo] {
+        let is_contested =
+            |p: &&FaultPlan| p.cluster.as_str() == "east" && p.service == "batch-scorer";
+        let agents: BTreeSet<_> = plans
+            .iter()
+            .filter(is_contested)
+            .map(|p| p.kind.agent())
+            .collect();
+        assert_eq!(agents.len(), 3, "{plans:?}");
+    }
     let earn = plan_faults(Scenario::Earn, 1, &clusters(), 1500.0, 75.0);
     assert!(earn.len() >= 100, "{}", earn.len());
     for agent in AgentKind::ALL {

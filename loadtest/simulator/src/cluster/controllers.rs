@@ -1,5 +1,4 @@
-//! Simulates the controllers of a Kubernetes cluster for rollouts, containers and
-//! network policies.
+//! Simulates the controllers of a Kubernetes cluster for rollouts and containers.
 
 use super::pod::{ContainerPhase, Pod, PodFaultEffects};
 use super::{LogLine, SimCluster};
@@ -21,11 +20,11 @@ const POD_SUFFIX_ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
 
 impl SimCluster {
     pub(super) fn run_controllers(&mut self) {
-        self.read_network_policies();
         for at in 0..self.services.len() {
-            self.forget_deleted_pods(at);
+            self.release_and_adopt_pods(at);
             self.step_containers(at);
             self.roll_out(at);
+            self.read_network_policies(at);
             self.resize_volume(at);
             self.renew_certificate(at);
             self.write_deployment_status(at);
@@ -64,26 +63,6 @@ impl SimCluster {
         }
     }
 
-    fn read_network_policies(&mut self) {
-        let policies = self
-            .store
-            .list("networking.k8s.io/v1", "NetworkPolicy", None);
-        for service in &mut self.services {
-            service.quarantined = policies.iter().any(|policy| {
-                policy["metadata"]["namespace"] == service.spec.namespace
-                    && policy["spec"]["podSelector"]["matchLabels"]["app"] == service.spec.name
-                    && denies_all_ingress(&policy["spec"])
-            });
-        }
-    }
-
-    fn forget_deleted_pods(&mut self, at: usize) {
-        let (store, service) = (&self.store, &mut self.services[at]);
-        service
-            .pods
-            .retain(|pod| store.get(&pod.key(&service.spec)).is_some());
-    }
-
     pub(super) fn random_delay_ms(&mut self, range: (f64, f64)) -> i64 {
         (self.streams.controllers.random_range(range.0..=range.1) * 1000.0) as i64
     }
@@ -98,7 +77,7 @@ impl SimCluster {
                 && pod.memory_bytes >= pod.memory_limit_bytes;
             match pod.phase {
                 ContainerPhase::Starting(until) if until <= self.now => {
-                    if self.image_does_not_start(&image) {
+                    if self.image_does_not_start(&image) || self.is_hardened_too_much(at, pod) {
                         self.crash_container(at, index, "Error");
                         let back_off = format!(
                             "Back-off restarting failed container {} in pod {name}",
@@ -583,12 +562,4 @@ impl SimCluster {
         });
         service.status = written.map(|object| (object, counts));
     }
-}
-
-/// Returns true if the NetworkPolicy blocks all ingress, which is how the simulator recognises a
-/// quarantine. Egress rules are ignored.
-fn denies_all_ingress(spec: &Value) -> bool {
-    let types = spec["policyTypes"].as_array();
-    let on_ingress = types.is_none_or(|types| types.iter().any(|t| t == "Ingress"));
-    on_ingress && spec["ingress"].as_array().is_none_or(Vec::is_empty)
 }

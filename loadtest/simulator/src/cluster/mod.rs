@@ -11,6 +11,7 @@ mod daemon_sets;
 pub mod dependence;
 mod endpoints;
 pub mod histogram;
+mod network;
 pub mod pod;
 mod routine;
 pub mod service;

@@ -114,6 +114,17 @@ impl SimCluster {
         let longest = REAL_START_S.0 * (REAL_START_S.1 / REAL_START_S.0).powf(place);
         self.random_delay_ms((0.9 * longest, longest))
     }
+
+    /// Returns true if the pod's security context keeps its program from starting. The programs
+    /// that have a volume run as root.
+    pub(super) fn is_hardened_too_much(&self, at: usize, pod: &Pod) -> bool {
+        let spec = &self.services[at].spec;
+        spec.volume_gib > 0
+            && self.store.get(&pod.key(spec)).is_some_and(|object| {
+                let mut places = [&object["spec"]["containers"][0], &object["spec"]].into_iter();
+                places.find_map(|it| it["securityContext"]["runAsNonRoot"].as_bool()) == Some(true)
+            })
+    }
 }
 
 impl Pod {

@@ -73,11 +73,13 @@ pub struct ServiceState {
     /// that time.
     pub(super) status: Option<(Arc<Value>, [u32; 3])>,
     pub pods: Vec<Pod>,
+    /// Pods that lost the labels of their `ReplicaSet`. They keep running, but get no requests.
+    pub released: Vec<Pod>,
     /// Revision of the current pod template.
     pub revision: i64,
     pub volume: Option<Volume>,
     pub certificate: Option<Certificate>,
-    /// True if a `NetworkPolicy` isolates the service.
+    /// True if network policies keep all requests from the service.
     pub quarantined: bool,
     /// Slowly changing noise in the request rate.
     pub drift: f64,
@@ -115,6 +117,7 @@ impl ServiceState {
             read_from: None,
             status: None,
             pods: Vec::new(),
+            released: Vec::new(),
             revision: 0,
             certificate: None,
             quarantined: false,
@@ -134,6 +137,13 @@ impl ServiceState {
     #[must_use]
     pub fn ready_pod_count(&self) -> usize {
         self.pods.iter().filter(|pod| pod.is_ready()).count()
+    }
+
+    /// Finds a pod by its name, even if it was released.
+    #[must_use]
+    pub fn pod_named(&self, name: &str) -> Option<&Pod> {
+        let mut pods = self.pods.iter().chain(&self.released);
+        pods.find(|pod| pod.name == name)
     }
 
     /// Returns the desired number of replicas.

@@ -1,3 +1,4 @@
+mod security;
 mod telemetry;
 
 use super::*;
@@ -8,6 +9,7 @@ use crate::store::ObjectKey;
 use crate::truth::{FaultEndedBy, TruthRecord};
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
 use picket_core::action::RemediationKind;
+use picket_core::quarantine::LABEL as QUARANTINE_LABEL;
 use prost::Message as _;
 use serde_json::json;
 
@@ -122,14 +124,29 @@ fn apply_remediation(cluster: &mut SimCluster, service: &str, kind: RemediationK
             c["status"]["conditions"] = json!([{"type": "Issuing", "status": "True"}]);
         }),
         RemediationKind::SetReplicaBounds => unreachable!("no simulated fault is about an autoscaler"),
-        RemediationKind::Quarantine => store
-            .create(json!({
-                "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
-                "metadata": {"name": format!("quarantine-{service}"), "namespace": spec.namespace, "annotations": {ACTION_ID_ANNOTATION: id}},
-                "spec": {"podSelector": {"matchLabels": {"app": service}}, "policyTypes": ["Ingress", "Egress"], "egress": [{"ports": [{"port": 53}]}]},
-            }))
-            .ok(),
+        RemediationKind::Quarantine => unreachable!("no built-in agent proposes it"),
+        RemediationKind::DenyTraffic => store.create(network_policy(spec.namespace, "deny", json!({
+            "podSelector": {"matchLabels": {QUARANTINE_LABEL: service}}, "policyTypes": ["Ingress", "Egress"],
+        }))).ok(),
+        RemediationKind::QuarantinePod => {
+            let key = ObjectKey::new("v1", "Pod", spec.namespace, &cluster.faults[0].intruded_pod);
+            store.update(&key, |pod| {
+                pod["metadata"]["annotations"][ACTION_ID_ANNOTATION] = id;
+                pod["metadata"]["labels"] = json!({QUARANTINE_LABEL: service});
+            })
+        }
+        RemediationKind::Harden => store.update(&deployment, |d| {
+            d["spec"]["template"]["spec"]["securityContext"] = json!({"runAsNonRoot": true});
+        }),
     };
+}
+
+fn network_policy(namespace: &str, name: &str, spec: serde_json::Value) -> serde_json::Value {
+    let mut policy = json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name, "namespace": namespace},
+    });
+    policy["spec"] = spec;
+    policy
 }
 
 const CATALOGUED_FAULT_CASES: [(FaultKind, &str, RemediationKind, RemediationKind); 11] = [
@@ -196,7 +213,7 @@ const CATALOGUED_FAULT_CASES: [(FaultKind, &str, RemediationKind, RemediationKin
     (
         FaultKind::SuspiciousWorkload,
         "batch-scorer",
-        RemediationKind::Quarantine,
+        RemediationKind::QuarantinePod,
         RemediationKind::RolloutRestart,
     ),
 ];
@@ -271,6 +288,9 @@ fn correct_remedy_ends_fault() {
             single_truth_record(&cluster).end.is_none(),
             "{kind:?} ended before the remedy"
         );
+        if right == RemediationKind::QuarantinePod {
+            apply_remediation(&mut cluster, service, RemediationKind::DenyTraffic);
+        }
         apply_remediation(&mut cluster, service, right);
         advance_to(&mut cluster, 125);
         let truth = single_truth_record(&cluster);

@@ -88,6 +88,15 @@ impl SimCluster {
                 }
             }
             FaultKind::DiskFilling => self.fill_volume(&fault),
+            FaultKind::SuspiciousWorkload => {
+                // The way in stays open, so an intruder whose pod is replaced comes back.
+                let service = &self.services[fault.at];
+                if service.pod_named(&fault.intruded_pod).is_none()
+                    && let Some(pod) = service.pods.iter().rfind(|pod| pod.is_ready())
+                {
+                    self.faults[index].intruded_pod = pod.name.clone();
+                }
+            }
             FaultKind::NodeTrouble => {
                 for service in self.services.iter_mut().filter(|s| s.volume.is_some()) {
                     for pod in service.pods.iter_mut().filter(|p| p.node == fault.node) {

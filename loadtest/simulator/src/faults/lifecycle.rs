@@ -39,6 +39,8 @@ pub struct ActiveFault {
     pub pods_before: Timestamp,
     /// The image of a bad release.
     pub bad_image: String,
+    /// The pod that an intruder is in.
+    pub intruded_pod: String,
     /// The working set that causes the OOM kills.
     pub memory_demand_bytes: f64,
     /// Size of the volume at the onset.
@@ -104,6 +106,7 @@ impl SimCluster {
             started_at: onset,
             pods_before: onset,
             bad_image: String::new(),
+            intruded_pod: String::new(),
             memory_demand_bytes: 0.0,
             volume_bytes: 0.0,
             volume_used_bytes: 0.0,
@@ -259,7 +262,7 @@ impl SimCluster {
                 self.apply_effect(index);
             }
         }
-        self.lift_quarantines();
+        self.delete_examined_pods();
     }
 
     /// Checks whether the affected services have recovered. Runs after the traffic of each step.
@@ -405,6 +408,8 @@ impl SimCluster {
         let mut keys = vec![objects::deployment_key(spec)];
         keys.extend((spec.volume_gib > 0).then(|| objects::volume_claim_key(spec)));
         keys.extend(spec.certificate.then(|| objects::certificate_key(spec)));
+        let released = self.services[at].released.iter();
+        keys.extend(released.map(|pod| pod.key(spec)));
         let mut ids: Vec<_> = keys
             .iter()
             .map(|key| {

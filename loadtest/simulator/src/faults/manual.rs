@@ -1,11 +1,9 @@
-//! Simulates manual changes by operators, who repair faults, lift quarantines and over-provision
-//! services.
+//! Simulates manual changes by operators, who repair faults, delete quarantined pods and
+//! over-provision services.
 
 use super::FaultKind;
-use super::lifecycle::{ActiveFault, FaultState};
 use crate::cluster::SimCluster;
 use crate::objects;
-use crate::store::ObjectKey;
 use crate::topology::CPU_REQUEST_SHARE;
 use serde_json::json;
 
@@ -79,43 +77,23 @@ impl SimCluster {
         });
     }
 
-    /// Lifts Picket's quarantine of each workload that has been rebuilt.
-    pub(super) fn lift_quarantines(&mut self) {
-        if !self.parameters.lift_quarantine {
+    /// Deletes each quarantined pod once an operator has examined it.
+    pub(super) fn delete_examined_pods(&mut self) {
+        if !self.parameters.delete_quarantined_pods {
             return;
         }
-        let is_rebuilt = |fault: &ActiveFault| {
-            fault.truth.end.is_some_and(|end| {
-                self.now.since_ms(end) as f64 >= fault.plan.person_after_s * 1000.0
-            })
-        };
-        let suspicious = |fault: &&ActiveFault| {
-            fault.plan.kind == FaultKind::SuspiciousWorkload && fault.state != FaultState::Waiting
-        };
-        let due: Vec<usize> = (0..self.services.len())
-            .filter(|at| self.services[*at].quarantined)
-            .filter(|at| {
-                self.faults
-                    .iter()
-                    .filter(suspicious)
-                    .filter(|fault| fault.at == *at)
-                    .all(is_rebuilt)
-            })
-            .collect();
-        for at in due {
-            let spec = self.services[at].spec.clone();
-            for policy in self.store.list(
-                "networking.k8s.io/v1",
-                "NetworkPolicy",
-                Some(spec.namespace),
-            ) {
-                if policy["spec"]["podSelector"]["matchLabels"]["app"] == spec.name
-                    && let Some(key) = ObjectKey::from_object(&policy)
-                {
-                    _ = self.store.delete(&key, None);
-                }
+        for fault in &self.faults {
+            let service = &self.services[fault.at];
+            let is_examined =
+                |end| self.now.since_ms(end) as f64 >= fault.plan.person_after_s * 1000.0;
+            if let Some(pod) = service
+                .released
+                .iter()
+                .find(|pod| pod.name == fault.intruded_pod)
+                && fault.truth.end.is_some_and(is_examined)
+            {
+                _ = self.store.delete(&pod.key(&service.spec), None);
             }
-            self.services[at].quarantined = false;
         }
     }
 }

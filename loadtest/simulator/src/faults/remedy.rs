@@ -194,7 +194,9 @@ impl SimCluster {
                 .certificate
                 .as_ref()
                 .is_some_and(|c| c.issued > fault.certificates),
-            FaultKind::SuspiciousWorkload => service.quarantined,
+            FaultKind::SuspiciousWorkload => service
+                .pod_named(&fault.intruded_pod)
+                .is_some_and(|pod| self.is_isolated(fault.at, pod)),
             FaultKind::OverRequested => {
                 taken_up
                     && service

@@ -83,6 +83,12 @@ fn handle_request(
     {
         return Ok(axum::Json(answer).into_response());
     }
+    // Simulated pods have no sockets, so the observer's probe asks here.
+    if let Some(ip) = path.strip_prefix("/simulated/connect/") {
+        let connected = server.lock().accepts_connection(ip);
+        let connected = connected.ok_or_else(Status::no_such_path)?;
+        return Ok(axum::Json(json!({"connected": connected})).into_response());
+    }
     let place = ResourcePath::parse(path).ok_or_else(Status::no_such_path)?;
     let watches = matches!(
         parameters.get("watch").map(String::as_str),

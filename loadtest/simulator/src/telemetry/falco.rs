@@ -51,23 +51,19 @@ impl SimCluster {
             {
                 continue;
             }
-            let ready: Vec<usize> = (0..self.services[at].pods.len())
-                .filter(|p| self.services[at].pods[*p].is_ready())
-                .collect();
-            if ready.is_empty() {
+            let service = &self.services[at];
+            let (spec, Some(pod)) = (&service.spec, service.pod_named(&fault.intruded_pod)) else {
                 continue;
-            }
-            self.exported.falco_at.insert(index, self.now);
-            let pod = ready[self.streams.telemetry.random_range(0..ready.len())];
-            let which = if first {
-                0
-            } else {
-                self.streams.telemetry.random_range(0..FINDINGS.len())
             };
-            let (rule, priority, process, did) = FINDINGS[which];
-            let (spec, pod) = (&self.services[at].spec, &self.services[at].pods[pod]);
+            self.exported.falco_at.insert(index, self.now);
+            // The miner is reported every time, together with one of the other rules.
+            let other = if first {
+                FINDINGS.len() - 1
+            } else {
+                self.streams.telemetry.random_range(1..FINDINGS.len())
+            };
             let time = falco_time(self.now);
-            findings.push(json!({
+            findings.extend([FINDINGS[0], FINDINGS[other]].map(|(rule, priority, process, did)| json!({
                 "hostname": pod.node,
                 "output": format!("{time}: {priority} {did} (process={process} container={} k8s.ns={} k8s.pod={})", spec.name, spec.namespace, pod.name),
                 "priority": priority,
@@ -83,7 +79,7 @@ impl SimCluster {
                     "proc.name": process,
                     "evt.time": self.now.0 * 1_000_000,
                 },
-            }));
+            })));
         }
         findings
     }
