@@ -50,6 +50,10 @@ impl Row {
         } = &self.object;
         let object = format!("{namespace}/{kind}/{name}");
         let (left, change) = match self.leftover {
+            Leftover::QuarantinedPod => (
+                "quarantined pod",
+                "restore its labels, so that it may serve traffic again".to_owned(),
+            ),
             Leftover::Quarantine => (
                 "quarantine",
                 "delete it, which ends the isolation".to_owned(),

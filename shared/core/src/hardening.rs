@@ -4,10 +4,11 @@ use crate::cause::Cause;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Maximum number of changes in one action.
-pub const CHANGES_MAX: usize = 64;
+pub const CHANGES_MAX: usize = 32;
 
 /// A workload's pods have privileges that its template could give up.
 pub const MISSING_HARDENING: Cause = Cause::named("missing_hardening");
@@ -91,6 +92,38 @@ impl HardeningChange {
             None => path,
         }
     }
+}
+
+/// Returns the fields that the changes set in a workload, by JSON pointer. The names of containers
+/// are among them, so that an undo never changes another container at the same index.
+///
+/// # Errors
+/// Returns the error of `find_container`, or a message if a change would replace a seccomp profile
+/// that may be stricter.
+pub fn fields_to_set(
+    changes: &[HardeningChange],
+    workload: &Value,
+    find_container: fn(&Value, &str) -> Result<String, String>,
+) -> Result<BTreeMap<String, Value>, String> {
+    const POD: &str = "/spec/template/spec";
+    let mut fields = BTreeMap::new();
+    for change in changes {
+        let (mut at, path) = (POD.to_owned(), change.path().join("/"));
+        if let Some(name) = change.container() {
+            at = find_container(workload, name)?;
+            fields.insert(format!("{at}/name"), json!(name));
+        }
+        let value_below = |parent: &str| workload.pointer(&format!("{parent}/{path}"));
+        let in_force = value_below(&at).or_else(|| value_below(POD));
+        if in_force.is_some_and(|profile| profile == "Localhost") {
+            return Err(format!(
+                "{} would replace a profile of its own, which may be stricter",
+                change.field()
+            ));
+        }
+        fields.insert(format!("{at}/{path}"), change.value());
+    }
+    Ok(fields)
 }
 
 impl fmt::Display for HardeningChange {

@@ -17,6 +17,8 @@ pub enum Kind {
     Secret,
     /// `networking.k8s.io/v1`.
     NetworkPolicy,
+    /// `policy.networking.k8s.io`, where it is installed; cluster-scoped. Its version varies.
+    ClusterNetworkPolicy,
     /// `policy/v1`. Read only.
     PodDisruptionBudget,
     /// `autoscaling/v2`.
@@ -96,13 +98,14 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 39] = [
+    pub const ALL: [Self; 40] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
         Self::PersistentVolumeClaim,
         Self::Secret,
         Self::NetworkPolicy,
+        Self::ClusterNetworkPolicy,
         Self::PodDisruptionBudget,
         Self::HorizontalPodAutoscaler,
         Self::ResourceQuota,
@@ -181,6 +184,12 @@ impl Kind {
                 "networkpolicies",
                 "networking.k8s.io",
                 "v1",
+            ),
+            Self::ClusterNetworkPolicy => (
+                "ClusterNetworkPolicy",
+                "clusternetworkpolicies",
+                "policy.networking.k8s.io",
+                "v1alpha2",
             ),
             Self::PodDisruptionBudget => (
                 "PodDisruptionBudget",
@@ -286,6 +295,7 @@ impl Kind {
         !matches!(
             self,
             Self::Namespace
+                | Self::ClusterNetworkPolicy
                 | Self::Node
                 | Self::ValidatingWebhookConfiguration
                 | Self::MutatingWebhookConfiguration
@@ -303,6 +313,7 @@ impl Kind {
         matches!(
             self,
             Self::Certificate
+                | Self::ClusterNetworkPolicy
                 | Self::Rollout
                 | Self::VerticalPodAutoscaler
                 | Self::CertificateRequest

@@ -43,6 +43,12 @@ impl NamespaceRoutes {
     }
 
     fn route_for_action(&self, work: &Work) -> Option<Route> {
+        // A pod has no manifest, and its policy must be in force before the pod's labels change.
+        if let Remediation::DenyTraffic { .. } | Remediation::QuarantinePod { .. } =
+            work.action().remediation
+        {
+            return None;
+        }
         self.by_namespace
             .get(&work.action().service.namespace)
             .copied()

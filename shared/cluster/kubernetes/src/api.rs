@@ -1,5 +1,7 @@
 //! Reads and writes objects through a real API server.
 
+mod discovery;
+
 use super::error::{CallKind, RequestError, port_error};
 use super::objects::{Kind, VersionedStore, WriteMode};
 use axum::http::header::{AUTHORIZATION, HeaderValue};
@@ -351,7 +353,7 @@ impl<W: ApiTransport> ApiObjects<W> {
         });
         let path = format!(
             "{}?limit={PAGE_LIMIT}{next}{}",
-            kind.collection_path(namespace),
+            self.served_path(kind, namespace).await?,
             field_selector(kind)
         );
         let what = format!("list of {}", kind.plural());
@@ -442,17 +444,11 @@ fn validate_ref(at: &ObjectRef) -> PortResult<Kind> {
     Ok(kind)
 }
 
-/// Returns the path of the object's collection.
-fn collection_path(at: &ObjectRef) -> PortResult<String> {
-    Ok(validate_ref(at)?
-        .collection_path(Some(at.namespace.as_str()).filter(|namespace| !namespace.is_empty())))
-}
-
 impl<W: ApiTransport> VersionedStore for ApiObjects<W> {
     async fn get(&self, at: &ObjectRef) -> PortResult<Value> {
         // Without `resourceVersion` the API server reads from its store by quorum, not from its
         // cache.
-        let path = format!("{}/{}", collection_path(at)?, at.name);
+        let path = format!("{}/{}", self.collection_of(at).await?, at.name);
         self.call(
             display_name(at),
             CallKind::Read,
@@ -482,7 +478,7 @@ impl<W: ApiTransport> VersionedStore for ApiObjects<W> {
     }
 
     async fn patch(&self, at: &ObjectRef, patch: &Value, mode: WriteMode) -> PortResult<Value> {
-        let path = format!("{}/{}", collection_path(at)?, at.name);
+        let path = format!("{}/{}", self.collection_of(at).await?, at.name);
         self.write(
             at,
             mode,
@@ -500,7 +496,7 @@ impl<W: ApiTransport> VersionedStore for ApiObjects<W> {
         patch: &Value,
         mode: WriteMode,
     ) -> PortResult<Value> {
-        let path = format!("{}/{}/status", collection_path(at)?, at.name);
+        let path = format!("{}/{}/status", self.collection_of(at).await?, at.name);
         self.write(
             at,
             mode,
@@ -517,35 +513,18 @@ impl<W: ApiTransport> VersionedStore for ApiObjects<W> {
     }
 
     async fn create(&self, at: &ObjectRef, object: &Value, mode: WriteMode) -> PortResult<Value> {
-        let path = collection_path(at)?;
-        self.write(at, mode, "POST", path, "application/json", object)
+        let path = self.collection_of(at).await?;
+        let mut object = object.clone();
+        if at.kind == Kind::ClusterNetworkPolicy.as_str() {
+            let version = path.trim_start_matches("/apis/").rsplit_once('/');
+            object["apiVersion"] = json!(version.map(|(version, _)| version));
+        }
+        self.write(at, mode, "POST", path, "application/json", &object)
             .await
     }
 
     async fn serves(&self, kind: Kind) -> PortResult<bool> {
-        if !kind.is_optional() {
-            return Ok(true);
-        }
-        // Any client may read the API resources. The response distinguishes a kind that does not
-        // exist from one that the credentials cannot read.
-        let path = format!("/apis/{}", kind.api_version());
-        match self
-            .call(
-                format!("resources of {}", kind.group()),
-                CallKind::Read,
-                "GET",
-                path,
-                "application/json",
-                Vec::new(),
-            )
-            .await
-        {
-            Ok(answer) => Ok(answer["resources"]
-                .as_array()
-                .is_some_and(|all| all.iter().any(|one| one["name"] == kind.plural()))),
-            Err(PortError::NotFound { .. }) => Ok(false),
-            Err(error) => Err(error),
-        }
+        Ok(!kind.is_optional() || self.served_version(kind).await?.is_some())
     }
 
     async fn may(&self, verb: &str, at: &ObjectRef) -> PortResult<bool> {

@@ -136,8 +136,8 @@ impl<O: VersionedStore> ObjectExecutor<O> {
                     ));
                 }
             }
-            Remediation::Quarantine => {
-                reading.pods = quarantine::pod_selector(&self.objects, service).await?;
+            _ if action.kind().is_containment() => {
+                quarantine::read_related_objects(&self.objects, action, reading).await?;
             }
             _ => {}
         }
@@ -238,9 +238,8 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             return Err(refusal_error(&at, why));
         }
         let mut tried = fields.clone();
-        let lowest = token
-            .unwrap_or_default()
-            .max(fences::namespace_fence(&self.objects, &at.namespace).await?);
+        let floor = fences::namespace_fence(&self.objects, work.action()).await?;
+        let lowest = token.unwrap_or_default().max(floor);
         // The dry run includes all annotations of the real write, because the object may have no
         // room for them.
         tried.extend(stamp::stamp_fields(
@@ -286,7 +285,7 @@ impl<O: VersionedStore> ObjectExecutor<O> {
 
 /// Returns whether the action creates its target object if it does not exist.
 fn may_create_target(work: &Work) -> bool {
-    matches!(work, Work::Do { action } if action.remediation == Remediation::Quarantine)
+    matches!(work, Work::Do { action } if quarantine::writes_policy(action))
 }
 
 fn encode_snapshot(at: ObjectRef, reading: &PlanInput) -> PortResult<TargetSnapshot> {
@@ -314,7 +313,9 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         for attempt in 1..PREPARE_ATTEMPTS_MAX {
             match self.dry_run(work).await {
                 Err(PortError::Conflict { .. }) => self.objects.pause(attempt).await,
-                answer => return answer,
+                answer => {
+                    return answer.map_err(|e| quarantine::explain_missing_role(work.action(), e));
+                }
             }
         }
         self.dry_run(work).await
@@ -414,7 +415,7 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
             )));
         }
         let created = before.resource_version.is_empty();
-        let floor = fences::namespace_fence(&self.objects, &at.namespace).await?;
+        let floor = fences::namespace_fence(&self.objects, work.action()).await?;
         let mut read = reading.target.clone();
         for attempt in 0..fences::FENCE_ATTEMPTS_MAX {
             let current = match self.objects.get(at).await {

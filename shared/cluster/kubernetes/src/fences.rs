@@ -8,11 +8,10 @@
 
 use super::executor::{empty_object, resource_version};
 use super::objects::{Kind, VersionedStore, WriteMode};
-use super::{certificate, generation, plan, stamp, workload};
+use super::{certificate, generation, plan, quarantine, stamp, workload};
 use picket_core::action::{Action, Remediation};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
-use picket_core::quarantine;
 use picket_core::scope::FencingToken;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -31,11 +30,11 @@ pub(super) async fn raise_fence_at_version<O: VersionedStore>(
 ) -> PortResult<()> {
     let mut annotations = json!({ stamp::FENCING_TOKEN: fence.to_string() });
     let Some(existing) = existing else {
-        // The target does not exist. Create an inert NetworkPolicy with its name, so that a delayed
+        // The target does not exist. Create an inert policy with its name, so that a delayed
         // create fails.
         let mut inert = empty_object(at);
         inert["metadata"]["annotations"] = annotations;
-        inert["spec"] = quarantine::lifted_policy_spec();
+        inert["spec"] = quarantine::lifted_spec(at);
         return objects
             .create(at, &inert, WriteMode::Commit)
             .await
@@ -48,16 +47,18 @@ pub(super) async fn raise_fence_at_version<O: VersionedStore>(
     objects.patch(at, &patch, WriteMode::Commit).await.map(drop)
 }
 
-/// Returns the fence of a namespace: the lowest token that a write in it may have.
+/// Returns the fence of an action's namespace: the lowest token that a write in it may have.
 pub(super) async fn namespace_fence<O: VersionedStore>(
     objects: &O,
-    namespace: &str,
+    action: &Action,
 ) -> PortResult<FencingToken> {
-    Ok(get_optional(objects, &Kind::namespace_ref(namespace))
-        .await?
-        .as_ref()
-        .and_then(stamp::fencing_token)
-        .unwrap_or_default())
+    Ok(
+        get_optional(objects, &Kind::namespace_ref(&action.service.namespace))
+            .await?
+            .as_ref()
+            .and_then(stamp::fencing_token)
+            .unwrap_or_default(),
+    )
 }
 
 /// Raises the fence of an action's target to `token` or above, whatever the current version of the
@@ -68,17 +69,26 @@ pub(super) async fn fence_target<O: VersionedStore>(
     token: FencingToken,
 ) -> PortResult<()> {
     let at = plan::target_object(action);
-    let fence = token.max(namespace_fence(objects, &at.namespace).await?);
+    let fence = token.max(namespace_fence(objects, action).await?);
     if matches!(action.remediation, Remediation::RenewCertificate { .. }) {
         return fence_certificates(objects, &at, fence).await;
     }
-    raise_fence_until_confirmed(
-        objects,
-        &at,
-        fence,
-        matches!(action.remediation, Remediation::Quarantine),
-    )
-    .await
+    let needs_optional_role = at.kind == Kind::Pod.as_str() || at.namespace.is_empty();
+    let creates = quarantine::writes_policy(action);
+    if at.namespace.is_empty() && !objects.serves(Kind::ClusterNetworkPolicy).await? {
+        return Ok(());
+    }
+    match raise_fence_until_confirmed(objects, &at, fence, creates).await {
+        // Credentials without that role have no write in progress.
+        Err(error)
+            if needs_optional_role
+                && error.is_missing_permission()
+                && !objects.may("patch", &at).await? =>
+        {
+            Ok(())
+        }
+        answer => answer,
+    }
 }
 
 async fn fence_certificates<O: VersionedStore>(
@@ -153,7 +163,10 @@ async fn may_write_in<O: VersionedStore>(
     namespace: &str,
     workloads: &[&Value],
 ) -> PortResult<bool> {
-    for (verb, kind) in plan::WRITE_PERMISSIONS {
+    for (verb, kind) in plan::WRITE_PERMISSIONS
+        .into_iter()
+        .chain([("patch", Kind::Pod)])
+    {
         if objects
             .may(verb, &kind.object_ref(namespace, ACCESS_REVIEW_NAME))
             .await?
@@ -479,7 +492,7 @@ mod tests {
     #[tokio::test]
     async fn needs_no_fence_without_write_permission() {
         let rights = |kind, name| executor_on_mock_server(0, true, Some((kind, name)));
-        for (kind, name) in [(Kind::Pod, None), (Kind::Deployment, Some("pay"))] {
+        for (kind, name) in [(Kind::Service, None), (Kind::Deployment, Some("pay"))] {
             let read_only = rights(kind, name).fence_all(FencingToken(9)).await;
             assert_eq!(read_only.unwrap(), ["shop"]);
         }

@@ -5,16 +5,19 @@ use super::error::CallKind;
 use super::executor::{refusal_error, resource_version};
 use super::objects::{Kind, VersionedStore as _, WriteMode};
 use super::reader::{count_at, text_at};
-use super::{generation, ownership, plan, stamp};
+use super::{generation, ownership, plan, quarantine, stamp};
 use picket_core::outcome::ObjectRef;
 use picket_core::ports::{PortError, PortResult};
-use picket_core::quarantine;
+use picket_core::quarantine::{LABEL, REMOVED_LABELS_ANNOTATION, WORKLOAD_ANNOTATION};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 /// The kinds that Picket writes, and the revisions to which controllers copy its annotations.
 /// Revisions follow their workloads, because a controller would copy the annotations again.
-const KINDS: [Kind; 11] = [
+/// Pods precede the policies, so that none is ever without both its own rules and Picket's.
+const KINDS: [Kind; 13] = [
+    Kind::Pod,
+    Kind::ClusterNetworkPolicy,
     Kind::NetworkPolicy,
     Kind::Deployment,
     Kind::StatefulSet,
@@ -27,7 +30,9 @@ const KINDS: [Kind; 11] = [
     Kind::ReplicaSet,
     Kind::ControllerRevision,
 ];
-const ANNOTATIONS: [&str; 6] = [
+const ANNOTATIONS: [&str; 8] = [
+    REMOVED_LABELS_ANNOTATION,
+    WORKLOAD_ANNOTATION,
     stamp::ACTION_ID,
     stamp::FENCING_TOKEN,
     stamp::STAMPED_GENERATION,
@@ -45,7 +50,9 @@ const ATTEMPTS_MAX: usize = 6;
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "left", rename_all = "snake_case")]
 pub enum Leftover {
-    /// A NetworkPolicy that isolates a workload.
+    /// A pod that was taken out of its workload.
+    QuarantinedPod,
+    /// A policy that denies the traffic of a workload or of its quarantined pods.
     Quarantine,
     /// Such a policy after it was lifted. It selects no pod.
     LiftedQuarantine,
@@ -86,16 +93,19 @@ fn replicas_to_restore(workload: &Value) -> Option<u32> {
 
 fn classify(kind: Kind, object: &Value) -> Option<Leftover> {
     let name = text_at(object, "/metadata/name")?;
-    let is_quarantine = kind == Kind::NetworkPolicy && name.starts_with("picket-quarantine");
+    let is_quarantine = matches!(kind, Kind::NetworkPolicy | Kind::ClusterNetworkPolicy)
+        && name.starts_with("picket-quarantine");
     if !is_annotated(object) {
         let is_committed = object["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "picket";
         return (is_quarantine && is_committed).then_some(Leftover::QuarantineInGit);
     }
-    let is_lifted =
-        object["spec"]["podSelector"] == quarantine::lifted_policy_spec()["podSelector"];
+    let is_lifted = quarantine::is_lifted(&object["spec"]);
     Some(match (kind, replicas_to_restore(object)) {
         _ if is_quarantine && is_lifted => Leftover::LiftedQuarantine,
         _ if is_quarantine => Leftover::Quarantine,
+        (Kind::Pod, _) if object["metadata"]["labels"][LABEL].is_string() => {
+            Leftover::QuarantinedPod
+        }
         (Kind::Deployment | Kind::StatefulSet | Kind::Rollout, Some(replicas)) => {
             Leftover::ScaledToZero { replicas }
         }
@@ -125,6 +135,16 @@ impl ApiObjects {
                     Some(name) if kind == Kind::Namespace => {
                         let namespace = self.get(&Kind::namespace_ref(name)).await;
                         namespace.map(|one| vec![one])
+                    }
+                    Some(name) if kind == Kind::ClusterNetworkPolicy => {
+                        let prefix = format!("picket-quarantine.{name}.");
+                        self.list(kind, None).await.map(|mut all| {
+                            all.retain(|one| {
+                                text_at(one, "/metadata/name")
+                                    .is_some_and(|own| own.starts_with(&prefix))
+                            });
+                            all
+                        })
                     }
                     _ => self.list(kind, scope).await,
                 };
@@ -203,6 +223,15 @@ impl ApiObjects {
                 return Err(refusal_error(at, &why));
             }
             Leftover::ScaledToZero { replicas } => patch["spec"] = json!({"replicas": replicas}),
+            Leftover::QuarantinedPod => {
+                let record = stamp::annotation_value(&object, REMOVED_LABELS_ANNOTATION);
+                let mut labels = record
+                    .and_then(|text| serde_json::from_str(text).ok())
+                    .filter(Value::is_object)
+                    .ok_or_else(|| refusal_error(at, "its record of removed labels is damaged"))?;
+                labels[LABEL] = Value::Null;
+                patch["metadata"]["labels"] = labels;
+            }
             Leftover::Annotations => {}
         }
         for key in ANNOTATIONS {
@@ -219,10 +248,10 @@ impl ApiObjects {
     }
 
     async fn delete_policy(&self, at: &ObjectRef, version: &str) -> PortResult<()> {
-        let collection = Kind::NetworkPolicy.collection_path(Some(&at.namespace));
+        let collection = self.collection_of(at).await?;
         let options = json!({"preconditions": {"resourceVersion": version}});
         self.call(
-            format!("deletion of NetworkPolicy {}/{}", at.namespace, at.name),
+            format!("deletion of {} {}/{}", at.kind, at.namespace, at.name),
             CallKind::Write,
             "DELETE",
             format!("{collection}/{}", at.name),

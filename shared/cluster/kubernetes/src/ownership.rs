@@ -27,8 +27,11 @@ pub(super) async fn release_field_ownership<O: VersionedStore>(
     at: &ObjectRef,
     made: Value,
 ) -> Value {
-    if at.kind == Kind::NetworkPolicy.as_str() {
-        return made; // Picket owns the whole object.
+    if matches!(
+        Kind::from_name(&at.kind),
+        Some(Kind::NetworkPolicy | Kind::ClusterNetworkPolicy | Kind::Pod)
+    ) {
+        return made; // Nobody applies a manifest to these objects.
     }
     let mut existing = made;
     for attempt in 1..=ATTEMPTS_MAX {

@@ -40,6 +40,21 @@ pub(super) fn with_fields(object: &Value, fields: &FieldsByPointer) -> Result<Va
     Ok(object)
 }
 
+/// Replaces each field whose parents are missing by the outermost map that it creates. An undo then
+/// removes those maps too: an empty one may be invalid, and makes a pod template a new revision.
+pub(super) fn widen_to_new_maps(
+    object: &Value,
+    fields: &FieldsByPointer,
+) -> Result<FieldsByPointer, String> {
+    let widen = |pointer: &String| {
+        let mut parents = pointer.match_indices('/').map(|(end, _)| &pointer[..end]);
+        let missing = parents.find(|parent| object.pointer(parent).is_none());
+        missing.unwrap_or(pointer).to_owned()
+    };
+    let pointers: Vec<String> = fields.keys().map(widen).collect();
+    Ok(values_at(&with_fields(object, fields)?, &pointers))
+}
+
 fn set_at_pointer(object: &mut Value, pointer: &str, value: &Value) -> Option<()> {
     let (parent, last) = pointer.rsplit_once('/')?;
     let mut at = object;

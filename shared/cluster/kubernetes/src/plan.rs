@@ -2,15 +2,16 @@
 //! only on what was read before the claim [M3].
 
 use super::objects::Kind;
-use super::patch::{FieldsByPointer, values_at, with_fields};
+use super::patch::{FieldsByPointer, values_at, widen_to_new_maps, with_fields};
 use super::{certificate, generation, revisions, stamp, workload};
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::ids::EntryId;
+use picket_core::isolation::Labels;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::precondition::MEMORY_MIN_BYTES;
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
-use picket_core::{quantity, quarantine};
+use picket_core::{hardening, quantity, quarantine};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -18,7 +19,7 @@ pub(super) const RENEW_REQUESTED_ANNOTATION: &str = "picket.dev/renew-requested"
 /// Argo Rollouts restarts the pods that are older than this time, without a new release.
 const RESTART_AT_POINTER: &str = "/spec/restartAt";
 
-/// The RBAC verb and kind of every write that an action can make.
+/// The RBAC verb and kind of every write that needs no optional role.
 pub(super) const WRITE_PERMISSIONS: [(&str, Kind); 9] = [
     ("patch", Kind::Deployment),
     ("patch", Kind::HorizontalPodAutoscaler),
@@ -42,6 +43,9 @@ pub(super) struct PlanInput {
     /// The selector of the workload's pods, for a quarantine.
     #[serde(flatten)]
     pub pods: quarantine::PodSelector,
+    /// The labels that a quarantined pod loses.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub removed_labels: Labels,
     /// The fields in the server's dry run, with quantities as the server formats them. Fields that
     /// depend on the entry or the time are left out.
     #[serde(default)]
@@ -61,6 +65,10 @@ pub(super) fn target_object(action: &Action) -> ObjectRef {
         }
         Remediation::Quarantine => Kind::NetworkPolicy
             .object_ref(&service.namespace, &quarantine::policy_name(&service.name)),
+        Remediation::DenyTraffic { cluster_wide } => {
+            super::quarantine::policy_ref(service, *cluster_wide)
+        }
+        Remediation::QuarantinePod { pod } => Kind::Pod.object_ref(&service.namespace, pod),
         Remediation::SetReplicaBounds { autoscaler, .. } => {
             Kind::HorizontalPodAutoscaler.object_ref(&service.namespace, autoscaler)
         }
@@ -69,6 +77,7 @@ pub(super) fn target_object(action: &Action) -> ObjectRef {
         | Remediation::Scale { .. }
         | Remediation::SetMemoryLimit { .. }
         | Remediation::SetResources { .. }
+        | Remediation::Harden { .. }
         | Remediation::SetRequests { .. } => workload::ref_for_service(service),
     }
 }
@@ -109,6 +118,9 @@ pub(super) fn fields_to_write(
     now: Timestamp,
 ) -> Result<FieldsByPointer, String> {
     match work {
+        Work::Do { action } if action.kind().is_containment() => {
+            super::quarantine::fields_to_write(action, reading)
+        }
         Work::Do { action } => action_fields(&action.remediation, reading, entry, now),
         Work::Undo { action, receipt } => undo_fields(action, reading, receipt),
     }
@@ -120,10 +132,6 @@ fn action_fields(
     entry: &EntryId,
     now: Timestamp,
 ) -> Result<FieldsByPointer, String> {
-    if matches!(remediation, Remediation::Quarantine) {
-        let spec = reading.pods.isolation_policy_spec()?;
-        return Ok(FieldsByPointer::from([("/spec".to_owned(), spec)]));
-    }
     let target = reading.target.as_ref().ok_or("it does not exist")?;
     Ok(match remediation {
         Remediation::RolloutRestart if workload::kind(target) == Kind::Rollout => {
@@ -263,7 +271,13 @@ fn action_fields(
                 ("/spec/maxReplicas".to_owned(), json!(max)),
             ])
         }
-        Remediation::Quarantine => return Err("handled above".to_owned()),
+        Remediation::Harden { changes } => {
+            let fields = hardening::fields_to_set(changes, target, container_path)?;
+            widen_to_new_maps(target, &fields)?
+        }
+        Remediation::Quarantine
+        | Remediation::DenyTraffic { .. }
+        | Remediation::QuarantinePod { .. } => return Err("it changes no workload".to_owned()),
     })
 }
 
@@ -286,7 +300,11 @@ fn undo_fields(
         return Err("the receipt has no action id".to_owned());
     }
     for (pointer, value) in values_at(target, receipt.after.keys()) {
-        if receipt.after[&pointer] != value {
+        // A label that a user has put back must not keep the others from being restored.
+        let is_restored = receipt.object.kind == Kind::Pod.as_str()
+            && pointer != stamp
+            && receipt.before.get(&pointer) == Some(&value);
+        if receipt.after[&pointer] != value && !is_restored {
             return Err(format!(
                 "{pointer} has since been changed by another client: it is {value}, but the \
                  action set {}",
@@ -297,8 +315,10 @@ fn undo_fields(
     let mut fields = receipt.before.clone();
     fields.remove(&stamp);
     // An undo does not delete an object that the action created, but removes its effect.
-    if let Some(spec) = fields.get_mut("/spec").filter(|spec| spec.is_null()) {
-        *spec = quarantine::lifted_policy_spec();
+    if let Some(spec) = fields.get_mut("/spec")
+        && (spec.is_null() || super::quarantine::is_lifted(spec))
+    {
+        *spec = super::quarantine::lifted_spec(&receipt.object);
     }
     Ok(fields)
 }

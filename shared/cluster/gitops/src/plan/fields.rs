@@ -4,8 +4,8 @@
 use crate::pointer::{FieldsByPointer, escape_segment};
 use crate::yaml::EditResult;
 use picket_core::action::Remediation;
-use picket_core::quantity;
 use picket_core::time::Timestamp;
+use picket_core::{hardening, quantity};
 use serde_json::{Value, json};
 
 /// The annotation that `kubectl rollout restart` sets.
@@ -137,8 +137,13 @@ pub(super) fn fields_for_action(
                 ("/spec/maxReplicas".to_owned(), json!(max)),
             ])
         }
+        Remediation::Harden { changes } => {
+            hardening::fields_to_set(changes, object, container_pointer)?
+        }
         Remediation::Rollback { .. }
         | Remediation::Quarantine
+        | Remediation::DenyTraffic { .. }
+        | Remediation::QuarantinePod { .. }
         | Remediation::RenewCertificate { .. } => {
             return Err("this action does not set individual fields".to_owned());
         }

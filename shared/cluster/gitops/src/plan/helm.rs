@@ -63,6 +63,13 @@ pub(crate) fn ensure_applicable(
                 missing.is_none(),
             )
         }
+        Remediation::Harden { .. } => {
+            return Err(
+                "charts have no common values for a security context: set the fields in \
+                        the release's values yourself"
+                    .to_owned(),
+            );
+        }
         _ => {
             return Err(
                 "Picket cannot roll back a whole Helm release: revert its commit, or use \

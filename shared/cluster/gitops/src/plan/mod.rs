@@ -273,7 +273,12 @@ pub(super) fn edit_fields(
 ) -> EditResult<String> {
     let (mut text, mut expected) = (file.text.clone(), found.object.clone());
     for (pointer, value) in fields {
-        if found.object.pointer(pointer).unwrap_or(&Value::Null) != value {
+        let existing = found.object.pointer(pointer).unwrap_or(&Value::Null);
+        if existing != value {
+            // A list is replaced as a whole.
+            if existing.is_array() && value.is_array() {
+                text = yaml::set_field(&text, found.index, pointer, &Value::Null)?;
+            }
             text = yaml::set_field(&text, found.index, pointer, value)?;
             pointer::set_at_pointer(&mut expected, pointer, value)
                 .ok_or_else(|| format!("{pointer} is not a valid path in the manifest"))?;

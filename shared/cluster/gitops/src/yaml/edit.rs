@@ -10,7 +10,8 @@ use std::ops::Range;
 type Replacement = (Range<usize>, String);
 
 /// Sets the scalar at `pointer` (RFC 6901) in document `index`. `null` removes the entry and the
-/// maps that become empty. Missing maps are created, missing list items are not.
+/// maps that become empty. Missing maps are created, missing list items are not. A new entry may
+/// also be a list of scalars.
 ///
 /// # Errors
 /// Returns an error if the field cannot be edited without changing anything else. The caller MUST
@@ -116,7 +117,13 @@ fn replacement_to_insert(
     if !matches!(map.kind, NodeKind::Map(_)) {
         return Err("its parent is not a map".to_owned());
     }
-    let value = scalar::format_scalar(value, None)?;
+    let value = match value {
+        Value::Array(items) => {
+            let items = items.iter().map(|item| scalar::format_scalar(item, None));
+            format!("[{}]", items.collect::<EditResult<Vec<_>>>()?.join(", "))
+        }
+        _ => scalar::format_scalar(value, None)?,
+    };
     if map.is_flow {
         let inner = missing
             .iter()
