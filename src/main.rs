@@ -2,9 +2,9 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    account, act, advice, agent, audit, backup, cluster, config, db, doctor, finding, incident, kb,
-    lease, login, member, model, openapi, phase, pki, policy, reference, replay, role, savings,
-    shadow, support_bundle, top, uninstall,
+    account, act, advice, agent, audit, backup, cluster, config, db, doctor, finding, hold,
+    incident, kb, lease, login, member, model, openapi, phase, pki, policy, reference, replay,
+    role, savings, shadow, support_bundle, top, uninstall,
 };
 use picket::lab::{self, LabCommand};
 use picket::local_mesh::DEFAULT_USER;
@@ -145,6 +145,12 @@ enum Command {
     Finding(finding::FindingCommand),
     #[command(flatten)]
     Act(act::ActCommand),
+    /// Start, list and end holds, during which actions on a workload need approval.
+    #[command(subcommand)]
+    Hold(hold::HoldCommand),
+    /// List and lift quarantines.
+    #[command(subcommand)]
+    Quarantine(hold::QuarantineCommand),
     /// Create certificates and keys.
     #[command(subcommand)]
     Pki(pki::PkiCommand),
@@ -248,6 +254,8 @@ impl Command {
             | Self::Incident(_)
             | Self::Finding(_)
             | Self::Act(_)
+            | Self::Hold(_)
+            | Self::Quarantine(_)
             | Self::Pki(_)
             | Self::Policy(_)
             | Self::Cluster(_)
@@ -343,6 +351,8 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,
         Command::Finding(command) => finding::run(&wiring()?, &command).await?,
         Command::Act(command) => act::run(&wiring()?, &command).await?,
+        Command::Hold(command) => hold::run_hold(&wiring()?, command).await?,
+        Command::Quarantine(command) => hold::run_quarantine(&wiring()?, command).await?,
         Command::Pki(command) => pki::run(&command).await?,
         Command::Policy(command) => policy::run(wiring, &command).await?,
         Command::Cluster(command) => cluster::run(&wiring()?, &command).await?,

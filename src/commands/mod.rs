@@ -11,6 +11,7 @@ pub mod config;
 pub mod db;
 pub mod doctor;
 pub mod finding;
+pub mod hold;
 pub mod incident;
 pub mod kb;
 pub mod lease;

@@ -75,6 +75,8 @@ pub(crate) fn describe(
         Command::ResetBreaker { cluster, why } => {
             ("reset_breaker", cluster.to_string(), why.clone())
         }
+        Command::Hold { service, why, .. } => ("hold", service.to_string(), why.clone()),
+        Command::LiftHold { service } => ("lift_hold", service.to_string(), none()),
         Command::WaiveJournal { cluster, why } => {
             ("waive_journal", cluster.to_string(), why.clone())
         }

@@ -6,8 +6,8 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{
-    agent_limits, budget, confinement, cooldown, facts, first_cluster, guard, history_limits,
-    phase, restore_gate,
+    agent_limits, budget, confinement, containment, cooldown, facts, first_cluster, guard,
+    history_limits, phase, restore_gate,
 };
 use picket_core::invariants::Invariant;
 use picket_core::limits::{
@@ -63,13 +63,15 @@ pub(crate) fn current_severity(state: &State, entry: &Entry) -> Severity {
 
 /// Returns true if an operator must approve the action: because of the agent's autonomy phase or
 /// the severity, because it reverses an action of the last hour, because its workload is protected
-/// (I13), or because the same action has no good grade in another cluster.
+/// (I13) or on hold, because of its remedy, or because the same action has no good grade in another
+/// cluster.
 pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     phase::effective_phase(state, entry) < Phase::Autonomous
         || state.settings.needs_approval(entry.view.severity)
         || agent_limits::needs_approval(state, entry)
         || history_limits::oscillation_violation(state, entry).is_some()
         || guard::needs_approval(state, entry)
+        || !containment::approval_reasons(state, entry).is_empty()
         || first_cluster::approval_reason(state, entry).is_some()
 }
 

@@ -6,9 +6,9 @@ use crate::reply::{Reply, Response};
 use crate::state::{State, fault_hooks};
 use crate::token::COUNTER_MAX;
 use crate::{
-    approval, authority, automation, bounds, claim, confinement, epochs, expiry, facts, fleet,
-    foreign, grade, history_limits, members, obstacles, phase, policy, propose, queue, registry,
-    report, restore, roles, stop, undo, validation, withdraw,
+    approval, authority, automation, bounds, claim, confinement, containment, epochs, expiry,
+    facts, fleet, foreign, grade, history_limits, hold, members, obstacles, phase, policy, propose,
+    queue, registry, report, restore, roles, stop, undo, validation, withdraw,
 };
 use picket_core::coordination::{AttributedRequest, Command};
 use picket_core::limits::LimitRule;
@@ -181,7 +181,8 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
             outcome,
         } => grade::record_grade(state, entry, *observer_epoch, outcome),
         Command::Undo { entry, stop_epoch } => {
-            undo::begin_undo_on_request(state, entry, *stop_epoch)
+            let reply = undo::begin_undo_on_request(state, entry, *stop_epoch);
+            containment::follow_undo(state, who, entry, reply)
         }
         Command::Resolve { entry, resolution } => undo::resolve_entry(state, entry, *resolution),
         Command::Stop { keep_undos } => stop::set_stop(state, who, *keep_undos),
@@ -242,6 +243,12 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
         Command::RegisterAgent { manifest } => registry::register(state, who, manifest),
         Command::ChangeAccess { change } => roles::change_access(state, attributed, change),
         Command::ChangeFleet { change } => fleet::change(state, attributed, change),
+        Command::Hold {
+            service,
+            duration_ms,
+            why,
+        } => hold::start(state, who, service, *duration_ms, why),
+        Command::LiftHold { service } => hold::lift(state, service),
         Command::RaiseRules { level } => raise_rule_level(state, *level),
         Command::Tick => {
             expiry::prune_old_records(state);

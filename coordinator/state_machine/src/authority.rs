@@ -84,6 +84,8 @@ pub(crate) fn authorize(
         | Command::WaiveJournal { .. }
         | Command::RetireCluster { .. }
         | Command::ResetBreaker { .. }
+        | Command::Hold { .. }
+        | Command::LiftHold { .. }
         | Command::ChangeMembers { .. }
         | Command::RegisterAgent { .. }
         | Command::Adjudicate { .. } => match who {

@@ -5,7 +5,9 @@ use crate::entry::Entry;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{admission, authority, budget, facts, fences, guard, history_limits, ledger, phase};
+use crate::{
+    admission, authority, budget, containment, facts, fences, guard, history_limits, ledger, phase,
+};
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
 use picket_core::invariants::Invariant;
@@ -188,6 +190,7 @@ fn check_phase_and_approval(state: &State, entry: &Entry, broken: &mut Vec<Viola
             why,
         ));
         broken.extend(guard::approval_reasons(state, entry));
+        broken.extend(containment::approval_reasons(state, entry));
     }
 }
 

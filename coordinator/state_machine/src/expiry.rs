@@ -1,7 +1,7 @@
 //! Expires entries, leases and other deadlines by the replicated clock.
 
 use crate::state::State;
-use crate::{cooldown, denials, lasting, lease, ledger, obstacles, phase, second_admin};
+use crate::{cooldown, denials, hold, lasting, lease, ledger, obstacles, phase, second_admin};
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
 
@@ -12,6 +12,7 @@ pub(crate) fn expire_overdue(state: &mut State) {
     phase::expire_unjudged_diagnoses(state);
     lasting::count_due(state);
     second_admin::expire(state);
+    hold::expire(state);
     let starvation_ms = state.settings.starvation_ms;
     state.waiting.expire(now, starvation_ms);
     let over: Vec<EntryId> = state

@@ -32,7 +32,8 @@ pub(crate) fn of_service<'a>(state: &'a State, service: &ServiceId) -> Option<&'
 }
 
 /// Returns the facts as they are stored. Nodes that do not know `rolled_out` drop it, so all nodes
-/// do below rule level 6. An id that no entry can have is dropped too, which bounds the state.
+/// do below rule level 6, and likewise `security_rules` below level 11. An id that no entry can have
+/// is dropped too, which bounds the state.
 fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> ClusterFacts {
     let mut facts = ClusterFacts {
         echo,
@@ -42,6 +43,9 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         known
             .rolled_out
             .take_if(|id| level < RuleLevel::SIXTH || id.as_str().len() > validation::ID_BYTES_MAX);
+        if level < RuleLevel::ELEVENTH {
+            known.security_rules = 0;
+        }
     }
     guard::strip_facts_unknown_at_rule_level(level, facts)
 }

@@ -1,6 +1,7 @@
 //! Protects critical workloads (invariant I13): some actions need an operator's approval in every
 //! autonomy phase. The newest cluster facts determine which.
 
+use crate::containment;
 use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
@@ -38,10 +39,11 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
     !forgotten && !approval_reasons(state, entry).is_empty()
 }
 
-/// Adds the reasons why the workload is protected to the entry's violations, without duplicates, so
-/// that the approver sees them.
+/// Adds the reasons for an approval that lie in the workload or the remedy to the entry's
+/// violations, without duplicates, so that the approver sees them.
 pub(crate) fn attach_approval_reasons(state: &State, entry: &mut Entry) {
-    for reason in approval_reasons(state, entry) {
+    let reasons = approval_reasons(state, entry).into_iter();
+    for reason in reasons.chain(containment::approval_reasons(state, entry)) {
         if !entry.view.violations.iter().any(|v| v.repeats(&reason)) {
             entry.view.violations.push(reason);
         }

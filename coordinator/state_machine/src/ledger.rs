@@ -7,7 +7,7 @@ use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
 use crate::waiting::WaiterId;
-use crate::{budget, cooldown, history_limits, lasting, lease, planted};
+use crate::{budget, containment, cooldown, history_limits, lasting, lease, planted};
 use picket_core::ids::EntryId;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::{EntryState, ForbiddenTransition, LedgerEvent, next_state};
@@ -266,31 +266,20 @@ pub(crate) fn append_to_change_log(state: &mut State, id: &EntryId) {
 fn evict_oldest_entries(state: &mut State) {
     let ended = state.entries.len().saturating_sub(state.open.len());
     if ended > state.settings.entries_ended_max {
-        let oldest = state
-            .entries
-            .iter()
-            .find(|(_, e)| e.is_ended_and_fenced())
-            .map(|(id, _)| id.clone());
-        if let Some(id) = oldest {
+        let ended = state.entries.values().filter(|e| e.is_ended_and_fenced());
+        let kept_max = state.settings.entries_ended_max / 2;
+        if let Some(id) = containment::choose_for_eviction(state, ended, kept_max) {
             state.entries.remove(&id);
         }
     }
-    let ungraded: Vec<_> = state
-        .open
-        .iter()
-        .filter(|id| {
-            state
-                .entries
-                .get(*id)
-                .is_some_and(|e| e.view.state == EntryState::Inconclusive)
-        })
-        .cloned()
-        .collect();
-    if ungraded.len() > state.settings.entries_open_max / 2
-        && let Some(id) = ungraded.first()
+    let open = state.open.iter().filter_map(|id| state.entries.get(id));
+    let ungraded = open.filter(|e| e.view.state == EntryState::Inconclusive);
+    let max = state.settings.entries_open_max / 2;
+    if ungraded.clone().count() > max
+        && let Some(id) = containment::choose_for_eviction(state, ungraded, max / 2)
     {
-        state.entries.remove(id);
-        state.open.remove(id);
+        state.entries.remove(&id);
+        state.open.remove(&id);
     }
 }
 

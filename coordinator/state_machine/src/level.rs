@@ -52,14 +52,19 @@ impl RuleLevel {
     pub const NINTH: Self = Self(9);
     /// The remedy `set_requests` exists, and the built-in FinOps agent may use it.
     pub const TENTH: Self = Self(10);
+    /// The remedies `deny_traffic`, `quarantine_pod` and `harden` exist, and so do holds.
+    /// Containment without approval needs two security rules, and a user's undo of it is final for
+    /// the incident.
+    pub const ELEVENTH: Self = Self(11);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::TENTH;
+    pub const NEWEST: Self = Self::ELEVENTH;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if names_hold_or_containment(command) => Self::ELEVENTH,
             _ if names_set_requests(command) => Self::TENTH,
             _ if confinement::is_needed_for(sender, command) => Self::NINTH,
             Command::SetPolicy { policy } if policy.needs_eighth_level() => Self::EIGHTH,
@@ -101,7 +106,18 @@ impl RuleLevel {
 
 /// Returns true if a node below rule level 10 could not parse the command.
 pub(crate) fn names_set_requests(command: &Command) -> bool {
-    let kind = RemediationKind::SetRequests;
+    names_remedy(command, RemediationKind::SetRequests)
+}
+
+/// Returns true if a node below rule level 11 could not parse the command.
+pub(crate) fn names_hold_or_containment(command: &Command) -> bool {
+    use RemediationKind as R;
+    let mut kinds = [R::DenyTraffic, R::QuarantinePod, R::Harden].into_iter();
+    matches!(command, Command::Hold { .. } | Command::LiftHold { .. })
+        || kinds.any(|kind| names_remedy(command, kind))
+}
+
+fn names_remedy(command: &Command, kind: RemediationKind) -> bool {
     match command {
         Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
             proposal.action.kind() == kind

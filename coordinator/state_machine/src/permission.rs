@@ -41,6 +41,9 @@ pub(crate) fn needed_for(state: &State, command: &Command) -> Option<Need> {
             for_entry(P::Approve, entry)
         }
         Command::Undo { entry, .. } | Command::Resolve { entry, .. } => for_entry(P::Undo, entry),
+        Command::Hold { service, .. } | Command::LiftHold { service } => {
+            Need::new(P::Undo, [Target::service(service)])
+        }
         Command::Adjudicate { adjudication } => need_of_verdict(state, adjudication),
         Command::Stop { .. } => Need::for_mesh(P::Stop),
         Command::Resume { .. } => Need::for_mesh(P::Resume),

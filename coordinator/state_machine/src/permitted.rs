@@ -2,9 +2,9 @@
 
 use crate::data::leases::LeaseHolder;
 use crate::entry::Entry;
-use crate::lease;
 use crate::reply::{Reply, UnsignedDecision};
 use crate::state::State;
+use crate::{hold, lease};
 use ed25519_dalek::SigningKey;
 use picket_core::claim::ClaimConfirmation;
 use picket_core::coordination::{Answer, Decision, LedgerChange, WatchPage};
@@ -71,6 +71,7 @@ pub(crate) fn issue_permit(state: &mut State, entry: &mut Entry, out_of_turn: bo
         &entry.scopes(),
         terms,
     );
+    hold::follow_permit(state, entry);
     entry.view.tokens.clone_from(&tokens);
     entry.permit = Some(PermitBody {
         entry: entry.id().clone(),

@@ -90,11 +90,13 @@ pub enum Fault {
     SecondAdminSkipped,
     /// A grant of Assist outlasts STOP.
     AssistSurvivesStop,
+    /// A hold is checked when an action is proposed, but not when it is claimed.
+    HoldOnlyAtProposal,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -125,6 +127,7 @@ impl Fault {
         Self::BothApproversInChat,
         Self::SecondAdminSkipped,
         Self::AssistSurvivesStop,
+        Self::HoldOnlyAtProposal,
     ];
 }
 

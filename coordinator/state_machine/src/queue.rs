@@ -9,6 +9,7 @@ use crate::waiting::{Waiter, WaiterId, WaiterRank};
 use crate::{
     admission, facts, first_cluster, guard, lease, ledger, obstacles, permitted, phase, undo_budget,
 };
+use picket_core::action::RemediationKind;
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -30,7 +31,9 @@ pub(crate) fn priority_of_entry(state: &State, entry: &Entry) -> u8 {
     if entry.is_undo() {
         return 0;
     }
-    let manifest = state.manifest(entry.agent());
+    // A hardening is never urgent, although its agent's other actions are.
+    let can_wait = entry.view.work.action().kind() == RemediationKind::Harden;
+    let manifest = state.manifest(entry.agent()).filter(|_| !can_wait);
     let class = manifest.map_or(LeasePriority::Savings, |manifest| manifest.priority);
     rank_of_class(&state.settings, class) + entry.view.severity.number()
 }

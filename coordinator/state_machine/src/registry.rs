@@ -14,6 +14,7 @@ use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::{AGENTS_MAX, AgentManifest, ManifestError};
 use picket_core::phase::PhaseState;
 use picket_core::proposal::Proposal;
+use picket_core::quarantine::with_containment;
 use picket_core::requests::with_set_requests;
 use std::sync::LazyLock;
 
@@ -22,6 +23,11 @@ static BUILT_IN: LazyLock<[Option<AgentManifest>; 3]> =
     LazyLock::new(|| AgentKind::ALL.map(AgentManifest::built_in));
 static BUILT_IN_FROM_TENTH: LazyLock<[Option<AgentManifest>; 3]> = LazyLock::new(|| {
     AgentKind::ALL.map(|agent| AgentManifest::built_in(agent).map(with_set_requests))
+});
+static BUILT_IN_FROM_ELEVENTH: LazyLock<[Option<AgentManifest>; 3]> = LazyLock::new(|| {
+    BUILT_IN_FROM_TENTH
+        .clone()
+        .map(|one| one.map(with_containment))
 });
 
 impl State {
@@ -37,8 +43,10 @@ impl State {
     pub(crate) fn manifest(&self, agent: AgentKind) -> Option<&AgentManifest> {
         let all: &'static [Option<AgentManifest>; 3] = if self.rule_level() < RuleLevel::TENTH {
             &BUILT_IN
-        } else {
+        } else if self.rule_level() < RuleLevel::ELEVENTH {
             &BUILT_IN_FROM_TENTH
+        } else {
+            &BUILT_IN_FROM_ELEVENTH
         };
         let built_in = || all.iter().flatten().find(|one| one.name == agent);
         self.registered.get(&agent).or_else(built_in)

@@ -20,6 +20,7 @@ use crate::waiting::WaitQueue;
 use picket_core::action::{Digest, RemediationKind};
 use picket_core::coordination::StopView;
 use picket_core::fleet::Fleet;
+use picket_core::hold::Hold;
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::limits::{Violation, Wording};
@@ -79,6 +80,8 @@ pub struct State {
     /// The digest of each invited or joined cluster's token. No client can read it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) join_tokens: BTreeMap<ClusterName, Digest>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) holds: BTreeMap<ServiceId, Hold>,
     /// Entries that the current command changed. Empty between commands.
     #[serde(skip)]
     pub(crate) changed: Vec<EntryId>,
@@ -121,6 +124,7 @@ impl State {
             access: AccessRecords::default(),
             fleet: Fleet::default(),
             join_tokens: BTreeMap::new(),
+            holds: BTreeMap::new(),
             changed: Vec::new(),
             #[cfg(feature = "planted-faults")]
             local: fault_hooks::NodeLocalData::default(),

@@ -8,6 +8,7 @@ mod bounds;
 mod capacity;
 mod claims;
 mod confinement;
+mod containment;
 mod denials;
 mod elections;
 mod fencing;

@@ -6,7 +6,6 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{admission, budget, facts, ledger};
-use picket_core::action::RemediationKind;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Message, Violation};
 
@@ -58,7 +57,7 @@ pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
             0
         };
     }
-    let lifts = parent.view.work.action().kind() == RemediationKind::Quarantine;
+    let lifts = parent.view.work.action().kind().is_containment();
     if lifts && state.rule_level() >= RuleLevel::FOURTH {
         0
     } else {

@@ -1,12 +1,14 @@
 //! Checks the sizes and numbers in a command before any other code uses it.
 
-use crate::level::{RuleLevel, names_set_requests};
+use crate::level::{RuleLevel, names_hold_or_containment, names_set_requests};
 use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
 use picket_core::action::{Digest, Remediation};
 use picket_core::coordination::Command;
 use picket_core::facts::{ClusterFacts, PODS_MAX, ServiceFacts};
 use picket_core::fleet::{FleetChange, TOKEN_TTL_MS_MAX, is_joinable_name};
+use picket_core::hardening;
+use picket_core::hold::HOLD_DAYS_MAX;
 use picket_core::ids::{ClusterName, RequestId, ServiceId};
 use picket_core::limits::{LimitRule, Message, Violation, Wording};
 use picket_core::membership::MemberChange;
@@ -16,6 +18,7 @@ use picket_core::proposal::{Proposal, Work};
 use picket_core::requests::{CHANGES_MAX, are_well_formed};
 use picket_core::restore::JournaledAct;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 pub(crate) const ID_BYTES_MAX: usize = 256;
 const TEXT_BYTES_MAX: usize = 4096;
@@ -61,6 +64,23 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         _ if level < RuleLevel::TENTH && names_set_requests(command) => {
             let why = Wording::Current.set_requests_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        _ if level < RuleLevel::ELEVENTH && names_hold_or_containment(command) => {
+            let why = Wording::Current.containment_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::Hold { duration_ms, .. }
+            if !(1000..=HOLD_DAYS_MAX * 86_400_000).contains(duration_ms) =>
+        {
+            Err(malformed_request(
+                wording.invalid_hold_duration(HOLD_DAYS_MAX),
+            ))
+        }
+        // Every status carries the reason.
+        Command::Hold { service, why, .. } => check_id("the reason", why)
+            .and_then(|()| check_length("the workload", &service.to_string(), TEXT_BYTES_MAX)),
+        Command::LiftHold { service } => {
+            check_length("the workload", &service.to_string(), TEXT_BYTES_MAX)
         }
         Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
             check_proposal(proposal, level)
@@ -215,6 +235,7 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
             check_id("the container", &change.container)?;
         }
     }
+    check_security_remedy(&proposal.action.remediation)?;
     let service = &proposal.action.service;
     let name = if level < RuleLevel::FIFTH {
         &service.name
@@ -248,6 +269,29 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
         Ok(())
     } else {
         Err(malformed_request(Wording::Current.not_finite()))
+    }
+}
+
+fn check_security_remedy(remediation: &Remediation) -> Result<(), Violation> {
+    match remediation {
+        // The name becomes part of a request's path.
+        Remediation::QuarantinePod { pod } => {
+            let is_plain = |c: char| matches!(c, 'a'..='z' | '0'..='9' | '-' | '.');
+            if pod.starts_with(['.', '-']) || !pod.chars().all(is_plain) {
+                return Err(malformed_request(Wording::Current.invalid_pod_name()));
+            }
+            check_id("the pod", pod)
+        }
+        Remediation::Harden { changes } => {
+            let max = hardening::CHANGES_MAX;
+            let count = BTreeSet::from_iter(changes).len();
+            if count < changes.len() || !(1..=max).contains(&count) {
+                return Err(malformed_request(Wording::Current.invalid_hardening(max)));
+            }
+            let mut containers = changes.iter().filter_map(|change| change.container());
+            containers.try_for_each(|name| check_id("the container", name))
+        }
+        _ => Ok(()),
     }
 }
 

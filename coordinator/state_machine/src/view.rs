@@ -77,6 +77,7 @@ impl State {
             backup_revision: self.backup_revision,
             restore: restore_gate::restore_view(self),
             fleet: self.fleet_view(),
+            holds: self.holds.clone(),
         }
     }
 

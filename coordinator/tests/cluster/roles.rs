@@ -184,6 +184,14 @@ fn commands_and_who_may(mesh: &Mesh, in_force: &Policy) -> Vec<(Command, &'stati
             "operator admin shop service",
         ),
         (
+            json!({"command": "hold", "service": "east/shop/none", "duration_ms": 1000, "why": "x"}),
+            "operator admin shop service",
+        ),
+        (
+            json!({"command": "lift_hold", "service": "east/shop/none"}),
+            "operator admin shop service",
+        ),
+        (
             json!({"command": "resume", "stop_epoch": 99}),
             "operator admin",
         ),

@@ -7,7 +7,6 @@ use crate::text::sanitize_line;
 use crate::words::{self, TitlePrefix};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
-use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::outcome::Outcome;
@@ -425,11 +424,7 @@ fn approval_reason(entry: &LedgerEntry) -> String {
             &format!("it reverses another action: {}", oscillation.reason),
             FIELD_VALUE_CHARS_MAX,
         )
-    } else if let Some(guard) = entry
-        .violations
-        .iter()
-        .find(|v| v.invariant == Some(Invariant::I13))
-    {
+    } else if let Some(guard) = entry.safeguard() {
         sanitize_line(&guard.reason, FIELD_VALUE_CHARS_MAX)
     } else if entry.severity.number() <= 2 {
         format!("severity is {}", entry.severity.number())

@@ -146,7 +146,28 @@ fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
         Remediation::RenewCertificate { secret } => {
             state(&format!("certificate {secret}"), "present", "newly issued")
         }
-        Remediation::Quarantine => state("network traffic", "allowed", "blocked, except DNS"),
+        Remediation::Quarantine => state(
+            "network traffic",
+            "allowed",
+            "blocked, unless a policy allows it",
+        ),
+        Remediation::DenyTraffic { cluster_wide } => {
+            let kind = if *cluster_wide {
+                "ClusterNetworkPolicy"
+            } else {
+                "NetworkPolicy"
+            };
+            state(kind, "none", "denies the traffic of quarantined pods")
+        }
+        Remediation::QuarantinePod { pod } => state(
+            &format!("pod {pod}"),
+            "serving",
+            "quarantined, and replaced",
+        ),
+        Remediation::Harden { changes } => changes
+            .iter()
+            .map(|one| change(&one.field(), None, one.value().to_string()))
+            .collect(),
         Remediation::SetReplicaBounds {
             min, max, from_max, ..
         } => {

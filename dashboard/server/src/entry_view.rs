@@ -4,7 +4,6 @@ use crate::wire::{Change, Entry, Rule};
 use crate::words;
 use picket_core::action::Reversibility;
 use picket_core::coordination::LedgerEntry;
-use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
 use picket_core::outcome::{Receipt, Report};
@@ -123,11 +122,7 @@ fn approval_reason(entry: &LedgerEntry, phase: Option<Phase>) -> String {
             "approval is required because it reverses another action: {}",
             oscillation.reason
         )
-    } else if let Some(guard) = entry
-        .violations
-        .iter()
-        .find(|v| v.invariant == Some(Invariant::I13))
-    {
+    } else if let Some(guard) = entry.safeguard() {
         format!("approval is required because {}", guard.reason)
     } else if entry.severity.number() <= 2 {
         format!(

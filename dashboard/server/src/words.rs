@@ -127,6 +127,8 @@ pub const fn describe_limit(rule: LimitRule) -> &'static str {
         LimitRule::Role => "your role allows it",
         LimitRule::Unconfirmed => "you have confirmed it at sign-in",
         LimitRule::OtherCluster => "the same action has helped in the cluster that went first",
+        LimitRule::Held => "the workload is not on hold",
+        LimitRule::NeedsPerson => "the remedy may run without approval",
     }
 }
 

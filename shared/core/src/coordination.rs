@@ -7,6 +7,7 @@ use crate::claim::{ClaimConfirmation, ClaimRequest};
 use crate::facts::ClusterFacts;
 use crate::fleet::{Fleet, FleetChange};
 use crate::foreign::ForeignEvidence;
+use crate::hold::Hold;
 use crate::ids::{AgentKind, ClusterName, EntryId, Principal, RequestId, ServiceId};
 use crate::invariants::Invariant;
 pub use crate::ledger_entry::LedgerEntry;
@@ -310,6 +311,15 @@ pub enum Command {
     ChangeAccess { change: Box<AccessChange> },
     /// Human or hub: adds, joins, caps or removes a cluster.
     ChangeFleet { change: Box<FleetChange> },
+    /// Human: puts a workload on hold, so that every action on it needs approval.
+    Hold {
+        service: ServiceId,
+        /// How long the hold lasts, 1 s to 30 days.
+        duration_ms: i64,
+        why: String,
+    },
+    /// Human: ends the hold on a workload.
+    LiftHold { service: ServiceId },
 }
 
 /// What the coordinator answers to a proposal.
@@ -532,6 +542,9 @@ pub struct CoordinatorStatus {
     /// The clusters that were added with a token, and the caps of clusters.
     #[serde(default, skip_serializing_if = "Fleet::is_empty")]
     pub fleet: Fleet,
+    /// The workloads that are on hold.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub holds: BTreeMap<ServiceId, Hold>,
 }
 
 /// The leader that put a command into the log.

@@ -179,6 +179,14 @@ pub struct ServiceFacts {
     /// action then returns its share of the disruption budget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_out: Option<EntryId>,
+    /// Number of different rules of a security tool, such as Falco, that have recently fired for the
+    /// service. Containment without approval needs two.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub security_rules: u32,
+}
+
+const fn is_zero(count: &u32) -> bool {
+    *count == 0
 }
 
 impl ServiceFacts {

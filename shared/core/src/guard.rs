@@ -143,6 +143,13 @@ pub fn check_guard(action: &Action, known: &ServiceFacts) -> Vec<Violation> {
         )),
         Some(_) => {}
     }
+    if action.kind() == RemediationKind::QuarantinePod
+        && known.ready > 0
+        && known.disruptions_allowed == Some(0)
+    {
+        let why = Wording::Current.pod_disruption_budget(0, service, 1);
+        reasons.push(asks(LimitRule::DisruptionBudget, why));
+    }
     reasons
 }
 

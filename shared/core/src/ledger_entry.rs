@@ -4,6 +4,7 @@ use crate::action::Digest;
 use crate::claim::ClaimRequest;
 use crate::foreign::ForeignEvidence;
 use crate::ids::EntryId;
+use crate::invariants::Invariant;
 use crate::ledger::EntryState;
 use crate::limits::{LimitRule, Message, Violation, Wording};
 use crate::outcome::{Outcome, Report};
@@ -93,6 +94,39 @@ impl LedgerEntry {
             (EntryState::Settled, Some(Outcome::NoEffect { .. })) => Some(false),
             _ => None,
         }
+    }
+
+    /// Returns true if the actuator has reported that the change was made.
+    #[must_use]
+    pub const fn was_applied(&self) -> bool {
+        matches!(self.report, Some(Report::Applied { .. }))
+    }
+
+    /// Returns true if this is a step of a quarantine that has changed the cluster and was not
+    /// lifted. `undo` is the entry's child.
+    #[must_use]
+    pub fn is_quarantine_in_force(&self, undo: Option<&Self>) -> bool {
+        let has_landed = matches!(
+            self.report,
+            Some(Report::CannotTell {
+                landed: Some(_),
+                ..
+            })
+        );
+        matches!(&self.work, Work::Do { action } if action.kind().is_containment())
+            && (self.was_applied() || has_landed)
+            && !matches!(self.state, EntryState::RolledBack | EntryState::Failed)
+            // A user who resolves a failed undo ends its page, and has cleaned up by hand.
+            && undo.is_none_or(|undo| !undo.was_applied() && (self.paging || !undo.is_over()))
+    }
+
+    /// Returns the reason for an approval that lies in the workload or in the kind of remedy.
+    #[must_use]
+    pub fn safeguard(&self) -> Option<&Violation> {
+        self.violations.iter().find(|v| {
+            v.invariant == Some(Invariant::I13)
+                || matches!(v.rule, LimitRule::Held | LimitRule::NeedsPerson)
+        })
     }
 
     /// Returns why the entry ended without an effect, worded as the end of a sentence, or `None`

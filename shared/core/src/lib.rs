@@ -27,6 +27,7 @@ pub mod freeze;
 pub mod graph;
 pub mod guard;
 pub mod hardening;
+pub mod hold;
 pub mod ids;
 pub mod incident;
 pub mod incident_curves;

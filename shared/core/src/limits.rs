@@ -192,6 +192,10 @@ pub enum LimitRule {
     Unconfirmed,
     /// The same action runs in another cluster first, or had no good grade there.
     OtherCluster,
+    /// The workload is on hold, so the action needs approval.
+    Held,
+    /// The remedy needs approval: always, or with so little evidence.
+    NeedsPerson,
 }
 
 impl LimitRule {
@@ -293,6 +297,7 @@ fn leaves_callers_unaffected(action: &Action, facts: &ServiceFacts) -> bool {
     let kept = facts.kept_ready.filter(|kept| *kept > 0);
     match &action.remediation {
         _ if action.kind().replaces_pods() => kept.is_some() || facts.ready == 0,
+        Remediation::QuarantinePod { .. } => facts.ready != 1,
         Remediation::Scale { replicas, .. }
         | Remediation::SetReplicaBounds { min: replicas, .. } => {
             kept.is_some_and(|kept| *replicas >= kept)
@@ -380,8 +385,8 @@ pub fn check_target(
     }
     let cost = unavailable_pods(counted, action, known);
     // A quarantine takes the pods out of service on purpose. A PodDisruptionBudget is meant for
-    // maintenance and does not apply.
-    let asks_budget = action.kind() != RemediationKind::Quarantine;
+    // maintenance and does not deny it.
+    let asks_budget = !action.kind().is_containment();
     if let Some(allowed) = known
         .disruptions_allowed
         .filter(|allowed| asks_budget && cost > *allowed)

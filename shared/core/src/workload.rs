@@ -53,6 +53,9 @@ pub fn unsupported_reason(action: &Action) -> Option<Message> {
             Some(WorkloadKind::Rollout),
             R::Rollback | R::SetMemoryLimit | R::SetResources | R::SetRequests | R::Harden,
         ) => Wording::Current.rollout_has_own_steps(),
+        (Some(kind), R::QuarantinePod) if kind != WorkloadKind::Deployment => {
+            Wording::Current.only_deployments_replace_pods()
+        }
         _ => return None,
     };
     Some(Wording::Current.unsupported(service, why))

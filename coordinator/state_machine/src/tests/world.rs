@@ -14,6 +14,7 @@ use picket_core::coordination::{
 };
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::Guard;
+use picket_core::hardening::{HardeningChange, MISSING_HARDENING};
 use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
@@ -72,6 +73,7 @@ pub fn sample_facts() -> ClusterFacts {
         namespaces_touched: vec![namespace.to_owned()],
         guard: Guard::Free,
         kept_ready: Some(3),
+        security_rules: 2,
         ..ServiceFacts::default()
     };
     let services = ["shop", "pay"]
@@ -135,6 +137,35 @@ pub fn quarantine_proposal(service: ServiceId) -> Proposal {
         symptoms: vec![],
         action,
         ..memory_limit_proposal(service)
+    }
+}
+
+pub fn deny_traffic_proposal(service: ServiceId, cluster_wide: bool) -> Proposal {
+    let mut proposal = quarantine_proposal(service);
+    proposal.action.remediation = Remediation::DenyTraffic { cluster_wide };
+    proposal
+}
+
+pub fn quarantine_pod_proposal(service: ServiceId, pod: &str) -> Proposal {
+    let mut proposal = quarantine_proposal(service);
+    proposal.action.remediation = Remediation::QuarantinePod { pod: pod.into() };
+    proposal
+}
+
+pub fn harden_proposal(service: ServiceId) -> Proposal {
+    let mut proposal = quarantine_proposal(service);
+    let changes = vec![HardeningChange::NoTokenMount];
+    proposal.action.remediation = Remediation::Harden { changes };
+    proposal.cause = MISSING_HARDENING;
+    proposal
+}
+
+pub fn hold_command(service: ServiceId, duration_ms: i64) -> Command {
+    let why = "under examination".into();
+    Command::Hold {
+        service,
+        duration_ms,
+        why,
     }
 }
 

@@ -123,6 +123,17 @@ pub enum Move {
     },
     RestoreAfterLostClaims,
     Role(RoleMove),
+    Secure {
+        kind: u8,
+        service: u8,
+    },
+    Hold {
+        entry: u8,
+        ms: i64,
+    },
+    LiftHold {
+        service: u8,
+    },
 }
 
 /// A step that concerns roles.
@@ -214,8 +225,8 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
     prop_oneof![40 => ledger, 8 => people, 9 => leases, 16 => world, 2 => disaster]
 }
 
-/// Like [`arbitrary_move`], but one step in five concerns roles. The rarest faults are found
-/// without these steps, which would only dilute their runs.
+/// Like [`arbitrary_move`], but one step in four concerns roles or holds. The rarest faults are
+/// found without these steps, which would only dilute their runs.
 pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
     let approver = || (0u8..3, 0u8..5);
     let roles = prop_oneof![
@@ -229,7 +240,12 @@ pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
         1 => Just(RoleMove::RevokeAssist),
         1 => Just(RoleMove::Elect),
     ];
-    prop_oneof![4 => arbitrary_move(), 1 => roles.prop_map(Move::Role)]
+    let holds = prop_oneof![
+        3 => (0u8..5, 0u8..5).prop_map(|(kind, service)| Move::Secure { kind, service }),
+        1 => (any::<u8>(), 1_000i64..200_000).prop_map(|(entry, ms)| Move::Hold { entry, ms }),
+        1 => (0u8..5).prop_map(|service| Move::LiftHold { service }),
+    ];
+    prop_oneof![12 => arbitrary_move(), 3 => roles.prop_map(Move::Role), 1 => holds]
 }
 
 /// Inserts a 100 ms pause before each step that posts cluster facts. Otherwise the checks would

@@ -38,13 +38,14 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
     Fault::CooldownFromClaim,
 ];
 
-/// Faults that only the steps for roles find.
-const FAULTS_OF_ROLES: [Fault; 5] = [
+/// Faults that only the steps for roles and holds find.
+const FAULTS_OF_ROLES: [Fault; 6] = [
     Fault::RoleScopeIgnored,
     Fault::SecondPersonUnconfirmed,
     Fault::BothApproversInChat,
     Fault::SecondAdminSkipped,
     Fault::AssistSurvivesStop,
+    Fault::HoldOnlyAtProposal,
 ];
 
 /// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.

@@ -231,6 +231,7 @@ impl Coordinator for ScriptedLedger {
             breakers: BTreeMap::new(),
             policy_version: 0,
             backup_revision: 0,
+            holds: Default::default(),
             restore: None,
             fleet: Default::default(),
         })

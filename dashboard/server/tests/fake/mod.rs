@@ -299,6 +299,7 @@ impl Coordinator for FakeCoordinator {
             actuator_epochs: BTreeMap::new(),
             policy_version: 0,
             backup_revision: 0,
+            holds: Default::default(),
             restore: None,
             fleet: inner.fleet.clone(),
         })

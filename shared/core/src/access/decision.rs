@@ -112,6 +112,10 @@ impl Access {
                     let why = format!("the same action has no good grade in a cluster {HIDDEN}");
                     *violation = Violation::new(rule, None, why);
                 }
+                let is_newer = matches!(violation.rule, LimitRule::Held | LimitRule::NeedsPerson);
+                if is_newer && self.kind == CallerKind::Component {
+                    violation.rule = LimitRule::Guarded;
+                }
             }
         }
         if self.sees(&Target {
@@ -182,6 +186,8 @@ impl Access {
         let leases = &mut status.leases;
         leases.retain(|lease| self.sees(&Target::from(&lease.scope)));
         status.leases_total = status.leases.len() as u64;
+        let holds = &mut status.holds;
+        holds.retain(|service, _| self.sees(&Target::service(service)));
         let sees = |cluster: &ClusterName| self.sees_cluster(cluster);
         status.facts_age_ms.retain(|cluster, _| sees(cluster));
         status.actuator_epochs.retain(|cluster, _| sees(cluster));

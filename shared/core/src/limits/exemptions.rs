@@ -10,7 +10,8 @@ use crate::proposal::Proposal;
 /// the last hour. If three steps were not enough, the diagnosis is probably wrong.
 pub const STEPS_PER_HOUR_MAX: usize = 3;
 
-/// Returns true if `later` gives a service more of what `earlier` gave it (I5).
+/// Returns true if `later` gives a service more of what `earlier` gave it, or widens its
+/// containment (I5).
 #[must_use]
 pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
     use Remediation as R;
@@ -52,6 +53,8 @@ pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
                 limit_bytes: before,
             },
         ) => container == same && limit_bytes > before,
+        (R::DenyTraffic { .. }, R::DenyTraffic { .. })
+        | (R::QuarantinePod { .. }, R::QuarantinePod { .. }) => later != earlier,
         _ => false,
     }
 }

@@ -58,6 +58,25 @@ messages! {
     request_raise_reversed(resource, container) {
         current: "it lowers the {resource} request of container {container}, which was just raised",
     }
+    containment_not_in_force() {
+        current: "holds, deny_traffic, quarantine_pod and harden can be used once all coordinator \
+            nodes are upgraded",
+    }
+    invalid_hardening(max) { current: "harden needs 1 to {max} different changes" }
+    invalid_pod_name() { current: "the pod's name is not a valid name in Kubernetes" }
+    only_deployments_replace_pods() {
+        current: "only a Deployment replaces a pod that is taken out of it",
+    }
+    hardening_needs_person() { current: "a hardening can stop a program from working" }
+    too_few_security_rules(service) {
+        current: "fewer than two different security rules have fired for {service}",
+    }
+    on_hold(service, by, why) { current: "{by} has put {service} on hold ({why})" }
+    no_hold(service) { current: "{service} is not on hold: `picket hold ls` lists the holds" }
+    invalid_hold_duration(days) { current: "a hold must last between 1 second and {days} days" }
+    too_many_holds(max) {
+        current: "{max} workloads are on hold, which is the limit: end one with `picket hold lift`",
+    }
     registry_not_in_force() {
         current: "agents can be registered once all coordinator nodes are upgraded",
     }

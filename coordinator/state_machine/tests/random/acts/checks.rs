@@ -116,7 +116,7 @@ impl CheckedWorld {
             };
             let action = is.work.action();
             let known = &self.w.facts.services[&action.service];
-            let last = known.kept_ready == Some(0) && action.kind() != RemediationKind::Quarantine;
+            let last = known.kept_ready == Some(0) && !action.kind().is_containment();
             assert!(
                 is.approved_by.is_some() || (known.guard == Guard::Free && !last),
                 "{} was claimed without approval (I13)",

@@ -2,6 +2,7 @@
 //! invariants through the public API.
 
 mod checks;
+mod holds;
 mod leases;
 mod operator;
 mod restore;
@@ -16,7 +17,7 @@ use picket_core::coordination::{
 };
 use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::guard::Guard;
-use picket_core::ids::{AgentKind, EntryId, Principal};
+use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{LimitRule, budget_pods};
@@ -67,6 +68,8 @@ pub struct CheckedWorld {
     frozen_until: Option<Timestamp>,
     /// True if a circuit breaker has opened and was not reset since.
     broken: bool,
+    /// When the holds that users have started end.
+    held: BTreeMap<ServiceId, Timestamp>,
 }
 
 /// Returns true if the entry comes from an actuator's journal, for a claim that the ledger did not
@@ -97,6 +100,7 @@ impl CheckedWorld {
             released_at: None,
             frozen_until: None,
             broken: false,
+            held: BTreeMap::new(),
         }
     }
 
@@ -113,7 +117,11 @@ impl CheckedWorld {
         self.play(act);
         self.check_freeze_and_breaker(&before, cautious);
         self.check_protected_workload_approvals(&before);
-        if !matches!(act, Move::Restore | Move::RestoreAfterLostClaims) {
+        if matches!(act, Move::Restore | Move::RestoreAfterLostClaims) {
+            // A restore loses the holds since the backup.
+            self.held.clear();
+        } else {
+            self.check_holds(&before);
             self.check_budget(&before);
             self.check_undo_uses_fresh_facts(&before);
         }
@@ -232,6 +240,9 @@ impl CheckedWorld {
             | Move::CompleteRestore { .. }
             | Move::RestoreAfterLostClaims => {
                 self.run_backup_or_restore_step(act);
+            }
+            Move::Secure { .. } | Move::Hold { .. } | Move::LiftHold { .. } => {
+                self.run_hold_step(act)
             }
             Move::Role(act) => self.run_role_step(act),
             _ => self.run_operator_step(act),

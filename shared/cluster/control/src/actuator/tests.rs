@@ -412,6 +412,7 @@ impl Coordinator for FakePorts {
             actuator_epochs: BTreeMap::from([("east".into(), ledger.epochs)]),
             policy_version: 0,
             backup_revision: ledger.backup_revision,
+            holds: Default::default(),
             restore: ledger.restore.clone(),
             fleet: Default::default(),
             now: Timestamp(self.now_ms.load(Ordering::SeqCst).cast_signed()),

@@ -1,0 +1,72 @@
+//! The rules for quarantines and hardening. All of them apply from rule level 11 on.
+
+use crate::entry::Entry;
+use crate::level::RuleLevel;
+use crate::reply::Reply;
+use crate::state::State;
+use crate::{denials, facts, hold};
+use picket_core::action::RemediationKind;
+use picket_core::ids::{AgentKind, EntryId, Principal};
+use picket_core::limits::{LimitRule, Violation};
+
+/// A single rule of a security tool also fires for an administrator's shell.
+const SECURITY_RULES_MIN: u32 = 2;
+
+/// Returns why a person must approve the action: a hold, or the kind of its remedy. An undo is
+/// exempt.
+pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
+    if state.rule_level() < RuleLevel::ELEVENTH || entry.is_undo() {
+        return Vec::new();
+    }
+    let held = hold::approval_reason(state, entry);
+    held.into_iter()
+        .chain(reason_of_kind(state, entry))
+        .collect()
+}
+
+fn reason_of_kind(state: &State, entry: &Entry) -> Option<Violation> {
+    let (action, wording) = (entry.view.work.action(), state.wording());
+    let why = match action.kind() {
+        RemediationKind::Harden => wording.hardening_needs_person(),
+        // Agents that users have written quarantine on other evidence.
+        RemediationKind::Quarantine if entry.agent() != AgentKind::SecOps => return None,
+        kind if kind.is_containment()
+            && facts::of_service(state, &action.service)?.security_rules < SECURITY_RULES_MIN =>
+        {
+            wording.too_few_security_rules(&action.service)
+        }
+        _ => return None,
+    };
+    Some(Violation::new(LimitRule::NeedsPerson, None, why))
+}
+
+/// Counts a user's undo of a quarantine as a denial. Otherwise its agent would contain the workload
+/// again after the cooldown, for the same incident.
+pub(crate) fn follow_undo(state: &mut State, who: &Principal, id: &EntryId, reply: Reply) -> Reply {
+    let contains = |entry: &Entry| entry.view.work.action().kind().is_containment();
+    if reply == Reply::Done
+        && state.rule_level() >= RuleLevel::ELEVENTH
+        && state.entries.get(id).is_some_and(contains)
+    {
+        denials::record_denial(state, id, who);
+    }
+    reply
+}
+
+/// Returns the oldest candidate for eviction that is not a quarantine in force, because a user needs
+/// that entry to lift it. If more than `kept_max` of those come first, the oldest of them goes.
+pub(crate) fn choose_for_eviction<'a>(
+    state: &State,
+    candidates: impl Iterator<Item = &'a Entry> + Clone,
+    kept_max: usize,
+) -> Option<EntryId> {
+    let is_kept = |entry: &Entry| {
+        let undo = entry.view.child.as_ref().and_then(|id| state.entry(id));
+        state.rule_level() >= RuleLevel::ELEVENTH && entry.view.is_quarantine_in_force(undo)
+    };
+    let mut oldest = candidates.clone().take(kept_max + 1);
+    let chosen = oldest.find(|entry| !is_kept(entry));
+    chosen
+        .or_else(|| candidates.into_iter().next())
+        .map(|entry| entry.id().clone())
+}

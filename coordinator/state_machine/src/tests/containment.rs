@@ -1,0 +1,279 @@
+//! Quarantines, hardening and holds.
+
+use super::workload_kinds::world_at_rule_level;
+use super::world::*;
+use crate::{Reply, RuleLevel, Settings, UnsignedDecision};
+use picket_core::action::Remediation;
+use picket_core::coordination::Command;
+use picket_core::facts::ServiceFacts;
+use picket_core::hold::QUARANTINE_HOLD_MS;
+use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
+use picket_core::ledger::EntryState;
+use picket_core::limits::LimitRule as L;
+use picket_core::outcome::Containment;
+use picket_core::phase::Phase;
+use picket_core::proposal::Proposal;
+
+const SECOPS: Principal = Principal::Agent(AgentKind::SecOps);
+
+fn cart() -> ServiceId {
+    service("shop", 1)
+}
+
+fn propose(proposal: Proposal) -> Command {
+    let proposal = Box::new(proposal);
+    Command::Propose { proposal }
+}
+
+fn carry_out(w: &mut World, proposal: Proposal, result: Containment) -> EntryId {
+    let id = w.propose_and_apply(proposal);
+    assert_eq!(w.grade(&id, result.because("probed")), Reply::Done);
+    w.advance_and_post_facts();
+    id
+}
+
+/// Returns why the proposal waits for approval.
+fn expect_asked(w: &mut World, proposal: Proposal) -> (EntryId, Vec<L>) {
+    let (id, ruling) = w.propose(proposal);
+    assert_eq!(ruling, UnsignedDecision::AwaitingApproval);
+    let rules = w.violated_rules(&id);
+    (id, rules)
+}
+
+fn approve_and_refresh(w: &mut World, id: &EntryId) {
+    let (entry, shown) = (id.clone(), w.entry(id));
+    let (digest, stop_epoch) = (shown.digest.clone(), w.stop_epoch());
+    let approve = Command::Approve {
+        entry,
+        digest,
+        stop_epoch,
+    };
+    assert_eq!(w.send(&human(), approve), Reply::Done);
+    let refresh = Command::Refresh {
+        entry: shown.id,
+        digest: shown.digest,
+        evidence_echo: w.state.now(),
+    };
+    w.send(&Principal::Agent(shown.proposal.agent), refresh);
+}
+
+fn world_with(change: impl FnOnce(&mut ServiceFacts)) -> World {
+    let mut w = World::new();
+    change(w.facts.services.get_mut(&cart()).unwrap());
+    w.advance_and_post_facts();
+    w
+}
+
+#[test]
+fn nothing_of_it_applies_below_level_eleven() {
+    let mut w = world_at_rule_level(RuleLevel::TENTH);
+    for (who, command) in [
+        (SECOPS, propose(deny_traffic_proposal(cart(), false))),
+        (SECOPS, propose(quarantine_pod_proposal(cart(), "a"))),
+        (SECOPS, propose(harden_proposal(cart()))),
+        (human(), hold_command(cart(), 1000)),
+        (human(), Command::LiftHold { service: cart() }),
+    ] {
+        assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel::ELEVENTH);
+        assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
+    }
+    w.expect_permitted(quarantine_proposal(cart()));
+    assert!(w.state.status().holds.is_empty());
+    let stored = serde_json::to_string(&w.state).unwrap();
+    assert!(!stored.contains("security_rules"));
+}
+
+#[test]
+fn refuses_malformed_remedies_and_holds() {
+    let mut w = World::new();
+    let mut empty = harden_proposal(cart());
+    empty.action.remediation = Remediation::Harden { changes: vec![] };
+    for (who, command, rule) in [
+        (SECOPS, propose(empty), L::Malformed),
+        (
+            SECOPS,
+            propose(quarantine_pod_proposal(cart(), "")),
+            L::Malformed,
+        ),
+        (
+            SECOPS,
+            propose(quarantine_pod_proposal(cart(), "a/b")),
+            L::Malformed,
+        ),
+        (human(), hold_command(cart(), 0), L::Malformed),
+        (human(), hold_command(cart(), i64::MAX), L::Malformed),
+        (
+            human(),
+            hold_command(service("shop", 99), 1000),
+            L::UnknownService,
+        ),
+        (
+            human(),
+            Command::LiftHold { service: cart() },
+            L::NotAllowed,
+        ),
+        (SECOPS, hold_command(cart(), 1000), L::NotAllowed),
+    ] {
+        assert_eq!(
+            refusal_rules(w.send(&who, command.clone())),
+            [rule],
+            "{command:?}"
+        );
+    }
+}
+
+#[test]
+fn steps_follow_each_other_without_a_cooldown_but_do_not_repeat() {
+    let mut w = World::new();
+    for cluster_wide in [false, true] {
+        carry_out(
+            &mut w,
+            deny_traffic_proposal(cart(), cluster_wide),
+            Containment::Prepared,
+        );
+    }
+    for pod in ["a", "b"] {
+        carry_out(
+            &mut w,
+            quarantine_pod_proposal(cart(), pod),
+            Containment::Isolated,
+        );
+    }
+    assert_eq!(
+        w.expect_denied(quarantine_pod_proposal(cart(), "b")),
+        [L::Cooldown]
+    );
+}
+
+#[test]
+fn containment_needs_a_person_with_one_security_rule() {
+    for proposal in [
+        deny_traffic_proposal(cart(), false),
+        quarantine_pod_proposal(cart(), "a"),
+        quarantine_proposal(cart()),
+    ] {
+        let mut w = world_with(|known| known.security_rules = 1);
+        assert_eq!(expect_asked(&mut w, proposal).1, [L::NeedsPerson]);
+        assert!(w.state.status().holds.is_empty());
+    }
+}
+
+#[test]
+fn a_pod_that_the_workload_cannot_spare_needs_a_person() {
+    for (mut w, rule) in [
+        (world_with(|known| known.ready = 1), L::LastReadyPod),
+        (
+            world_with(|known| known.disruptions_allowed = Some(0)),
+            L::DisruptionBudget,
+        ),
+    ] {
+        let (id, rules) = expect_asked(&mut w, quarantine_pod_proposal(cart(), "a"));
+        assert_eq!((rules, w.entry(&id).cost_pods), (vec![rule], 1));
+    }
+}
+
+#[test]
+fn hardening_always_needs_a_person_and_gives_way_to_a_repair() {
+    let mut w = World::new();
+    let lock = w.propose_and_apply(memory_limit_proposal(service("shop", 2)));
+    let (entry, rules) = expect_asked(&mut w, harden_proposal(cart()));
+    assert_eq!(rules, [L::NeedsPerson]);
+    approve_and_refresh(&mut w, &entry);
+    let (repair, _) = w.expect_queued(memory_limit_proposal(service("shop", 3)));
+    w.grade(&lock, recovered_outcome());
+    w.advance_and_post_facts();
+    let states = [&repair, &entry].map(|id| w.entry_state(id));
+    assert_eq!(states, [EntryState::Permitted, EntryState::Queued]);
+}
+
+#[test]
+fn a_quarantine_holds_other_agents_until_the_hold_expires() {
+    let mut w = World::new();
+    let step = w.expect_permitted(quarantine_pod_proposal(cart(), "a"));
+    let (asked, rules) = expect_asked(&mut w, restart_proposal(cart()));
+    assert_eq!(rules, [L::Held]);
+    let reason = w.entry(&asked).safeguard().unwrap().reason.clone();
+    assert_eq!(
+        reason,
+        format!("agent:secops has put east/shop/s1 on hold ({step})")
+    );
+    w.advance_ms(QUARANTINE_HOLD_MS - 1);
+    assert_eq!(w.state.status().holds.len(), 1);
+    w.advance_and_post_facts();
+    w.expect_permitted(restart_proposal(cart()));
+}
+
+#[test]
+fn a_hold_stops_a_permit_but_no_approved_action_and_no_undo() {
+    let mut w = World::new();
+    let id = w.expect_permitted(memory_limit_proposal(cart()));
+    assert_eq!(
+        w.send(&human(), hold_command(cart(), 3_600_000)),
+        Reply::Done
+    );
+    assert!(
+        w.try_claim(w.claim_request(&id))
+            .unwrap_err()
+            .contains(&L::Held)
+    );
+    w.advance_ms(120_000);
+    w.advance_and_post_facts();
+    let (id, _) = expect_asked(&mut w, memory_limit_proposal(cart()));
+    approve_and_refresh(&mut w, &id);
+    w.claim(&id);
+    w.report(&id, applied_report());
+    w.grade(&id, regressed_outcome());
+    w.claim(&w.entry(&id).child.unwrap());
+}
+
+#[test]
+fn only_a_user_takes_over_or_ends_a_users_hold_also_during_stop() {
+    let mut w = World::new();
+    w.send(&human(), hold_command(cart(), 60_000));
+    let (id, rules) = expect_asked(&mut w, deny_traffic_proposal(cart(), false));
+    assert_eq!(rules, [L::Held]);
+    approve_and_refresh(&mut w, &id);
+    let hold = &w.state.status().holds[&cart()];
+    assert_eq!(
+        (hold.agent, hold.until.since_ms(w.state.now())),
+        (None, QUARANTINE_HOLD_MS)
+    );
+    w.stop(false);
+    let lift = Command::LiftHold { service: cart() };
+    assert_eq!(
+        refusal_rules(w.send(&SECOPS, lift.clone())),
+        [L::NotAllowed]
+    );
+    assert_eq!(w.send(&human(), lift), Reply::Done);
+    assert!(w.state.status().holds.is_empty());
+}
+
+#[test]
+fn a_user_lifts_a_quarantine_for_good_in_a_busy_ledger_without_budget() {
+    for result in [Containment::Isolated, Containment::NotVerified] {
+        let settings = Settings {
+            entries_ended_max: 4,
+            ..demo_settings()
+        };
+        let mut w = World::with_settings_and_phase(settings, Phase::Autonomous);
+        let id = carry_out(&mut w, quarantine_pod_proposal(cart(), "a"), result);
+        for _ in 0..10 {
+            w.expect_denied(restart_proposal(service("shop", 99)));
+        }
+        w.facts
+            .services
+            .get_mut(&service("pay", 1))
+            .unwrap()
+            .disrupted_by_others = 100;
+        w.advance_ms(400_000);
+        w.advance_and_post_facts();
+        assert!(w.entry(&id).is_quarantine_in_force(None));
+        assert_eq!(w.undo(&id), Reply::Done);
+        let undo = w.entry(&id).child.unwrap();
+        w.claim(&undo);
+        w.report(&undo, applied_report());
+        assert!(!w.entry(&id).is_quarantine_in_force(Some(&w.entry(&undo))));
+        let rules = w.expect_denied(quarantine_pod_proposal(cart(), "b"));
+        assert!(rules.contains(&L::DeniedBefore), "{rules:?}");
+    }
+}
