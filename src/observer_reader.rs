@@ -2,7 +2,7 @@
 //! services that run outside the cluster.
 
 use crate::side_files;
-use crate::wiring::{Wiring, build_cluster_reader};
+use crate::wiring::{Wiring, build_cluster_reader, read_only_api_client};
 use picket_built_in_agents::problem_finders;
 use picket_clouds::CloudReader;
 use picket_core::cluster_problem::ClusterProblem;
@@ -10,12 +10,13 @@ use picket_core::config::Cluster;
 use picket_core::facts::ServiceFacts;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::Receipt;
+use picket_core::pod_inspection::PodInspection;
 use picket_core::ports::{ClusterReader, PortResult, Readings};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
 use picket_inventory::published::ObjectSource;
-use picket_kubernetes::{KubernetesReader, WatchingReader};
+use picket_kubernetes::{KubernetesReader, Prober, WatchingReader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,6 +24,7 @@ use std::time::{Duration, Instant};
 /// How long the observer waits for a configured Prometheus at startup, in real time. Its history
 /// must be loaded first, because baselines ignore samples older than their newest one.
 const PROMETHEUS_STARTUP_WAIT: Duration = Duration::from_secs(120);
+const SIMULATED_PROBE_TIMEOUT_MS: u64 = 2_000;
 
 /// Reads a cluster's state from its API server and, if configured, from cloud providers.
 pub struct ObserverReader {
@@ -55,8 +57,14 @@ impl ObserverReader {
         let clouds = side_files::read_cloud_settings(&wiring.config, cluster)?
             .map(|settings| CloudReader::new(&name, &settings))
             .transpose()?;
+        let prober = if cluster.simulated {
+            Prober::simulated(read_only_api_client(cluster, SIMULATED_PROBE_TIMEOUT_MS).await?)
+        } else {
+            Prober::tcp()
+        };
         let lists = build_cluster_reader(cluster)
             .await?
+            .with_prober(prober)
             .with_protected(wiring.config.safety.protected.clone());
         let cluster = if wiring.clock.speed() > 1.0 {
             ClusterApiReader::Listed(Box::new(lists))
@@ -102,6 +110,18 @@ impl ClusterReader for ClusterApiReader {
         match self {
             Self::Followed(reader) => reader.read(reserved, targets).await,
             Self::Listed(reader) => reader.read(reserved, targets).await,
+        }
+    }
+
+    async fn inspect_pod(
+        &self,
+        service: &ServiceId,
+        pod: &str,
+        with_record: bool,
+    ) -> PortResult<PodInspection> {
+        match self {
+            Self::Followed(reader) => reader.inspect_pod(service, pod, with_record).await,
+            Self::Listed(reader) => reader.inspect_pod(service, pod, with_record).await,
         }
     }
 
@@ -152,6 +172,15 @@ impl ClusterReader for ObserverReader {
             services.extend(clouds.read(reserved, targets).await?);
         }
         Ok(services)
+    }
+
+    async fn inspect_pod(
+        &self,
+        service: &ServiceId,
+        pod: &str,
+        with_record: bool,
+    ) -> PortResult<PodInspection> {
+        self.cluster.inspect_pod(service, pod, with_record).await
     }
 
     async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {

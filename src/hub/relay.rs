@@ -225,7 +225,10 @@ impl Relay {
         )];
         for family in rules::OBSERVER_TOPICS {
             // With the dot, NATS leaves out the many topics of other clusters.
-            let has_many = matches!(family, "inventory" | "names" | "page" | "service" | "usage");
+            let has_many = matches!(
+                family,
+                "evidence" | "inventory" | "names" | "page" | "service" | "usage"
+            );
             let dot = if has_many { "." } else { "" };
             prefixes.push(format!("{family}.{cluster}{dot}"));
         }

@@ -9,6 +9,7 @@ use picket_core::ids::{ClusterName, Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::ProblemPage;
 use picket_core::parts::{Part, PartReport};
+use picket_core::pod_inspection::PodEvidence;
 use picket_core::signal::{Signal, SignalBatch};
 use picket_core::topics::{self, PublishedFacts, PublishedService};
 use picket_core::usage_history::WorkloadHistory;
@@ -17,7 +18,8 @@ use picket_store::services_named_in;
 use serde::de::DeserializeOwned;
 
 /// The first tokens of the topics that an observer writes. The second token is its cluster.
-pub const OBSERVER_TOPICS: [&str; 11] = [
+pub const OBSERVER_TOPICS: [&str; 12] = [
+    "evidence",
     "facts",
     "first-look",
     "freshness",
@@ -124,6 +126,9 @@ fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool 
     let own_facts = |facts: &ServiceFacts| facts.dependants.iter().all(own);
     match family {
         "inventory" => true,
+        "evidence" => holds(value, |one: PodEvidence| {
+            own(&one.service) && one.connections.iter().all(|call| own(&call.peer))
+        }),
         "service" => holds(value, |one: PublishedService| {
             own(&one.service) && one.facts.iter().all(own_facts)
         }),

@@ -15,6 +15,9 @@ pub struct IncidentDetail {
     /// The services around the incident. `hops` marks the blast radius.
     pub graph: Graph,
     pub passages: Vec<Passage>,
+    /// What was kept about quarantined pods, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pods: Vec<KeptPod>,
     /// The incident's actions and their undos, oldest first.
     pub entries: Vec<Entry>,
     pub judgement: Option<Judgement>,
@@ -26,6 +29,23 @@ pub struct IncidentDetail {
     pub seen_before: String,
     /// What is missing on the page and why; empty if nothing is.
     pub notice: String,
+}
+
+/// The redacted evidence about a pod. An intruder may have written any of its texts.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeptPod {
+    pub name: String,
+    pub at_ms: i64,
+    pub is_before_quarantine: bool,
+    /// The pod's labels, spec and status, as JSON.
+    pub manifest: String,
+    pub logs: Vec<String>,
+    pub events: Vec<String>,
+    /// The calls of its workload, such as `from east/shop/web`.
+    pub connections: Vec<String>,
+    /// What could not be read, and why.
+    pub missing: Vec<String>,
 }
 
 /// A value of a selection and its label.

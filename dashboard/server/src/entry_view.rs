@@ -1,12 +1,12 @@
 //! Converts a ledger entry into the form that the page shows.
 
-use crate::wire::{Change, Entry, Rule};
+use crate::wire::{Change, Entry, Rule, State, Tone};
 use crate::words;
 use picket_core::action::Reversibility;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
-use picket_core::outcome::{Receipt, Report};
+use picket_core::outcome::{Containment, Outcome, Receipt, Report};
 use picket_core::phase::Phase;
 use picket_core::proposal::Work;
 
@@ -20,7 +20,7 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     let sentence = action.sentence();
     Entry {
         id: entry.id.to_string(),
-        state: words::entry_state_view(entry.state, entry.helped()),
+        state: state_view(entry, entry.state),
         agent: entry.proposal.agent.to_string(),
         incident: entry.proposal.incident.to_string(),
         service: action.service.to_string(),
@@ -61,7 +61,7 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         history: entry
             .history
             .iter()
-            .map(|(at, state)| (at.0, words::entry_state_view(*state, entry.helped())))
+            .map(|(at, state)| (at.0, state_view(entry, *state)))
             .collect(),
         deadline_ms: entry.deadline.map(|at| at.0),
         diff: Vec::new(),
@@ -71,10 +71,23 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     }
 }
 
+/// A step of a containment fixes nothing, so its result replaces the usual words.
+fn state_view(entry: &LedgerEntry, of: EntryState) -> State {
+    let mut state = words::entry_state_view(of, entry.helped());
+    let result = entry.outcome.as_ref().and_then(Outcome::containment);
+    if let (Some(result), EntryState::Settled | EntryState::Inconclusive) = (result, of) {
+        result.as_str().clone_into(&mut state.words);
+        if result == Containment::Prepared {
+            state.tone = Tone::Quiet;
+        }
+    }
+    state
+}
+
 /// Describes the result of the action, or why it was not performed.
 fn describe_outcome(entry: &LedgerEntry) -> String {
     match &entry.outcome {
-        Some(outcome) => format!("{}: {}", outcome.as_str().replace('_', " "), outcome.why()),
+        Some(outcome) => outcome.describe(),
         None => entry
             .why_not_done()
             .map(|why| format!("not done: {why}"))

@@ -8,7 +8,7 @@ use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::Verdict;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::outcome::Outcome;
+use picket_core::outcome::{Containment, Outcome};
 use picket_core::quantity::format_millicores;
 use picket_core::requests::Requested;
 use std::collections::BTreeSet;
@@ -139,6 +139,11 @@ fn incident_state(
         _ if open && record.needs_person_since.is_some() => {
             of("needs_person", "needs a person", Tone::Asks)
         }
+        Some(_)
+            if !open && outcome.and_then(Outcome::containment) == Some(Containment::Isolated) =>
+        {
+            of("recovered", "isolated", Tone::Good)
+        }
         Some(_) if !open && matches!(outcome, Some(Outcome::Recovered { .. })) => {
             of("recovered", "recovered", Tone::Good)
         }
@@ -188,6 +193,9 @@ fn describe_decision(
             .unwrap_or_else(|| "No decision yet.".to_owned());
     };
     match outcome {
+        Some(outcome) if outcome.containment().is_some() && entry.state.id == "settled" => {
+            return format!("The action to {}: {}.", entry.action, outcome.why());
+        }
         Some(Outcome::Recovered { why }) => {
             return format!("It helped to {}: {why}.", entry.action);
         }

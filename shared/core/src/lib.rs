@@ -51,6 +51,7 @@ pub mod pattern;
 pub mod permit;
 pub mod phase;
 pub mod planted;
+pub mod pod_inspection;
 pub mod pods;
 pub mod policy;
 pub mod ports;

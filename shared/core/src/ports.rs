@@ -22,6 +22,7 @@ use crate::incident::{ChangeEvent, Incident};
 use crate::limits::Violation;
 use crate::opinion::{ModelReply, ModelRequest};
 use crate::outcome::{Receipt, Report};
+use crate::pod_inspection::PodInspection;
 use crate::proposal::{Proposal, Work};
 use crate::restore::JournaledAct;
 use crate::scope::{FencingToken, Scope};
@@ -287,6 +288,15 @@ pub trait ClusterReader: Send + Sync {
     /// measure it.
     fn usage(&self) -> impl Future<Output = Vec<SignalBatch>> + Send {
         std::future::ready(Vec::new())
+    }
+    /// Reads a pod of the service's namespace now, and tries to connect to it.
+    fn inspect_pod(
+        &self,
+        _service: &ServiceId,
+        pod: &str,
+        _with_record: bool,
+    ) -> impl Future<Output = PortResult<PodInspection>> + Send {
+        std::future::ready(Err(PortError::refused(pod, "this reader knows no pods")))
     }
 }
 

@@ -15,6 +15,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::Violation;
 use picket_core::outcome::{Adjudication, Outcome};
+use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::proposal::Proposal;
 use picket_core::rules::RuleQuestion;
@@ -114,6 +115,8 @@ pub struct RecordBatch {
     pub(crate) activity: Vec<Activity>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) track_records: Vec<TrackRecordPoint>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) pod_evidence: Vec<PodEvidence>,
 }
 
 impl RecordBatch {
@@ -141,6 +144,16 @@ impl RecordBatch {
         let fits = |record: &FindingRecord| record.finding.id.len() <= KEY_BYTES_MAX;
         Self {
             findings: convert_and_count_failures(records, |record| redacted(record).filter(fits)),
+            ..Self::default()
+        }
+    }
+
+    /// Creates a batch from the evidence about quarantined pods.
+    #[must_use]
+    pub fn from_pod_evidence(all: &[PodEvidence]) -> Self {
+        let fits = |one: &PodEvidence| one.incident.0.len() + one.entry.0.len() <= KEY_BYTES_MAX;
+        Self {
+            pod_evidence: convert_and_count_failures(all, |one| redacted(one).filter(fits)),
             ..Self::default()
         }
     }
@@ -193,6 +206,8 @@ impl RecordBatch {
             .retain(|record| now.since_ms(record.incident.updated_at) < retention.incidents_ms);
         self.findings
             .retain(|record| now.since_ms(record.updated_at) < retention.incidents_ms);
+        self.pod_evidence
+            .retain(|one| now.since_ms(one.at) < retention.incidents_ms);
         self.grades
             .retain(|grade| now.since_ms(grade.at) < retention.decisions_ms);
         self.activity
@@ -209,6 +224,7 @@ impl RecordBatch {
             && self.measures.is_empty()
             && self.activity.is_empty()
             && self.track_records.is_empty()
+            && self.pod_evidence.is_empty()
     }
 }
 

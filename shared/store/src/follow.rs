@@ -10,6 +10,7 @@ use picket_core::coordination::CoordinatorStatus;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::AgentKind;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::{Bus, Coordinator, PortResult, TopicValue};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -42,6 +43,7 @@ pub struct LedgerAndBusReader {
     incidents: u64,
     grades: u64,
     findings: u64,
+    pod_evidence: u64,
     /// The pages of findings that wait to be stored, by topic.
     unstored_pages: BTreeMap<String, TopicValue>,
     /// The stored revision of each page, because redacting all again at each rescan takes long.
@@ -152,6 +154,7 @@ impl LedgerAndBusReader {
         self.steps += 1;
         if self.steps >= POLLS_PER_BUS_RESCAN {
             (self.steps, self.incidents, self.grades, self.findings) = (0, 0, 0, 0);
+            self.pod_evidence = 0;
         }
         let (incidents, grades) = (IncidentRecord::TOPIC_PREFIX, GRADE_TOPIC_PREFIX);
         follow_topics(
@@ -167,6 +170,14 @@ impl LedgerAndBusReader {
             grades,
             &mut self.grades,
             RecordBatch::from_grades,
+            owner,
+        )
+        .await?;
+        follow_topics(
+            bus,
+            PodEvidence::TOPIC_PREFIX,
+            &mut self.pod_evidence,
+            RecordBatch::from_pod_evidence,
             owner,
         )
         .await?;

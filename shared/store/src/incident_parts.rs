@@ -10,6 +10,7 @@ use picket_core::ids::IncidentId;
 use picket_core::incident_curves::{CitedPassage, IncidentCurves, select_cited};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
+use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 use serde::de::DeserializeOwned;
@@ -24,6 +25,8 @@ const SELECT_DECISIONS: &str = "
     ORDER BY changed_at DESC LIMIT 50";
 const SELECT_GRADE: &str =
     "SELECT body FROM grades WHERE incident = $1 AND at >= $2 ORDER BY at DESC LIMIT 1";
+const SELECT_POD_EVIDENCE: &str =
+    "SELECT body FROM pod_evidence WHERE incident = $1 AND at >= $2 ORDER BY at DESC LIMIT 5";
 /// The coordinator's clock may be this far behind that of telemetry.
 const CLOCK_SKEW_MS: i64 = 3_600_000;
 const TEAM_DOCUMENTS_MAX: usize = 3;
@@ -37,6 +40,9 @@ pub struct IncidentParts {
     /// Newest first.
     pub decisions: Vec<Decision>,
     pub grade: Option<Adjudication>,
+    /// Newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pod_evidence: Vec<PodEvidence>,
 }
 
 async fn select<T: DeserializeOwned>(
@@ -103,18 +109,15 @@ pub async fn read_parts(
             curves.passages.extend(select_cited(diagnosis, passages));
         }
     }
-    let decisions = select(
-        store,
-        SELECT_DECISIONS,
-        id,
-        opened_at.plus_ms(-CLOCK_SKEW_MS),
-    )
-    .await?;
+    let since = opened_at.plus_ms(-CLOCK_SKEW_MS);
+    let decisions = select(store, SELECT_DECISIONS, id, since).await?;
+    let pod_evidence = select(store, SELECT_POD_EVIDENCE, id, since).await?;
     let grade = select(store, SELECT_GRADE, id, opened_at).await?.pop();
     Ok(IncidentParts {
         record,
         curves,
         decisions,
         grade,
+        pod_evidence,
     })
 }

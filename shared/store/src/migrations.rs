@@ -13,12 +13,13 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 5] = [
+const MIGRATIONS: [Migration; 6] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
     ADD_FINDINGS,
     ADD_DASHBOARD_TABLES,
+    ADD_POD_EVIDENCE,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -161,6 +162,16 @@ const ADD_DASHBOARD_TABLES: Migration = Migration {
         DROP INDEX decisions_by_state; DROP INDEX decisions_by_agent;
         DROP INDEX incidents_by_namespace; DROP INDEX incidents_by_cluster;
         DROP INDEX incidents_by_status; DROP INDEX incidents_by_agent;",
+};
+
+const ADD_POD_EVIDENCE: Migration = Migration {
+    name: "evidence about quarantined pods",
+    up: "
+        CREATE TABLE pod_evidence (
+            incident TEXT NOT NULL, entry TEXT NOT NULL, at BIGINT NOT NULL, body TEXT NOT NULL,
+            PRIMARY KEY (incident, entry)
+        );",
+    down: "DROP TABLE pod_evidence;",
 };
 
 /// The schema version that this program requires.

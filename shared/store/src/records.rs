@@ -12,6 +12,7 @@ use crate::tables::{self, TableRows};
 use picket_core::access::Activity;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
+use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 
@@ -53,6 +54,7 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         findings,
         activity,
         track_records,
+        pod_evidence,
     } = batch;
     let mut rows: Vec<TableRows> = vec![
         (
@@ -79,6 +81,10 @@ pub fn batch_rows(batch: &RecordBatch) -> Vec<TableRows> {
         (
             &tables::TRACK_RECORDS,
             track_records.iter().map(|point| point.to_row()).collect(),
+        ),
+        (
+            &tables::POD_EVIDENCE,
+            pod_evidence.iter().map(evidence_row).collect(),
         ),
     ];
     rows.extend(measures::metric_summary_rows(measures));
@@ -127,6 +133,15 @@ fn activity_row(command: &Activity) -> Vec<Cell> {
         Cell::Number(command.at.0),
         text_cell(format!("{:020}", command.number)),
         json_cell(command),
+    ]
+}
+
+fn evidence_row(evidence: &PodEvidence) -> Vec<Cell> {
+    vec![
+        text_cell(&evidence.incident),
+        text_cell(&evidence.entry),
+        Cell::Number(evidence.at.0),
+        json_cell(evidence),
     ]
 }
 

@@ -73,6 +73,7 @@ pub async fn prune(
     older(&tables::DECISION_INPUTS, "seen_at", keep.decisions_ms).await?;
     older(&tables::TRACK_RECORDS, "at", keep.decisions_ms).await?;
     older(&tables::INCIDENT_CURVES, "updated_at", keep.incidents_ms).await?;
+    older(&tables::POD_EVIDENCE, "at", keep.incidents_ms).await?;
     let commands = older(&tables::ACTIVITY, "at", keep.audit_ms).await?;
     let pruned = PrunedCounts {
         decisions: older(&tables::DECISIONS, "made_at", keep.decisions_ms).await?,

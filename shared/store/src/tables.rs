@@ -116,9 +116,11 @@ pub const INCIDENT_CURVES: Table = Table::new(
 /// The commands of users.
 pub const ACTIVITY: Table = Table::new("activity", 2, "at, id, body");
 pub const TRACK_RECORDS: Table = Table::new("track_records", 2, "agent, at, body");
+pub const POD_EVIDENCE: Table = Table::new("pod_evidence", 2, "incident, entry, at, body")
+    .replaced_if("excluded.at > known.at");
 
 /// All tables but the one of migrations. A test compares them with the schema.
-pub const TABLES: [Table; 19] = [
+pub const TABLES: [Table; 20] = [
     DECISIONS,
     DECISION_INPUTS,
     INCIDENTS,
@@ -140,4 +142,5 @@ pub const TABLES: [Table; 19] = [
     INCIDENT_CURVES,
     ACTIVITY,
     TRACK_RECORDS,
+    POD_EVIDENCE,
 ];

@@ -12,7 +12,7 @@ use crate::{measures, words};
 use axum::Json;
 use axum::extract::{Path, Query};
 use axum::http::StatusCode;
-use picket_core::access::Permission;
+use picket_core::access::{Permission, Target};
 use picket_core::cause::Cause;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::diagnosis::{Diagnosis, Verdict};
@@ -22,9 +22,10 @@ use picket_core::incident_curves::{self, IncidentCurves};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::Adjudication;
+use picket_core::pod_inspection::{KnownConnection, PodEvidence};
 use picket_core::time::Timestamp;
 use picket_dashboard_api::incidents::{
-    Choice, Curve, IncidentDetail, JudgeRequest, Judgement, Mark, MarkKind, Passage, Point,
+    Choice, Curve, IncidentDetail, JudgeRequest, Judgement, KeptPod, Mark, MarkKind, Passage, Point,
 };
 use picket_dashboard_api::list::{ListQuery, Page};
 use picket_dashboard_api::services::Graph;
@@ -256,6 +257,10 @@ fn describe(
         marks: marks(&recorded, entries),
         graph: graph_around(view, &shown, &recorded),
         passages: recorded.passages.into_iter().map(to_passage).collect(),
+        pods: (parts.pod_evidence.into_iter())
+            .filter(|one| one.service == record.incident.service)
+            .map(|one| to_kept_pod(view, one))
+            .collect(),
         entries: entries
             .iter()
             .map(|one| view.entry_of_incident(one, Some(record)))
@@ -271,6 +276,24 @@ fn describe(
         seen_before,
         notice,
     })
+}
+
+fn to_kept_pod(view: &View, evidence: PodEvidence) -> KeptPod {
+    let describe = |call: &KnownConnection| {
+        let direction = if call.is_incoming { "from" } else { "to" };
+        let is_seen = view.access.sees(&Target::service(&call.peer));
+        is_seen.then(|| format!("{direction} {}", call.peer))
+    };
+    KeptPod {
+        name: evidence.pod,
+        at_ms: evidence.at.0,
+        is_before_quarantine: evidence.is_before_quarantine,
+        manifest: format!("{:#}", evidence.record.manifest),
+        logs: evidence.record.logs,
+        events: evidence.record.events,
+        connections: evidence.connections.iter().filter_map(describe).collect(),
+        missing: evidence.record.missing,
+    }
 }
 
 fn to_passage(cited: incident_curves::CitedPassage) -> Passage {

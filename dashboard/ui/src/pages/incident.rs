@@ -14,7 +14,7 @@ use crate::widgets::{
     state_badge, table, term, title,
 };
 use leptos::prelude::AnyView;
-use picket_dashboard_api::incidents::{IncidentDetail, JudgeRequest, Passage};
+use picket_dashboard_api::incidents::{IncidentDetail, JudgeRequest, KeptPod, Passage};
 use picket_dashboard_api::routes;
 use picket_dashboard_api::wire::{Diagnosis, Incident};
 use picket_dashboard_presentation::address::{AgentTab, Page};
@@ -39,6 +39,7 @@ fn story(detail: IncidentDetail) -> AnyView {
     let proof = vec![
         surroundings(&detail),
         evidence(incident),
+        kept_pods(&detail.pods),
         passages(&detail.passages),
     ];
     let acts = vec![actions(&detail), judgement(&detail)];
@@ -253,6 +254,32 @@ fn reasoning(diagnosis: &Diagnosis) -> Vec<AnyView> {
         ),
         paragraph("small quiet", &made),
     ]
+}
+
+fn kept_pods(pods: &[KeptPod]) -> AnyView {
+    if pods.is_empty() {
+        return nothing();
+    }
+    let part = |summary: &str, text: &str| {
+        let text = if text.is_empty() { "None known." } else { text };
+        details(summary, vec![paragraph("passage", text)])
+    };
+    let items = pods.iter().map(|pod| {
+        let when = if pod.is_before_quarantine {
+            "read before the quarantine"
+        } else {
+            "read after the quarantine began"
+        };
+        item(vec![
+            block("line", vec![span("strong", &pod.name), span("quiet", when)]),
+            paragraph("note", &pod.missing.join("\n")),
+            part("Logs", &pod.logs.join("\n")),
+            part("Events", &pod.events.join("\n")),
+            part("Calls of the workload", &pod.connections.join("\n")),
+            part("Spec and status", &pod.manifest),
+        ])
+    });
+    panel("Kept evidence", vec![list("rows", items.collect(), "")])
 }
 
 fn passages(passages: &[Passage]) -> AnyView {

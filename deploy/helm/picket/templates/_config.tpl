@@ -84,7 +84,7 @@ authorization {
     # An agent must not write the evidence that its actions are graded by, nor suppress a page.
     { user: agent, password: $AGENT_PASSWORD, permissions: { publish: { deny: [
       "telemetry.>", "replay.>", "topics.grade.>", "topics.notifier.>", "topics.prometheus.>", "topics.stop.>",
-      "topics.inventory.>", "topics.facts.>", "topics.service.>", "topics.names.>", "topics.graph.>",
+      "topics.inventory.>", "topics.facts.>", "topics.service.>", "topics.names.>", "topics.graph.>", "topics.evidence.>",
       "$JS.API.STREAM.UPDATE.>", "$JS.API.STREAM.DELETE.>", "$JS.API.STREAM.PURGE.>", "$JS.API.STREAM.MSG.DELETE.>"
     ] } } }
   ]

@@ -132,8 +132,8 @@ enum ClaimError {
     /// The cluster would refuse the action, or the action would change nothing.
     NotPossible(String),
     Later(PortError),
-    /// Another client holds the outer (etcd or Redis) lock, or the actuator lost it. The permit
-    /// stays valid until it expires and does not delay others.
+    /// Another client holds the outer (etcd or Redis) lock, the actuator lost it, or the observer
+    /// is inspecting the pod. The permit stays valid until it expires and does not delay others.
     Waiting,
 }
 

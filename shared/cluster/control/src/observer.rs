@@ -1,6 +1,8 @@
 //! The observer maintains the service graph, reports the state of each service (its "facts") to the
 //! coordinator and grades actions. It is deterministic, read-only and uses no model.
 
+mod containment;
+mod evidence;
 mod facts;
 mod first_scan;
 mod foreign_changes;
@@ -12,10 +14,12 @@ mod paging;
 mod problems;
 mod published;
 mod revision_health;
+mod security_rules;
 
 pub use objects::ObjectPublisher;
 
 use crate::monitor::WatchedAction;
+use containment::SuspectPod;
 use foreign_changes::ExternalChangeTracker;
 use names::PublishedNames;
 use outbox::CONCURRENT_PUTS;
@@ -38,6 +42,7 @@ use picket_inventory::published::ObjectSource;
 use problems::ProblemIncidents;
 use published::ServicePublisher;
 use revision_health::RevisionHealthTracker;
+use security_rules::FiredRules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -107,6 +112,8 @@ pub struct Observer<B, C, R> {
     pods_read_at: Timestamp,
     /// Actions that the last round found in the ledger and that are not watched yet.
     pending_watches: Vec<LedgerEntry>,
+    suspects: BTreeMap<EntryId, SuspectPod>,
+    fired_rules: FiredRules,
     grades: Vec<(EntryId, Outcome)>,
     foreign_changes: ExternalChangeTracker,
     /// The last report of the cluster's state that the coordinator accepted.
@@ -162,6 +169,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             pods_at_permit: BTreeMap::new(),
             pods_read_at: Timestamp::default(),
             pending_watches: Vec::new(),
+            suspects: BTreeMap::new(),
+            fired_rules: FiredRules::default(),
             grades: Vec::new(),
             foreign_changes: ExternalChangeTracker::default(),
             posted: None,
@@ -213,6 +222,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             // For a change made through git, monitoring starts only once the change has reached the
             // cluster. The coordinator enforces a timeout for that.
             match self.has_change_reached_cluster(&entry).await {
+                Ok(true) if entry.work.action().kind().is_containment() => {
+                    self.begin_grading_containment(&entry, now);
+                }
                 Ok(true) => self.start_watching_action(&entry, now),
                 Ok(false) => self.pending_watches.push(entry),
                 Err(error) => {
@@ -222,6 +234,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             }
         }
         self.ingest_telemetry(now).await?;
+        self.fired_rules.expire(now);
         if mark_if_due(&mut self.facts_at, now, self.settings.facts_period_ms) {
             let reported = self.report_cluster_state(epoch, now).await;
             if self.epoch.is_none() {
@@ -235,7 +248,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         self.publish_cluster_state(now).await?;
         self.follow_ledger(now).await?;
+        let inspected = Box::pin(self.inspect_next_suspect(now)).await;
         self.send_grades(epoch).await?;
+        inspected?;
         // This comes last, because no action may wait for it.
         match &mut self.objects {
             Some(objects) => objects.step(&self.bus, now).await,
@@ -418,6 +433,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 self.detector.observe_workloads(facts, readings, data_now);
             }
             self.active = self.detector.tick(data_now);
+            self.fired_rules.record(&self.active);
             self.record_samples(self.detector.metrics_complete_until(data_now));
             return Ok(Some(data_now));
         }

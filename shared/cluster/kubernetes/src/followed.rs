@@ -14,6 +14,7 @@ use mirror::{ClusterMirror, SyncState};
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::Receipt;
+use picket_core::pod_inspection::PodInspection;
 use picket_core::ports::{ClusterReader, PortError, PortResult};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
@@ -347,6 +348,19 @@ impl ClusterReader for WatchingReader {
         lists
             .flat_map(|list| usage::usage_to_signals(cluster, list, pod_of))
             .collect()
+    }
+
+    async fn inspect_pod(
+        &self,
+        service: &ServiceId,
+        pod: &str,
+        with_record: bool,
+    ) -> PortResult<PodInspection> {
+        let mut found = self.lists.inspect_pod(service, pod, with_record).await?;
+        if let Some(record) = &mut found.record {
+            self.lists.add_logs(record).await;
+        }
+        Ok(found)
     }
 
     async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {

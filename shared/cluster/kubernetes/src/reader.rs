@@ -3,14 +3,15 @@
 
 mod pods;
 mod revision_history;
+mod suspect_pod;
 
 use super::api::FIELD_MANAGER;
 use super::guard::{self, CriticalServices};
 use super::namespace::{NamespaceObjects, PodSummary};
 use super::objects::{Kind, VersionedStore};
 use super::{
-    ApiObjects, containers, delivered, revisions, rollout, stamp, stateful, strategy, workload,
-    writers,
+    ApiObjects, Prober, containers, delivered, revisions, rollout, stamp, stateful, strategy,
+    workload, writers,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt as _};
@@ -20,6 +21,7 @@ use picket_core::foreign::LastWrites;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::owner::ManagingTool;
+use picket_core::pod_inspection::PodInspection;
 use picket_core::ports::{Autoscaler, ClusterReader, PortError, PortResult, Readings};
 use picket_core::quantity;
 use picket_core::workload::ChangeObstacles;
@@ -38,6 +40,7 @@ pub struct ObjectReader<O> {
     protected: Protected,
     /// Namespaces that the credentials may read; empty for all.
     allowed_namespaces: Vec<String>,
+    prober: Option<Prober>,
 }
 
 /// A service with the state of its pods (`ServiceFacts`) and the settings of its workload
@@ -56,6 +59,7 @@ impl<O: VersionedStore> ObjectReader<O> {
             objects,
             protected: Protected::default(),
             allowed_namespaces: Vec::new(),
+            prober: None,
         }
     }
 
@@ -75,6 +79,13 @@ impl<O: VersionedStore> ObjectReader<O> {
     #[must_use]
     pub fn with_protected(self, protected: Protected) -> Self {
         Self { protected, ..self }
+    }
+
+    /// Lets the reader probe pods. Without this, no quarantine can be verified.
+    #[must_use]
+    pub fn with_prober(mut self, prober: Prober) -> Self {
+        self.prober = Some(prober);
+        self
     }
 
     /// Limits the reader to these namespaces; an empty list means all.
@@ -202,6 +213,15 @@ impl<O: VersionedStore> ClusterReader for ObjectReader<O> {
             .values()
             .flat_map(|namespace| self.compute_service_states(namespace, &guards, reserved))
             .collect())
+    }
+
+    async fn inspect_pod(
+        &self,
+        service: &ServiceId,
+        pod: &str,
+        with_record: bool,
+    ) -> PortResult<PodInspection> {
+        self.inspect(service, pod, with_record).await
     }
 
     async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {

@@ -11,6 +11,7 @@ use picket_core::anomaly::Symptom;
 use picket_core::audit::{AuditEntry, AuditRecord, genesis_hash};
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_curves::{Curve, IncidentCurves};
+use picket_core::pod_inspection::{PodEvidence, PodRecord};
 use picket_core::time::Timestamp;
 use serde_json::json;
 
@@ -146,8 +147,29 @@ fn recording(seconds: std::ops::Range<i64>) -> IncidentCurves {
     }
 }
 
-/// Writes curves, commands of users and a track record.
+fn evidence(after_ms: i64, line: &str) -> PodEvidence {
+    let incident = sample_incident(1).incident;
+    PodEvidence {
+        incident: incident.id,
+        entry: sample_entry(1).id,
+        service: incident.service,
+        pod: "cart-1".to_owned(),
+        at: incident.opened_at.plus_ms(after_ms),
+        is_before_quarantine: true,
+        record: PodRecord {
+            logs: vec![line.to_owned()],
+            ..PodRecord::default()
+        },
+        connections: Vec::new(),
+    }
+}
+
+/// Writes curves, evidence, commands of users and a track record.
 pub async fn write_oversight_records<S: Store>(owner: &StoreService<S>) {
+    for one in [evidence(2, "token=hunter2"), evidence(1, "older")] {
+        let batch = RecordBatch::from_pod_evidence(&[one]);
+        owner.write(batch).await.unwrap();
+    }
     let curves = vec![recording(0..10), recording(5..20)];
     let answer = owner.answer(&StoreRequest::PutCurves { curves }).await;
     assert_eq!(answer, StoreResponse::Accepted);
@@ -213,6 +235,10 @@ async fn curves_and_track_record_are_read_back<S: Store>(owner: &StoreService<S>
         panic!("expected the parts of an incident");
     };
     assert_eq!(parts.curves, recording(0..20));
+    assert_eq!(
+        parts.pod_evidence,
+        [evidence(2, "token=[redacted: secret]")]
+    );
     assert_eq!(parts.decisions[0].id, sample_entry(1).id);
     let question = StoreRequest::TrackRecord {
         agent: AgentKind::Sre,

@@ -3,6 +3,7 @@
 use super::outer_locks::AcquireResult;
 use super::recovery::is_claim_granted;
 use super::{Actuator, ClaimError, PendingPermit, SentClaim};
+use picket_core::action::RemediationKind;
 use picket_core::claim::{ClaimRequest, ClaimedAction};
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::EntryId;
@@ -12,7 +13,12 @@ use picket_core::permit::Permit;
 use picket_core::ports::{
     AuditLog, Coordinator, Journal, JournalEntry, OuterLock, PortError, RemediationExecutor,
 };
+use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
+
+/// The observer gets this long to keep the evidence about a pod and to probe it, but at most a
+/// quarter of the permit's time. A missing observer must not prevent a quarantine.
+const INSPECTION_MS: i64 = 5_000;
 
 impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLock>
     Actuator<C, X, A, J, L>
@@ -261,6 +267,12 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
                 "the permit expired at {}; the current time is {now}",
                 body.expires_at
             )));
+        }
+        let inspection_ms = INSPECTION_MS.min(body.expires_at.since_ms(body.issued_at) / 4);
+        if matches!(&body.work, Work::Do { action } if action.kind() == RemediationKind::QuarantinePod)
+            && now.since_ms(body.issued_at) < inspection_ms
+        {
+            return Err(ClaimError::Waiting);
         }
         for (scope, token) in &body.tokens {
             if !self.ports.journal.raise(scope, *token).await? {

@@ -4,12 +4,14 @@
 //! counts against the action only if the rest of the cluster has not deteriorated too. Each sample
 //! gives a yes or a no, and a sequential test decides when there are enough samples.
 
+mod isolation;
 mod rollout;
 mod sample;
 mod sequential;
 #[cfg(test)]
 mod tests;
 
+pub use isolation::IsolationCheck;
 pub use sample::{HealthSample, ServiceHealth};
 
 use picket_core::action::RemediationKind;
@@ -95,7 +97,7 @@ impl WatchedAction {
         if let Some(grade) = self.grade_by_pods_alone(rollout, now, window_ms) {
             return grade;
         }
-        let bound = if self.is_cost_saving() {
+        let bound = if self.is_preventive() {
             COST_SAVING_TEST_THRESHOLD
         } else if self.kind == RemediationKind::ExpandVolume {
             VOLUME_EXPANSION_TEST_THRESHOLD
@@ -112,16 +114,20 @@ impl WatchedAction {
         if verdicts.last().is_some_and(is_healthy)
             && healthy.reaches_bound(verdicts.iter().map(|w| Some(is_healthy(w))))
         {
+            let what = match self.kind {
+                RemediationKind::Harden => "no harm is seen",
+                _ => "the symptoms are gone",
+            };
             return Some(Outcome::Recovered {
                 why: format!(
-                    "the symptoms are gone after {} samples{}",
+                    "{what} after {} samples{}",
                     samples.len(),
                     format_metrics(last)
                 ),
             });
         }
         let targets: Vec<_> = samples.iter().map(|l| &l.target).collect();
-        if !self.undo && !self.is_cost_saving() && is_stagnant(&targets, &verdicts) {
+        if !self.undo && !self.is_preventive() && is_stagnant(&targets, &verdicts) {
             // Report `NoEffect` before the window ends, so that another remediation can start
             // sooner.
             let before = self.state_without_action().target;
@@ -149,12 +155,12 @@ impl WatchedAction {
         Some(self.final_grade(&verdicts, last, window_ms))
     }
 
-    /// Detects harm from a cost-saving action that was already graded `Recovered` or `NoEffect`.
+    /// Detects harm from a preventive action that was already graded `Recovered` or `NoEffect`.
     /// Returns `None` for other actions, which are not undone this late: the undo would bring back
     /// the fault that they fixed, and the harm may come from a new fault.
     #[must_use]
     pub fn detect_late_harm(&self, window_ms: i64) -> Option<Outcome> {
-        if self.is_cost_saving() {
+        if self.is_preventive() {
             let (_, verdicts) = self.samples_with_new_reports(self.rollout());
             self.grade_crashes()
                 .or_else(|| self.detect_harm(&verdicts, window_ms))
@@ -166,14 +172,14 @@ impl WatchedAction {
     /// Returns the samples that contain a new telemetry report, each with its verdict. Services
     /// report less often than the observer samples, so several samples can show the same report. A
     /// report counts only if its interval began after the rollout and hardly overlaps that of the
-    /// previous report. A cost-saving action found no fault, so all harm during its rollout counts.
+    /// previous report. A preventive action found no fault, so all harm during its rollout counts.
     fn samples_with_new_reports(
         &self,
         rollout: Rollout,
     ) -> (Vec<&HealthSample>, Vec<SampleVerdict>) {
         let begin = match rollout {
-            Rollout::Complete { at, .. } if !self.is_cost_saving() => at,
-            Rollout::InProgress { .. } if !self.is_cost_saving() => return Default::default(),
+            Rollout::Complete { at, .. } if !self.is_preventive() => at,
+            Rollout::InProgress { .. } if !self.is_preventive() => return Default::default(),
             _ => self.applied_at,
         };
         let earliest = begin.max(self.applied_at.plus_ms(IGNORE_SAMPLES_AFTER_WRITE_MS));
@@ -237,7 +243,7 @@ impl WatchedAction {
         last: Option<&ServiceHealth>,
         window_ms: i64,
     ) -> Outcome {
-        let samples = if self.is_cost_saving() {
+        let samples = if self.is_preventive() {
             2 * SAMPLES_MIN
         } else {
             SAMPLES_MIN
@@ -281,11 +287,12 @@ impl WatchedAction {
         }
     }
 
-    /// Returns whether the action only saves costs. Nothing was wrong before it, so "healthy" means
-    /// "no harm". The same is assumed if the observer cannot measure any of the symptoms.
-    fn is_cost_saving(&self) -> bool {
+    /// Returns whether the action only saves costs or hardens. Nothing was broken before it, so
+    /// "healthy" means "no harm". The same is assumed if the observer cannot measure any of the symptoms.
+    fn is_preventive(&self) -> bool {
         let mut symptoms = self.symptoms.iter();
-        symptoms.any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
+        self.kind == RemediationKind::Harden
+            || symptoms.any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))
             || (!self.symptoms.is_empty() && !self.symptoms.iter().any(Symptom::is_built_in))
     }
 }

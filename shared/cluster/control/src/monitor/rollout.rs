@@ -90,7 +90,7 @@ impl WatchedAction {
     /// back.
     pub(super) fn were_pods_broken(&self) -> bool {
         let mut symptoms = self.symptoms.iter().chain(&self.before.target.active);
-        !self.is_cost_saving()
+        !self.is_preventive()
             && symptoms.any(|symptom| {
                 matches!(
                     symptom,
@@ -105,7 +105,7 @@ impl WatchedAction {
     /// Returns the grade if the pods that the action created crash. The pods of a scale-up run the
     /// same template as the others, so their crashes belong to the fault.
     pub(super) fn grade_crashes(&self) -> Option<Outcome> {
-        if !self.kind.replaces_pods() && !self.is_cost_saving() {
+        if !self.kind.replaces_pods() && !self.is_preventive() {
             return None;
         }
         let new = self.pod_readings().next_back()?.1.current;
@@ -201,7 +201,7 @@ impl WatchedAction {
         let Some(before) = self.pods_before() else {
             return worst;
         };
-        if self.is_cost_saving() || !self.changes_pods() {
+        if self.is_preventive() || !self.changes_pods() {
             return worst;
         }
         let is_unchanged = |(_, pods): &(Timestamp, WorkloadPods)| {

@@ -2,7 +2,6 @@
 
 use super::WatchedAction;
 use super::rollout::Rollout;
-use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
 use picket_core::pods::WorkloadPods;
@@ -144,20 +143,13 @@ pub(super) struct SampleVerdict {
 }
 
 impl WatchedAction {
-    /// Compares a sample with the state without the action. The metrics of a quarantined workload
-    /// are ignored, because the action blocks its traffic on purpose.
+    /// Compares a sample with the state without the action.
     pub(super) fn evaluate_sample(
         &self,
         rollout: Rollout,
         before: &HealthSample,
         now: &HealthSample,
     ) -> SampleVerdict {
-        if self.kind == RemediationKind::Quarantine {
-            return SampleVerdict {
-                healthy: !now.target.active.contains(&Symptom::SecurityFinding),
-                ..SampleVerdict::default()
-            };
-        }
         let counts =
             |s: &Symptom| has_impact(*s) || (is_early_warning(*s) && self.symptoms.contains(s));
         let healthy = !now.target.active.iter().any(counts)
@@ -181,7 +173,7 @@ impl WatchedAction {
 
     /// Returns whether pods that the action made ready are not ready any more.
     pub(super) fn has_lost_ready_pods(&self, rollout: Rollout, now: &HealthSample) -> bool {
-        (self.kind.replaces_pods() || self.is_cost_saving())
+        (self.kind.replaces_pods() || self.is_preventive())
             && !self.were_pods_broken()
             && has_fewer_ready_pods(rollout, now)
     }

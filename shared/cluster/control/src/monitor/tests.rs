@@ -188,18 +188,6 @@ fn unchanged_health_means_no_effect() {
     assert_eq!(grade_rollback(vec![], 60), Some("inconclusive"));
 }
 
-#[test]
-fn a_quarantined_workload_is_not_graded_by_its_traffic() {
-    let mut watch = watched_rollback(
-        (3..6)
-            .map(|i| sample_of_target(health(i * 5, 9.0, 1.0, &[Symptom::ErrorRateHigh])))
-            .collect(),
-    );
-    watch.kind = RemediationKind::Quarantine;
-    watch.symptoms = vec![Symptom::SecurityFinding];
-    assert_eq!(grade_of(&watch, 30), Some("recovered"));
-}
-
 fn service(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }

@@ -155,6 +155,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             return;
         }
         self.foreign_changes.apply_entry(&entry);
+        self.track_suspect(&entry);
         self.pending_watches.retain(|known| known.id != entry.id);
         let is_settled = entry.state == EntryState::Settled
             && entry.child.is_none()

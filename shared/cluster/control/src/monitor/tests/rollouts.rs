@@ -93,6 +93,29 @@ fn old_pods_that_still_crash_are_no_regression() {
 }
 
 #[test]
+fn hardening_is_undone_if_its_pods_crash_or_never_start() {
+    let crashing = |at_s: i64| PodGroup {
+        restarts: (at_s / 10) as u32,
+        crashed_at: (at_s >= 10).then_some(Timestamp(at_s * 1000)),
+        ..group(1, 0)
+    };
+    let grade = |state: &dyn Fn(i64) -> WorkloadPods| {
+        // Earlier restarts of the workload do not excuse the new pods.
+        timed(RemediationKind::Harden, Symptom::SecurityFinding, |at_s| {
+            let active: &[_] = if at_s == 0 { &[Symptom::Restarts] } else { &[] };
+            sample(health(at_s, 0.1, 0.0, active), state(at_s))
+        })
+    };
+    let crashes = grade(&|at_s| match at_s {
+        0 => rolling(0, true),
+        _ => pods(crashing(at_s), group(2, 2)),
+    });
+    assert_eq!(crashes, (20, "regressed"));
+    assert_eq!(grade(&|at_s| stuck(at_s, group(2, 2))).1, "regressed");
+    assert_eq!(grade(&|at_s| rolling(at_s, true)).1, "recovered");
+}
+
+#[test]
 fn slow_pods_are_better_than_crashing_ones() {
     let grade = timed(
         RemediationKind::SetMemoryLimit,
