@@ -131,3 +131,19 @@ impl fmt::Display for HardeningChange {
         write!(f, "{} to {}", self.field(), self.value())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_seccomp_profile_is_not_replaced() {
+        let context = json!({"seccompProfile": {"type": "Localhost"}});
+        let workload = json!({"spec": {"template": {"spec": {"securityContext": context}}}});
+        for container in [None, Some("api".to_owned())] {
+            let change = HardeningChange::DefaultSeccomp { container };
+            let answer = fields_to_set(&[change], &workload, |_, _| Ok("/elsewhere".into()));
+            assert!(answer.unwrap_err().contains("may be stricter"));
+        }
+    }
+}

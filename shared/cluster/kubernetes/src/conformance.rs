@@ -2,16 +2,19 @@
 
 mod certificates;
 mod conditions;
+mod containment;
 mod fences;
 mod kinds;
 mod proofs;
 mod quarantine;
 mod status_updates;
 
+use self::kinds::prepare_and_execute;
 use super::objects::{Kind, VersionedStore, WriteMode};
 use super::patch::{FieldsByPointer, with_fields};
 use super::{ACTION_ID, FENCING_TOKEN, ObjectExecutor, STAMPED_GENERATION, stamp};
 use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::hardening::HardeningChange;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::{ObjectRef, Receipt};
 use picket_core::ports::{
@@ -73,6 +76,7 @@ impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> ExecutorFixture for Act
     async fn change_externally(&self) {
         let mut theirs = self.world.read(&self.target()).unwrap();
         theirs["spec"]["replicas"] = json!(4);
+        theirs["spec"]["template"]["spec"]["automountServiceAccountToken"] = json!(true);
         let resources = &mut theirs["spec"]["template"]["spec"]["containers"][1]["resources"];
         resources["limits"]["memory"] = json!("2Gi");
         resources["requests"] = json!({"cpu": "750m", "memory": "2Gi"});
@@ -87,7 +91,10 @@ pub(super) async fn run_suite<
 >(
     make: impl Fn() -> F,
 ) {
-    for remediation in sample_remediations() {
+    for remediation in sample_remediations()
+        .into_iter()
+        .chain(containment::steps())
+    {
         // The shared suite runs only for actions on the Deployment. The tests below cover the other
         // actions too.
         if super::plan::target_object(work(remediation.clone()).action()) == deployment_ref() {
@@ -135,8 +142,12 @@ pub(super) async fn run_suite<
     conditions::respects_limit_ranges_and_quotas(&make).await;
     conditions::refuses_externally_managed_fields(&make).await;
     quarantine::run_suite(&make).await;
+    containment::run_suite(&make).await;
     restores_replicas_after_scale_to_zero(&seed_cluster(make().await)).await;
-    for remediation in sample_remediations() {
+    for remediation in sample_remediations()
+        .into_iter()
+        .chain(containment::steps())
+    {
         fences::target_fence_rejects_earlier_writes(
             &seed_for_remediation(make().await, &remediation),
             &remediation,
@@ -188,6 +199,15 @@ fn sample_remediations() -> Vec<Remediation> {
         Remediation::RenewCertificate {
             secret: "cart-tls".into(),
         },
+        Remediation::Harden {
+            changes: vec![
+                HardeningChange::NoTokenMount,
+                HardeningChange::DefaultSeccomp { container: None },
+                HardeningChange::DropAllCapabilities {
+                    container: container(),
+                },
+            ],
+        },
         Remediation::Quarantine,
         Remediation::SetReplicaBounds {
             autoscaler: "cart-scaler".into(),
@@ -213,6 +233,9 @@ fn seed_for_remediation<W: TestCluster>(world: W, remediation: &Remediation) -> 
     } = remediation
     {
         world.put_external(autoscaler(name, "cart"));
+    }
+    if remediation.kind() == RemediationKind::QuarantinePod {
+        containment::seed(&world);
     }
     world
 }

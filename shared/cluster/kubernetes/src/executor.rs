@@ -1,6 +1,9 @@
 //! Executes actions on Kubernetes objects: prepares a write, sends it once, and determines whether
 //! it landed (docs/internals/protocol.md: Write, Proof, Undo).
 
+mod receipts;
+
+use self::receipts::{build_receipt, effect_proof, receipt_if_deleted, snapshot_of_deleted};
 use super::objects::{Kind, VersionedStore, WriteMode};
 use super::patch::{FieldsByPointer, merge_patch, values_at, with_fields};
 use super::plan::{self, PlanInput};
@@ -192,7 +195,9 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             target,
             ..PlanInput::default()
         };
-        if let Some(why) = reading.target.as_ref().and_then(plan::unmanaged_reason) {
+        if let Some(why) = reading.target.as_ref().and_then(plan::unmanaged_reason)
+            && !lifts_quarantine(work)
+        {
             return Err(refusal_error(&at, why));
         }
         if matches!(work, Work::Do { .. }) {
@@ -288,6 +293,10 @@ fn may_create_target(work: &Work) -> bool {
     matches!(work, Work::Do { action } if quarantine::writes_policy(action))
 }
 
+const fn lifts_quarantine(work: &Work) -> bool {
+    matches!(work, Work::Undo { action, .. } if action.kind().is_containment())
+}
+
 fn encode_snapshot(at: ObjectRef, reading: &PlanInput) -> PortResult<TargetSnapshot> {
     let content = serde_json::to_value(reading).map_err(|e| refusal_error(&at, &e.to_string()))?;
     Ok(TargetSnapshot {
@@ -313,6 +322,9 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         for attempt in 1..PREPARE_ATTEMPTS_MAX {
             match self.dry_run(work).await {
                 Err(PortError::Conflict { .. }) => self.objects.pause(attempt).await,
+                Err(PortError::NotFound { .. }) if lifts_quarantine(work) => {
+                    return Ok(snapshot_of_deleted(work));
+                }
                 answer => {
                     return answer.map_err(|e| quarantine::explain_missing_role(work.action(), e));
                 }
@@ -327,6 +339,9 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> PortResult<Receipt> {
+        if let Some(receipt) = receipt_if_deleted(before, claimed.entry(), now) {
+            return Ok(receipt);
+        }
         let (work, at) = (claimed.work(), &before.object);
         let reading = decode_prepared_state(work, before)?;
         // The API server would refuse this write too (I3). This check saves the request.
@@ -404,6 +419,9 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         before: &TargetSnapshot,
         now: Timestamp,
     ) -> PortResult<ActionEffectStatus> {
+        if let Some(receipt) = receipt_if_deleted(before, entry, now) {
+            return Ok(ActionEffectStatus::Effect(receipt));
+        }
         let at = &before.object;
         let reading = decode_prepared_state(work, before)?;
         if at.kind == Kind::Secret.as_str() {
@@ -488,55 +506,6 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
 
     async fn fence_all(&self, token: FencingToken) -> PortResult<Vec<String>> {
         fences::fence_namespaces(&self.objects, &self.allowed_namespaces, token).await
-    }
-}
-
-fn effect_proof(
-    entry: &EntryId,
-    work: &Work,
-    before: &TargetSnapshot,
-    reading: &PlanInput,
-    current: &Value,
-    now: Timestamp,
-) -> PortResult<ActionEffectStatus> {
-    let fields = plan::fields_to_write(work, reading, entry, now)
-        .map_err(|why| refusal_error(&before.object, &why))?;
-    // The receipt contains the values of the dry run, not the current ones. Another client may have
-    // changed them since, and an undo must detect that.
-    let mut after = values_at(current, fields.keys());
-    after.extend(reading.expected.clone());
-    Ok(ActionEffectStatus::Effect(build_receipt(
-        before,
-        reading,
-        entry,
-        after,
-        resource_version(Some(current)),
-        now,
-    )))
-}
-
-fn build_receipt(
-    before: &TargetSnapshot,
-    reading: &PlanInput,
-    entry: &EntryId,
-    mut after: FieldsByPointer,
-    version_after: String,
-    now: Timestamp,
-) -> Receipt {
-    after.insert(
-        stamp::annotation_pointer(stamp::ACTION_ID),
-        json!(entry.as_str()),
-    );
-    Receipt {
-        object: before.object.clone(),
-        before: values_at(
-            reading.target.as_ref().unwrap_or(&Value::Null),
-            after.keys(),
-        ),
-        after,
-        resource_version_before: before.resource_version.clone(),
-        resource_version_after: version_after,
-        applied_at: now,
     }
 }
 

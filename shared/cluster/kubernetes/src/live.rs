@@ -4,6 +4,7 @@
 
 mod add_ons;
 mod conformance;
+mod containment;
 mod kinds;
 mod quarantine;
 mod status_updates;

@@ -16,7 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 const API_DOCUMENTATION: &str = include_str!("../../../../docs/kubernetes-api.md");
-const RBAC_MANIFEST: &str = include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml");
+const RBAC_MANIFEST: &str = concat!(
+    include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml"),
+    "---\n",
+    include_str!("../../../../deploy/helm/picket/manifests/quarantine.yaml"),
+);
 
 /// The suffix for the paths of watches.
 const WATCH_QUERY: &str = "?watch=true";
@@ -78,7 +82,7 @@ impl ApiRequest {
         let (group, rest) = if steps[0] == "api" {
             ("", &steps[2..])
         } else {
-            (steps[1], &steps[3..])
+            (steps[1], steps.get(3..)?)
         };
         let (plural, named) = match rest {
             ["namespaces", "{name}"] => ("namespaces".to_owned(), true),
@@ -112,9 +116,11 @@ fn crashing_pod() -> Value {
 fn path_with_placeholders(path: &str) -> String {
     let steps: Vec<_> = path.split('/').collect();
     let Some(at) = steps.iter().position(|step| *step == "namespaces") else {
-        return match path.split_once("/clusterissuers/") {
-            Some((group, _)) => format!("{group}/clusterissuers/{{name}}"),
-            None => path.to_owned(),
+        return match steps[..] {
+            ["", "apis", group, version, plural, _] => {
+                format!("/apis/{group}/{version}/{plural}/{{name}}")
+            }
+            _ => path.to_owned(),
         };
     };
     let mut steps: Vec<String> = steps.into_iter().map(ToOwned::to_owned).collect();

@@ -275,7 +275,7 @@ pub(super) fn edit_fields(
     for (pointer, value) in fields {
         let existing = found.object.pointer(pointer).unwrap_or(&Value::Null);
         if existing != value {
-            // A list is replaced as a whole.
+            // Removing a list first replaces it in any style.
             if existing.is_array() && value.is_array() {
                 text = yaml::set_field(&text, found.index, pointer, &Value::Null)?;
             }

@@ -5,6 +5,7 @@ use crate::repository::{
     scale_action,
 };
 use picket_core::action::Remediation;
+use picket_core::hardening::HardeningChange;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{PortError, RemediationExecutor as _};
 use picket_core::proposal::Work;
@@ -206,6 +207,37 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
 }
 
 #[tokio::test]
+async fn hardening_adds_and_replaces_lists_and_is_undone_after_other_edits() {
+    let repository = TestRepository::new();
+    let context = "        securityContext:\n          capabilities:\n            drop:";
+    let original = cart_manifest(2, 3).replace(
+        "proxy:1\n",
+        &format!("proxy:1\n{context}\n            - NET_RAW\n"),
+    );
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &original)]);
+    let changes = ["proxy", "cart"].map(|name| HardeningChange::DropAllCapabilities {
+        container: name.into(),
+    });
+    let harden = cart_action(Remediation::Harden {
+        changes: changes.into(),
+    });
+    let receipt = prepare_and_execute(&repository, "act-1", 7, &harden).await;
+    let text = repository.read_file(CART_MANIFEST_PATH).unwrap();
+    assert_eq!(
+        text.matches(&format!("{context} [ALL]\n")).count(),
+        2,
+        "{text}"
+    );
+    let edit = |text: &str| text.replace("replicas: 3", "replicas: 4");
+    repository.commit("by hand", &[(CART_MANIFEST_PATH, &edit(&text))]);
+    prepare_and_execute(&repository, "act-2", 8, &undo_of_action(&harden, &receipt)).await;
+    assert_eq!(
+        repository.read_file(CART_MANIFEST_PATH),
+        Some(edit(&original))
+    );
+}
+
+#[tokio::test]
 async fn quarantine_is_added_to_kustomization() {
     let (repository, quarantine) = (TestRepository::new(), cart_action(Remediation::Quarantine));
     let receipt = prepare_and_execute(&repository, "act-1", 7, &quarantine).await;
@@ -217,7 +249,7 @@ async fn quarantine_is_added_to_kustomization() {
         "{policy}"
     );
     assert!(
-        policy.contains("    matchLabels:\n      app: cart\n") && policy.contains("port: 53"),
+        policy.contains("    matchLabels:\n      app: cart\n") && !policy.contains("egress:"),
         "{policy}"
     );
     let kustomization = "clusters/east/shop/kustomization.yaml";

@@ -2,6 +2,7 @@
 
 use crate::repository::{CART_MANIFEST_PATH, TestRepository, cart_action, cart_manifest};
 use picket_core::action::Remediation;
+use picket_core::hardening::HardeningChange;
 use picket_core::proposal::Work;
 use picket_core::requests::{RequestChange, Requested};
 use picket_executor_conformance::ExecutorFixture;
@@ -138,6 +139,12 @@ async fn request_change_passes_conformance_suite() {
         to: 125,
     }];
     run_conformance_suite(Remediation::SetRequests { changes }).await;
+}
+
+#[tokio::test]
+async fn hardening_passes_conformance_suite() {
+    let changes = vec![HardeningChange::NoTokenMount];
+    run_conformance_suite(Remediation::Harden { changes }).await;
 }
 
 #[tokio::test]

@@ -10,8 +10,8 @@ fn rejects_names_that_escape_the_path() {
         );
     }
     assert_eq!(
-        collection_path(&Kind::namespace_ref("shop")).unwrap(),
-        "/api/v1/namespaces"
+        validate_ref(&Kind::namespace_ref("shop")),
+        Ok(Kind::Namespace)
     );
     assert!(
         validate_ref(&Kind::Namespace.object_ref("shop", "shop")).is_err()

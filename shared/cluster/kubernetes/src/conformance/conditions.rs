@@ -30,6 +30,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
             R::SetMemoryLimit,
             R::SetResources,
             R::SetRequests,
+            R::Harden,
         ],
     )
     .await;
@@ -47,6 +48,7 @@ pub(super) async fn refuses_failed_preconditions<W: TestCluster, F: Future<Outpu
             R::SetMemoryLimit,
             R::SetResources,
             R::SetRequests,
+            R::Harden,
         ],
     )
     .await;

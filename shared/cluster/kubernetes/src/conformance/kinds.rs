@@ -100,7 +100,7 @@ fn with_workload<W: TestCluster>(world: W, kind: Kind) -> W {
     world
 }
 
-async fn prepare_and_execute<W: TestCluster>(
+pub(super) async fn prepare_and_execute<W: TestCluster>(
     world: &W,
     work: &Work,
     token: u64,
@@ -128,7 +128,7 @@ async fn leaves_deployment_of_same_name_alone<W: TestCluster>(world: &W, kind: K
                 | (Kind::DaemonSet, R::Scale)
                 | (
                     Kind::Rollout,
-                    R::Rollback | R::SetMemoryLimit | R::SetResources | R::SetRequests
+                    R::Rollback | R::SetMemoryLimit | R::SetResources | R::SetRequests | R::Harden
                 )
         );
         let (work, before) = (action_on_workload_kind(kind, remediation), spec());

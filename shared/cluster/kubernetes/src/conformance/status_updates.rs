@@ -8,6 +8,7 @@ pub(super) async fn run_suite<W: TestCluster, F: Future<Output = W>>(make: &impl
     for remediation in sample_remediations()
         .into_iter()
         .filter(|one| *one != Remediation::Quarantine)
+        .chain([containment::quarantine_pod()])
     {
         let world = seed_for_remediation(make().await, &remediation);
         let action = work(remediation.clone());

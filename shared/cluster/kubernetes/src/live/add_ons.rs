@@ -13,10 +13,16 @@ impl Fixture {
             return;
         }
         let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+        let scope = if kind.is_namespaced() {
+            "Namespaced"
+        } else {
+            "Cluster"
+        };
         let definition = json!({
-            "metadata": {"name": format!("{}.{}", kind.plural(), kind.group())},
+            "metadata": {"name": format!("{}.{}", kind.plural(), kind.group()),
+                "annotations": {"api-approved.kubernetes.io": "unapproved, for tests"}},
             "spec": {
-                "group": kind.group(), "scope": "Namespaced",
+                "group": kind.group(), "scope": scope,
                 "names": {"kind": kind.as_str(), "plural": kind.plural()},
                 "versions": [{
                     "name": kind.api_version().rsplit('/').next(), "served": true, "storage": true,
@@ -34,7 +40,8 @@ impl Fixture {
         .await;
         // Another test may define it at the same time.
         assert!(matches!(code, 201 | 409), "{answer}");
-        let served = async { while self.actuator.list(kind, None).await.is_err() {} };
+        let admin = self.admin_objects();
+        let served = async { while admin.list(kind, None).await.is_err() {} };
         tokio::time::timeout(ROLLOUT_TIMEOUT, served).await.unwrap();
     }
 
