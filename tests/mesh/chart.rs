@@ -137,6 +137,14 @@ fn roles_grant_the_requests_of_picket_and_writing_is_explicit() {
         ["==", "!="].map(|is| format!("request.userInfo.username {is} '{user}'"))
     );
     assert!(conditions(&reading).is_empty() && !pods(&reading).contains_key("actuator"));
+
+    let optional = include_str!("../../deploy/helm/picket/manifests/quarantine.yaml");
+    let optional: Vec<Value> = serde_saphyr::from_multiple(optional).unwrap();
+    joined.extend(permissions(&optional));
+    let containing = render(&[JOINED[0], JOINED[1], "--set=quarantine.enabled=true"]);
+    assert_eq!(permissions(&containing), joined);
+    let own = format!("request.userInfo.username == '{user}'");
+    assert_eq!(conditions(&containing)[2..], [own.as_str(); 2]);
 }
 
 #[test]

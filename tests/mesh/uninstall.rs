@@ -2,7 +2,7 @@
 
 use crate::run::{assert_fails, picket, run_successfully};
 use crate::up_run::serve_simulated_cluster;
-use picket_core::quarantine::lifted_policy_spec;
+use picket_core::quarantine::{LABEL, REMOVED_LABELS_ANNOTATION, lifted_policy_spec};
 use picket_kubernetes::{ACTION_ID, FENCING_TOKEN, REPLICAS_BEFORE_ZERO};
 use picket_loadtest::store::ObjectKey;
 use serde_json::{Value, json};
@@ -43,6 +43,9 @@ fn objects() -> Vec<Value> {
         policy("picket-quarantine-of-the-team", json!({}), isolating),
         json!({"apiVersion": "v1", "kind": "Pod", "spec": {"containers": containers},
             "metadata": {"namespace": "lab", "name": "actuator-0", "labels": actuator}}),
+        json!({"apiVersion": "v1", "kind": "Pod", "spec": {"containers": containers},
+            "metadata": {"namespace": "lab", "name": "web-1", "labels": { LABEL: "web" },
+                "annotations": { REMOVED_LABELS_ANNOTATION: r#"{"app":"web"}"# }}}),
     ]
 }
 
@@ -76,6 +79,7 @@ async fn uninstall_lists_and_reverts_only_on_request() {
     assert_eq!(
         list(),
         [
+            "web-1 quarantined_pod",
             "picket-quarantine-cart quarantine",
             "picket-quarantine-db lifted_quarantine",
             "cart scaled_to_zero",
@@ -99,6 +103,8 @@ async fn uninstall_lists_and_reverts_only_on_request() {
     let cart = read("apps/v1", "Deployment", "cart").unwrap();
     assert_eq!(cart["spec"]["replicas"], 3);
     assert_eq!(cart["metadata"]["annotations"], json!({"team": "shop"}));
+    let pod = read("v1", "Pod", "web-1").unwrap();
+    assert_eq!(pod["metadata"]["labels"], json!({"app": "web"}));
     assert!(read(NETWORKING, "NetworkPolicy", "picket-quarantine-cart").is_none());
     assert!(read(NETWORKING, "NetworkPolicy", "picket-quarantine-of-the-team").is_some());
 }

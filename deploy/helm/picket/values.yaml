@@ -26,6 +26,10 @@ writes:
   # Adds the actuator, its role and the admission policies. Without it, Picket can change nothing.
   enabled: false
 
+quarantine:
+  # With writes.enabled, lets the actuator change the labels of pods and write ClusterNetworkPolicies.
+  enabled: false
+
 # `picket cluster add` prints these. With them, the release is a joined cluster and not a hub.
 join:
   hub: ""

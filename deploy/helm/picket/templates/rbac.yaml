@@ -2,9 +2,13 @@
 {{- $global := include "picket.globalName" . }}
 {{- $namespace := include "picket.namespace" . }}
 {{- $components := include "picket.components" . | fromYaml }}
+{{- $optional := list }}
+{{- if (.Values.quarantine).enabled }}
+{{- $optional = .Files.Get "manifests/quarantine.yaml" | splitList "\n---\n" }}
+{{- end }}
 {{- if .Values.rbac.create }}
 {{- /* `picket up` and the simulated clusters use the same file. */}}
-{{- range .Files.Get "manifests/rbac.yaml" | splitList "\n---\n" }}
+{{- range .Files.Get "manifests/rbac.yaml" | splitList "\n---\n" | concat $optional }}
 {{- $role := fromYaml . }}
 {{- $account := regexFind "observer|actuator" $role.metadata.name }}
 {{- if and (eq $role.kind "ClusterRole") (hasKey $components $account) }}
@@ -65,6 +69,11 @@ subjects: [{ kind: ServiceAccount, name: {{ $full }}-{{ $name }}, namespace: {{ 
 {{- $policies := .Files.Get "manifests/admission.yaml" }}
 {{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy" }}
 {{- $policies = printf "%s---\n%s" $policies (.Files.Get "manifests/keep-token.yaml") }}
+{{- end }}
+{{- range $optional }}
+{{- if hasPrefix "ValidatingAdmissionPolicy" (fromYaml .).kind }}
+{{- $policies = printf "%s---\n%s\n" $policies . }}
+{{- end }}
 {{- end }}
 {{- $policies = regexReplaceAll "(?m)^(  (name|policyName): )picket-" $policies (printf "${1}%s-" $global) }}
 ---
