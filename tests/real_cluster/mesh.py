@@ -20,6 +20,8 @@ COORDINATOR = "127.0.0.1:7001"
 PROMETHEUS = "127.0.0.1:9090"
 ROLES = ("gateway", f"observer --cluster {CLUSTER}", f"actuator --cluster {CLUSTER}", "agent", "dashboard")
 START_TIMEOUT_S = 240
+# By this group, enforcer.py tells the observer's connections from the kubelet's.
+OBSERVER_GROUP = 4242
 
 
 def get_json(url: str, tls: ssl.SSLContext | None = None, token: str = "") -> Any:
@@ -74,6 +76,7 @@ class Mesh:
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
+                group=OBSERVER_GROUP if name == "observer" else None,
             )
 
     def picket(self, *arguments: str) -> str:

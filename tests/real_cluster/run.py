@@ -13,6 +13,7 @@ from pathlib import Path
 import images
 import installation
 import rightsizing
+import secops
 import workloads
 from mesh import START_TIMEOUT_S, Mesh
 from node import (
@@ -146,7 +147,7 @@ class Run:
 
 
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
-    names = [*installation.TESTS, rightsizing.NAME, *(scenario.name for scenario in SCENARIOS)]
+    names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, *(scenario.name for scenario in SCENARIOS)]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {', '.join(names)}")
     add_number_option(parser)
@@ -164,6 +165,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
         parser.error(f"{options.output} exists; name a new folder")
     options.installations = [name for name in installation.TESTS if name in (options.names or names)]
     options.rightsizing = rightsizing.NAME in (options.names or names)
+    options.secops = [name for name in secops.TESTS if name in (options.names or names)]
     return [scenario for scenario in SCENARIOS if scenario.name in (options.names or names)], options
 
 
@@ -192,7 +194,7 @@ def main() -> bool:
         copy = Path(shutil.copy(binary, options.output / "picket"))
         cleanup.callback(copy.unlink)
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
-        if not scenarios and not options.rightsizing:
+        if not (scenarios or options.rightsizing or options.secops):
             return has_passed
         was_running = node.is_running()
         if not was_running:
@@ -205,6 +207,8 @@ def main() -> bool:
         # The scenarios have incidents at all times, during which the FinOps agent waits.
         if options.rightsizing:
             has_passed = rightsizing.run_test(node, copy, options.output) and has_passed
+        if options.secops:
+            has_passed = secops.run_tests(options.secops, node, copy, options.output) and has_passed
         if not scenarios:
             return has_passed
         run = Run(node, copy, scenarios, options)

@@ -122,6 +122,7 @@ pub const KUBERNETES_NODE: &[Package] = &[
     node_package("runc", "runc"),
     node_package("../lib/cni/bridge", "containernetworking-plugins"),
     node_package("iptables", "iptables"),
+    node_package("nft", "nftables"),
     node_package("conntrack", "conntrack"),
     node_package("busybox", "busybox-static"),
     node_package("ip", "iproute2"),

@@ -224,6 +224,8 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
         reader.usage().await.is_empty(),
         "the simulated cluster has no metrics server"
     );
+    let target = ServiceId::new("east", "shop", "broken");
+    reader.inspect_pod(&target, "broken", true).await.unwrap();
     for kind in Kind::FOR_CHECKS {
         _ = reader.object_source().objects(kind);
     }

@@ -35,3 +35,41 @@ impl FiredRules {
         self.0.get(service).map_or(0, |rules| rules.len() as u32)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::anomaly::{DetectorKind, Direction};
+
+    #[test]
+    fn counts_each_rule_once_for_ten_minutes() {
+        let cart = ServiceId::new("east", "shop", "cart");
+        let anomaly = |symptom, object: &str, at| Anomaly {
+            service: cart.clone(),
+            pod: None,
+            symptom,
+            detector: DetectorKind::Direct,
+            series: String::new(),
+            score: 10.0,
+            direction: Direction::Up,
+            value: 1.0,
+            expected: 0.0,
+            onset: Timestamp(at),
+            last_seen: Timestamp(at),
+            peer: None,
+            object: Some(object.to_owned()),
+            alert: None,
+        };
+        let event = |rule, at| anomaly(Symptom::SecurityFinding, rule, at);
+        let mut fired = FiredRules::default();
+        fired.record(&[event("shell", 0), anomaly(Symptom::DiskFilling, "data", 0)]);
+        fired.record(&[event("shell", 1)]);
+        assert_eq!(fired.count(&cart), 1);
+        fired.record(&[event("miner", 2)]);
+        let counts = [1, 2, 3].map(|ms| {
+            fired.expire(Timestamp(RULE_COUNTS_FOR_MS + ms));
+            fired.count(&cart)
+        });
+        assert_eq!(counts, [2, 1, 0]);
+    }
+}

@@ -24,6 +24,28 @@ async fn unready_target_does_not_block_others() {
 }
 
 #[tokio::test]
+async fn quarantine_leaves_the_observer_time_to_inspect_the_pod() {
+    let world = FakePorts::new();
+    let mut actuator = world.actuator();
+    world.add_permit("act-1", "shop");
+    let mut body = permit("act-1", "shop").body;
+    let action = Action {
+        remediation: Remediation::QuarantinePod { pod: "a".into() },
+        ..body.work.action().clone()
+    };
+    body.work = Work::Do { action };
+    (body.digest, body.issued_at) = (body.work.digest(), Timestamp(1_000_000));
+    for known in world.ledger.lock().unwrap().entries.values_mut() {
+        known.permit = Permit::sign(body.clone(), &signing_key());
+    }
+    for (ms, expected) in [(4_999, EntryState::Permitted), (1, EntryState::Observing)] {
+        world.advance_time_ms(ms);
+        world.step(&mut actuator).await.unwrap();
+        assert_eq!(world.entry_state("act-1"), expected);
+    }
+}
+
+#[tokio::test]
 async fn cleans_up_after_cancelled_action() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
