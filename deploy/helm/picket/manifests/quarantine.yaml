@@ -96,7 +96,8 @@ spec:
       expression: "oldObject != null && object.spec == oldObject.spec"
     - name: selector
       expression: >-
-        request.resource.resource == 'networkpolicies' ? variables.spec.?podSelector : variables.spec.?subject.?pods.?podSelector
+        (request.resource.resource == 'networkpolicies' ? variables.spec : variables.spec.subject.?pods.orValue({}))
+        .?podSelector.orValue({})
   validations:
     - expression: "object.metadata.name.startsWith('picket-quarantine')"
       message: picket writes only network policies whose name starts with picket-quarantine
@@ -104,8 +105,8 @@ spec:
       message: picket's network policies select only pods with the label picket.dev/quarantine
     # Every rule of a NetworkPolicy allows, and has no action.
     - expression: >-
-        variables.fences || [variables.spec.?ingress, variables.spec.?egress].all(rules,
-        rules.orValue([]).all(rule, rule.?action.orValue('') == 'Deny'))
+        variables.fences || [variables.spec.?ingress.orValue([]), variables.spec.?egress.orValue([])]
+        .all(rules, rules.all(rule, rule.?action.orValue('') == 'Deny'))
       message: picket's network policies allow nothing
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -97,13 +97,11 @@ pub(super) async fn read_related_objects<O: VersionedStore>(
             let why = "only a Deployment replaces a pod that is taken out of it";
             return Err(refusal_error(&at, why));
         }
-        (Remediation::DenyTraffic { cluster_wide: true }, _) => {
-            if !objects.serves(Kind::ClusterNetworkPolicy).await? {
-                return Err(refusal_error(
-                    &at,
-                    "its cluster has no kind ClusterNetworkPolicy",
-                ));
-            }
+        (Remediation::DenyTraffic { cluster_wide: true }, None)
+            if !objects.serves(Kind::ClusterNetworkPolicy).await? =>
+        {
+            let why = "its cluster has no kind ClusterNetworkPolicy";
+            return Err(refusal_error(&at, why));
         }
         (Remediation::QuarantinePod { .. }, Some(pod)) => {
             reading.removed_labels = labels_to_remove(objects, action, &own, pod).await?;
