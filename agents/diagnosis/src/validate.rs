@@ -247,7 +247,11 @@ pub(crate) fn passage_supports_remedy(
     cause: Cause,
     action: Option<&Action>,
 ) -> bool {
-    passage.cause == Some(cause) && action.is_none_or(|a| passage.remedies.contains(&a.kind()))
+    let is_listed = |action: &Action| {
+        let kind = action.kind();
+        passage.remedies.contains(&kind) || passage.remedies.contains(&kind.ruled_as())
+    };
+    passage.cause == Some(cause) && action.is_none_or(is_listed)
 }
 
 fn supporting_documents(

@@ -2,12 +2,14 @@
 
 mod ledger;
 mod paging;
+mod planning;
 
-use crate::case::NextStep;
+use crate::case::{NextStep, is_step};
 use crate::cluster::ClusterView;
 use crate::denials::DenialHistory;
 use crate::experience::PostMortemStore;
 use crate::findings::is_episode_of_check;
+use crate::intrusion::EarlierEvents;
 use crate::ledger_symptoms::retain_symptoms_known_to_old_nodes;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::{Action, RemediationKind};
@@ -19,7 +21,7 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::PhaseState;
 use picket_core::ports::{
-    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::proposal::Proposal;
 use picket_core::revisions::proposal_severity;
@@ -109,6 +111,7 @@ pub(crate) struct Agent<B, C, D, P, N> {
     pub experience: PostMortemStore,
     /// The remedies that operators have denied, for any agent.
     denials: DenialHistory,
+    earlier_events: EarlierEvents,
     /// The agent's autonomy phases when the coordinator's status was last read.
     phase: PhaseState,
     nonce: u64,
@@ -134,6 +137,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             acts: Vec::new(),
             experience: PostMortemStore::default(),
             denials: DenialHistory::default(),
+            earlier_events: EarlierEvents::default(),
             phase: PhaseState::default(),
             nonce,
         }
@@ -167,6 +171,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 case.reopen_if_symptoms_returned(now, view.report_interval_ms());
             }
             IncidentEvent::Resolved(incident) => {
+                self.earlier_events.record(&incident);
                 if let Some(case) = self.cases.get_mut(&id) {
                     case.resolve(incident);
                 }
@@ -177,6 +182,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             && let Some(entry) = case.queued_entry()
         {
             self.withdraw(entry, &case.incident.service, now).await?;
+        }
+        if let Some(case) = self.cases.get(&id)
+            && let Some(entry) = &case.entry
+            && self.has_outgrown_approval(case, view, now)
+        {
+            let command = Command::Withdraw {
+                entry: entry.clone(),
+                actuator_epoch: 0,
+                why: "new evidence has arrived, with which it is proposed again".to_owned(),
+            };
+            self.update_entry(entry, command, now).await?;
         }
         Ok(())
     }
@@ -234,46 +250,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         self.cases.retain(|_, case| case.should_keep(now));
     }
 
-    async fn diagnose(
-        &self,
-        case: &IncidentCase,
-        round: StepInputs<'_>,
-    ) -> PortResult<Option<Diagnosis>> {
-        let now = round.now;
-        let Some(view) = round.clusters.get(&case.incident.service.cluster) else {
-            return Ok(None);
-        };
-        let reliability = round
-            .status
-            .phases
-            .get(&self.profile.kind)
-            .map(|phase| phase.state.reliability.clone())
-            .unwrap_or_default();
-        let incident = &view.current(&case.incident);
-        let mut context: DiagnosisContext = view.diagnosis_context(
-            incident,
-            &self.acts,
-            reliability,
-            self.experience.all(),
-            now,
-        );
-        for (service, readings) in &mut context.readings {
-            view.add_requests(service, readings);
-        }
-        let started = (self.settings.stopwatch)();
-        let mut diagnosis = self.ports.engine.diagnose(incident, &context).await?;
-        diagnosis.latency_ms = (self.settings.stopwatch)() - started;
-        diagnosis.at = now;
-        view.add_api_evidence(&incident.service, &mut diagnosis);
-        Ok(Some(diagnosis))
-    }
-
     async fn process_case(&mut self, id: &IncidentId, round: StepInputs<'_>) -> PortResult<()> {
         let now = round.now;
         let Some(case) = self.cases.get(id) else {
             return Ok(());
         };
-        let Some(diagnosis) = self.diagnose(case, round).await? else {
+        let Some((diagnosis, needs_approval)) = self.diagnose(case, round).await? else {
             return Ok(());
         };
         let denied = self.denial_reason(&case.incident, &diagnosis);
@@ -281,12 +263,15 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return Ok(());
         };
         case.next_at = now.plus_ms(self.settings.again_ms);
+        case.plan_needs_approval = needs_approval;
         let view = round.clusters.get(&case.incident.service.cluster);
         // Each new diagnosis may find another cause and therefore another remedy.
         let next_step = || case.next_step(&diagnosis, self.profile.causes);
         let step = match denied.map_or_else(next_step, NextStep::Abstain) {
             NextStep::Propose(action)
-                if case.has_taken(action.kind()) && !round.shows_fault_for(&action) =>
+                if !is_step(&action)
+                    && case.has_taken(action.kind())
+                    && !round.shows_fault_for(&action) =>
             {
                 NextStep::Abstain("the fault has not shown since the last action".to_owned())
             }
@@ -324,8 +309,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         denied.then(|| format!("an operator denied this remedy: {}", action.sentence()))
     }
 
-    /// Returns why an episode, or an agent with non-urgent findings (`AgentProfile::patient`), must
-    /// not act now.
+    /// Returns why an episode, a hardening, or an agent with non-urgent findings
+    /// (`AgentProfile::patient`) must not act now.
     fn reason_to_wait(
         &self,
         id: &IncidentId,
@@ -340,8 +325,16 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if let Some(why) = view.and_then(|view| view.reason_not_to_lower(action, round.now)) {
             return Some(why);
         }
+        let is_hardening = action.kind() == RemediationKind::Harden;
+        let near = view.and_then(|view| view.incident_around(&action.service));
+        if let Some(open) = near.filter(|_| is_hardening) {
+            return Some(format!(
+                "waiting for the open incident on {} to end",
+                open.service
+            ));
+        }
         // The lowered requests may be the cause of the incident that it would wait for.
-        if !self.profile.patient || only_raises_requests(action) {
+        if !(self.profile.patient || is_hardening) || only_raises_requests(action) {
             return None;
         }
         if let Some(other_incident) =
@@ -383,6 +376,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let is_during_incident =
             || view.is_some_and(|v| v.incident_around(&action.service).is_some());
         let is_offer = matches!(diagnosis.verdict, Verdict::Abstained { .. })
+            || case.plan_needs_approval
             || (only_raises_requests(&action) && is_during_incident())
             || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
         let known = self.profile.causes.iter().find(|own| own.cause == cause);

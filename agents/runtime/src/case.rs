@@ -1,6 +1,9 @@
 //! Tracks an agent's work on one incident: what was tried and what comes next.
 
 mod paging;
+mod steps;
+
+pub(crate) use steps::is_step;
 
 use super::causes::CauseProfile;
 use super::denials::is_denied;
@@ -92,6 +95,11 @@ pub struct IncidentCase {
     pub(super) is_posted: bool,
     /// Whether the latest proposal is one that the agent leaves to a person in every phase.
     pub(super) is_offer: bool,
+    /// Whether the plan behind the latest diagnosis needs approval.
+    pub(super) plan_needs_approval: bool,
+    /// The steps of a containment that have ended.
+    pub(super) finished_steps: Vec<Action>,
+    has_proposed_step: bool,
     /// The saving that the latest proposal states.
     pub(super) monthly_saving_usd: Option<f64>,
     /// The state of `entry` when it last changed.
@@ -138,6 +146,9 @@ impl IncidentCase {
             paged: false,
             is_posted: false,
             is_offer: false,
+            plan_needs_approval: false,
+            finished_steps: Vec::new(),
+            has_proposed_step: false,
             monthly_saving_usd: None,
             entry_state: None,
             found: None,
@@ -165,6 +176,7 @@ impl IncidentCase {
             (self.stage, self.next_at) = (CaseStage::Diagnose, next_at);
         }
         self.since = now;
+        self.forget_deny_rules();
         (self.needs_person_since, self.paged, self.is_posted) = (None, false, false);
     }
 
@@ -209,6 +221,7 @@ impl IncidentCase {
             self.waited_at = now;
         }
         let is_proposal = matches!(step, NextStep::Propose(_));
+        self.has_proposed_step = matches!(step, NextStep::Propose(action) if is_step(action));
         let is_stale = abstention == Some(&Abstention::Stale) && self.diagnosis.is_some();
         let keeps = !is_proposal && (is_stale || !self.taken.is_empty());
         self.update = keeps.then(|| diagnosis.sentence.clone());
@@ -410,6 +423,7 @@ impl IncidentCase {
                 .any(|violation| violation.rule == rule)
         };
         self.decision = Some(match (&entry.outcome, entry.helped()) {
+            (Some(outcome), _) if outcome.containment().is_some() => outcome.describe(),
             (Some(outcome), Some(true)) => format!("fixed: {}", outcome.why()),
             (Some(outcome), Some(false)) => format!("no effect: {}", outcome.why()),
             (Some(outcome), None) => format!("{:?}: {}", entry.state, outcome.why()),
@@ -476,6 +490,7 @@ impl IncidentCase {
             | S::Observing
             | S::Undoing => self.mark_waiting_for_ledger(),
         }
+        self.follow_step(entry, now);
     }
 
     /// Records that an action was carried out. An offered cause is from then on the diagnosis.

@@ -6,6 +6,7 @@ mod requests;
 use super::crashes::{UnprovenRecoveries, crash_anomalies};
 use super::facts_cache::ClusterStateCache;
 use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
+use super::intrusion::is_security_event;
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
 use super::requests::RequestRecords;
 use super::worsening::Worsenings;
@@ -43,6 +44,8 @@ pub(super) struct ClusterView {
     pub detector: Detector,
     pub findings: ClusterFindings,
     pub requests: RequestRecords,
+    /// The services of the incidents that stay open, because their containment has begun.
+    pub containing: BTreeSet<ServiceId>,
     /// One correlator per agent, so that hundreds of FinOps findings cannot crowd out the incidents
     /// of the other agents.
     correlators: Vec<(AgentProfile, Correlator)>,
@@ -100,6 +103,7 @@ impl ClusterView {
             detector: Detector::new(settings.detection.clone()),
             findings: ClusterFindings::new(cluster, profiles),
             requests: RequestRecords::default(),
+            containing: BTreeSet::new(),
             correlators: correlators.collect(),
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
@@ -424,7 +428,10 @@ impl ClusterView {
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
             correlator.check_recoveries(&self.detector, now);
-            correlator.hold_open(|anomaly| self.unproven.covers(anomaly));
+            correlator.hold_open(|anomaly| {
+                self.unproven.covers(anomaly)
+                    || (is_security_event(anomaly) && self.containing.contains(&anomaly.service))
+            });
             let before = correlator.suppressed_incident_count();
             events.extend(correlator.ingest(
                 &anomalies,

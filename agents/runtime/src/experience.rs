@@ -2,6 +2,7 @@
 //! restarts.
 
 use super::case::IncidentCase;
+use picket_core::action::RemediationKind;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -102,6 +103,10 @@ pub(super) fn build_post_mortem(
         .outcome
         .as_ref()
         .filter(|_| matches!(entry.state, EntryState::Settled | EntryState::RolledBack))?;
+    // A deny rule alone is not meant to have an effect.
+    if action.kind() == RemediationKind::DenyTraffic {
+        return None;
+    }
     let recovered = match outcome {
         Outcome::Recovered { .. } => true,
         Outcome::NoEffect { .. } | Outcome::Regressed { .. } => false,
@@ -124,7 +129,6 @@ pub(super) fn build_post_mortem(
 mod tests {
     use super::*;
     use picket_adapters::in_memory::InMemoryBus;
-    use picket_core::action::RemediationKind;
     use picket_core::cause::Cause;
     use picket_core::ids::ServiceId;
 

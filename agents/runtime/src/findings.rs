@@ -68,7 +68,9 @@ impl ClusterFindings {
         let adviser = profiles.iter().find_map(|p| Some((p.kind, p.adviser?)));
         let kinds = checks.flat_map(|check| check.kinds);
         let for_advice = adviser.map_or(&[][..], |(_, adviser)| adviser.kinds);
-        let kinds = kinds.chain(for_advice).copied();
+        let planners = profiles.iter().filter_map(|profile| profile.planner);
+        let for_plans = planners.flat_map(|planner| planner.kinds);
+        let kinds = kinds.chain(for_advice).chain(for_plans).copied();
         let agents = profiles.iter().map(|profile| {
             let names = profile.checks.iter().map(|check| check.name);
             let names = names.chain(profile.usage_checks.iter().map(|check| check.name));
@@ -107,6 +109,27 @@ impl ClusterFindings {
                 self.queued_at = None;
             }
         }
+    }
+
+    /// Returns the objects and an agent's settings.
+    pub fn inputs(&self, kind: AgentKind, now: Timestamp) -> CheckInputs<'_> {
+        let settings = self.agents.get(&kind).map(|agent| &agent.settings);
+        CheckInputs {
+            supplied: &self.supplied,
+            settings: settings.unwrap_or(SettingValues::none()),
+            ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
+        }
+    }
+
+    /// Returns an agent's findings about a workload that are not gone.
+    pub fn of_workload(&self, kind: AgentKind, service: &ServiceId) -> Vec<&Finding> {
+        let agent = self.agents.get(&kind).into_iter();
+        agent
+            .flat_map(|agent| agent.book.records())
+            .filter(|record| record.gone_at.is_none())
+            .map(|record| &record.finding)
+            .filter(|finding| workload_of(&self.cluster, &finding.subject) == *service)
+            .collect()
     }
 
     pub const fn supplied(&self) -> &crate::Supplied {

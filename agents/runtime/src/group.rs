@@ -302,6 +302,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             view.requests.load(bus, cluster).await?;
         }
         view.refresh(bus).await?;
+        let cases = self.agents.iter().flat_map(|agent| agent.cases.values());
+        view.containing = cases
+            .filter(|case| case.is_containing())
+            .flat_map(|case| case.incident.services.iter().cloned())
+            .collect();
         let mut events = view.detect_incidents(bus, &self.settings, now).await?;
         let is_current = view.is_telemetry_current(now);
         // Old telemetry must not start a diagnosis. The correlator reports an incident again if it

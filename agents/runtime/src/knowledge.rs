@@ -56,6 +56,7 @@ impl AgentProfile {
     pub fn manifest(&self) -> AgentManifest {
         let kinds = self.checks.iter().flat_map(|check| check.kinds);
         let kinds = kinds.chain(self.adviser.iter().flat_map(|adviser| adviser.kinds));
+        let kinds = kinds.chain(self.planner.iter().flat_map(|planner| planner.kinds));
         let causes = self.causes.iter();
         let checks = self.checks.iter().map(|check| check.name);
         let usage_checks = self.usage_checks.iter().map(|check| check.name);

@@ -26,6 +26,7 @@ pub struct AgentProfile {
     pub checks: &'static [Check],
     /// Only the first adviser among the agents of a process runs.
     pub adviser: Option<crate::Adviser>,
+    pub planner: Option<crate::Planner>,
     /// Finds what the cluster's API shows to be broken now. The observer runs these functions, so
     /// only those of built-in agents count.
     pub problems: &'static [FindProblems],
@@ -60,6 +61,7 @@ impl AgentProfile {
             kind,
             checks: &[],
             adviser: None,
+            planner: None,
             problems: &[],
             usage_checks: &[],
             monthly_saving_usd: |_, _| None,

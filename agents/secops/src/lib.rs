@@ -4,6 +4,9 @@
 mod causes;
 mod certificate;
 mod checks;
+mod containment;
+mod hardening;
+mod plan;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
@@ -16,6 +19,7 @@ pub fn profile() -> AgentProfile {
         problems: &[|inventory, now| {
             certificate::find_certificate_problems(inventory, now).collect()
         }],
+        planner: Some(plan::PLANNER),
         causes: causes::ALL,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),
@@ -25,6 +29,7 @@ pub fn profile() -> AgentProfile {
 
 const RUNBOOKS: &[picket_agent_runtime::Runbook] = picket_agent_runtime::runbooks![
     "certificate-expiring",
+    "missing-hardening",
     "pm-gateway-certificate",
     "pm-miner",
     "shared-secret-certificate-rotation",

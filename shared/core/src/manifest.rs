@@ -6,7 +6,7 @@ pub use crate::coordination::LeasePriority as PriorityClass;
 use crate::ids::AgentKind;
 use crate::limits::{Message, Wording};
 use crate::policy::{
-    CPU_PERCENTILE, DETECTION_SENSITIVITY, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
+    CPU_PERCENTILE, DETECTION_SENSITIVITY, HARDENING_LEVEL, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
     MEMORY_MARGIN_PERCENT, SETTINGS_MAX, SettingSpec,
 };
 use crate::rules::RULES_BYTES_MAX;
@@ -96,7 +96,8 @@ impl AgentManifest {
                 MEMORY_MARGIN_PERCENT,
                 HISTORY_DAYS_MIN,
             ],
-            AgentKind::SecOps | AgentKind::Named(_) => Vec::new(),
+            AgentKind::SecOps => vec![HARDENING_LEVEL],
+            AgentKind::Named(_) => Vec::new(),
         };
         let is_new = |spec: &SettingSpec| self.settings.iter().all(|own| own.name != spec.name);
         let declared = self.settings.iter().cloned();

@@ -16,7 +16,7 @@ pub use preview::{
 };
 pub use problems::{POLICY_BYTES_MAX, PolicyProblem, TextPosition};
 pub use settings::{
-    CPU_PERCENTILE, DETECTION_SENSITIVITY, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
+    CPU_PERCENTILE, DETECTION_SENSITIVITY, HARDENING_LEVEL, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
     MEMORY_MARGIN_PERCENT, SETTINGS_MAX, SettingSpec, SettingValue, SettingValues,
 };
 pub use versions::{COMMENT_BYTES_MAX, PolicyVersion, SaveError};

@@ -142,7 +142,7 @@ impl Kind {
     ];
 
     /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
-    pub const FOR_CHECKS: [Self; 25] = [
+    pub const FOR_CHECKS: [Self; 26] = [
         Self::Deployment,
         Self::StatefulSet,
         Self::DaemonSet,
@@ -154,6 +154,7 @@ impl Kind {
         Self::Pod,
         Self::Node,
         Self::Namespace,
+        Self::ApiService,
         Self::Service,
         Self::Ingress,
         Self::PersistentVolumeClaim,

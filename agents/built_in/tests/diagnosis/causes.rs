@@ -354,8 +354,34 @@ fn diagnoses_finops_and_secops_causes() {
         .with_symptom("mail", Symptom::SecurityFinding, 110);
     assert_eq!(
         assert_cause(&intruder, Cause::SuspiciousWorkload, "mail").1,
-        Some(Remediation::Quarantine)
+        Some(Remediation::DenyTraffic {
+            cluster_wide: false
+        })
     );
+}
+
+#[test]
+fn the_plan_decides_the_remedies_of_secops() {
+    use picket_core::hardening::{HardeningChange, MISSING_HARDENING};
+    let pod = Remediation::QuarantinePod { pod: "a".into() };
+    let changes = vec![HardeningChange::NoTokenMount];
+    let (intruder, event) = (Cause::SuspiciousWorkload, Symptom::SecurityFinding);
+    let spare = Symptom::named("spare_privileges");
+    for (cause, symptom, planned) in [
+        (intruder, event, Ok(pod)),
+        (intruder, event, Err("its pod is gone".to_owned())),
+        (
+            MISSING_HARDENING,
+            spare,
+            Ok(Remediation::Harden { changes }),
+        ),
+    ] {
+        let scene = IncidentScene::new(120)
+            .with_agent(AgentKind::SecOps)
+            .with_symptom("mail", symptom, 110)
+            .edit_readings("mail", |r| r.planned = Some(planned.clone()));
+        assert_eq!(assert_cause(&scene, cause, "mail").1, planned.ok());
+    }
 }
 
 #[test]

@@ -304,7 +304,9 @@ fn computes_parameters_of_other_remedies() {
     );
     assert_eq!(
         remediation_for_readings(Cause::SuspiciousWorkload, Readings::default()),
-        Some(Remediation::Quarantine)
+        Some(Remediation::DenyTraffic {
+            cluster_wide: false
+        })
     );
     assert_eq!(
         remediation_for_readings(Cause::StuckProcess, Readings::default()),

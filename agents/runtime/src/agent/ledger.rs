@@ -155,7 +155,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .await
     }
 
-    async fn update_entry(
+    pub(super) async fn update_entry(
         &self,
         entry: &EntryId,
         command: Command,

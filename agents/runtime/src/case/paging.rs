@@ -44,7 +44,7 @@ impl IncidentCase {
         stuck && self.is_open() && !self.has_only_informational_symptoms()
     }
 
-    fn is_offer_open(&self) -> bool {
+    pub(crate) fn is_offer_open(&self) -> bool {
         self.is_offer && self.entry_state == Some(EntryState::AwaitingApproval)
     }
 

@@ -427,3 +427,85 @@ fn only_a_finding_is_proposed_again_after_stop_and_a_promotion() {
         assert_eq!(case.waits_for_promotion(), expected, "{id}");
     }
 }
+
+/// Proposes a step of a containment and ends its entry.
+fn end_step(case: &mut IncidentCase, step: Remediation, state: EntryState, grade: Option<Outcome>) {
+    let mut entry = withdrawn_entry(LimitRule::NotPossible, None);
+    let action = Action {
+        remediation: step,
+        ..proposal("i").action
+    };
+    (entry.work, entry.state, entry.outcome) = (Work::Do { action }, state, grade);
+    case.attempts += 1;
+    case.apply_ledger_entry(&entry, Timestamp(9_000), 1);
+}
+
+#[test]
+fn containment_goes_on_without_the_optional_rule_and_ends_with_the_pod() {
+    use picket_core::outcome::Containment::{Isolated, NotVerified, Prepared};
+    let deny = |cluster_wide| Remediation::DenyTraffic { cluster_wide };
+    for (result, state) in [
+        (Isolated, EntryState::Settled),
+        (NotVerified, EntryState::Inconclusive),
+    ] {
+        let (mut case, now) = (sample_case(), Timestamp(9_000));
+        let prepared = Some(Prepared.because("written"));
+        end_step(&mut case, deny(false), EntryState::Settled, prepared);
+        assert!(case.is_diagnosis_due(now) && case.is_containing());
+        end_step(&mut case, deny(true), EntryState::Cancelled, None);
+        assert!(case.is_diagnosis_due(now) && case.is_containing());
+        assert_eq!(case.finished_steps.len(), 2);
+        let pod = Remediation::QuarantinePod { pod: "a".into() };
+        end_step(&mut case, pod, state, Some(result.because("probed")));
+        assert!(!case.is_diagnosis_due(now) && !case.is_containing());
+        assert_eq!(case.needs_operator(now, 0, 0), result == NotVerified);
+        assert_eq!(case.decision, Some(format!("{}: probed", result.as_str())));
+    }
+    let mut refused = sample_case();
+    end_step(&mut refused, deny(false), EntryState::Cancelled, None);
+    assert!(refused.finished_steps.is_empty() && !refused.is_containing());
+}
+
+#[test]
+fn security_event_is_joined_with_findings_last_rollout_and_earlier_events() {
+    use picket_core::incident::{ChangeEvent, ChangeKind};
+    let event = |rule: &str| Anomaly {
+        object: Some(rule.into()),
+        pod: Some("cart-1".into()),
+        ..anomaly(Symptom::SecurityFinding, 1)
+    };
+    let (mut incident, mut earlier) = (
+        sample_case().incident,
+        crate::intrusion::EarlierEvents::default(),
+    );
+    let elsewhere = Anomaly {
+        service: ServiceId::new("east", "shop", "web"),
+        ..event("other")
+    };
+    incident.anomalies = vec![event("shell"), event("miner"), elsewhere];
+    earlier.record(&incident);
+    incident.anomalies = vec![event("miner")];
+    let service = &incident.service;
+    let change = |kind, at, what: &str| ChangeEvent {
+        service: service.clone(),
+        kind,
+        at: Timestamp(at),
+        what: what.into(),
+    };
+    let changes = [
+        change(ChangeKind::Deployment, 1, "revision 3"),
+        change(ChangeKind::Deployment, 2, "revision 4"),
+        change(ChangeKind::Scaling, 3, "5 replicas"),
+    ];
+    let subject = picket_inventory::ProblemSubject {
+        namespace: "shop".into(),
+        kind: "Deployment".into(),
+        name: "cart".into(),
+    };
+    let severity = picket_core::finding::FindingSeverity::High;
+    let found = crate::Found::new(subject, severity, "privileged".into());
+    let finding = found.into_finding(None, AgentKind::SecOps, "check", &[]);
+    let texts = earlier.describe_workload(&incident, service, vec![&finding], &changes);
+    let ends: Vec<_> = texts.iter().filter_map(|t| t.rsplit(": ").next()).collect();
+    assert_eq!(ends, ["miner", "privileged", "revision 4", "shell"]);
+}

@@ -2,11 +2,11 @@
 
 use super::ClusterView;
 use crate::facts_cache::ClusterStateCache;
+use crate::plan::add_facts;
 use crate::rollouts::unreported_rollout;
 use picket_core::advice::WorkloadAdvice;
 use picket_core::calibration::Reliability;
 use picket_core::diagnosis::Diagnosis;
-use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::ports::{DiagnosisContext, Readings};
@@ -44,19 +44,10 @@ impl ClusterView {
         self.graph.dependants(service)
     }
 
-    /// Adds what the cluster's API says about the service, for the reader of the incident. The text
-    /// may quote logs, so it has no weight and reaches no model.
+    /// Adds what the cluster's API says about the service, for the reader of the incident.
     pub(crate) fn add_api_evidence(&self, service: &ServiceId, diagnosis: &mut Diagnosis) {
         let texts = self.readings(service).map(|known| &known.api_evidence);
-        for (number, text) in (1..).zip(texts.into_iter().flatten()) {
-            diagnosis.evidence.push(Evidence {
-                id: format!("k{number}"),
-                source: EvidenceSource::Facts,
-                text: text.clone(),
-                weight: 0.0,
-                at: diagnosis.at,
-            });
-        }
+        add_facts(diagnosis, 'k', texts.into_iter().flatten().cloned());
     }
 
     /// Returns the context of an incident at the time up to which the metrics are complete. Later

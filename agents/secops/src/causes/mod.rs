@@ -2,5 +2,6 @@
 
 picket_agent_runtime::causes! {
     mod certificate_expiring;
+    mod missing_hardening;
     mod suspicious_workload;
 }

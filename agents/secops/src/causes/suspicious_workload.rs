@@ -1,5 +1,6 @@
 //! A workload shows signs of an intrusion.
 
+use crate::containment::SERIOUS_EVENT_SCORE;
 use picket_agent_runtime::causes::DiagnosticSign::{Own, Shows};
 use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, MODERATE_WEIGHT, Observation,
@@ -9,9 +10,6 @@ use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::incident::Incident;
-
-/// Minimum score of a serious security finding (direct signals score 10).
-const SERIOUS_FINDING_SCORE: f64 = 5.0;
 
 pub(super) const CAUSE: CauseProfile = CauseProfile {
     clause: |name| format!("a workload of {name} shows signs of an intrusion"),
@@ -26,8 +24,14 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     ],
     key: &[&[Shows(Symptom::SecurityFinding)]],
     explains: &[Symptom::SecurityFinding],
-    remedies: &[RemediationKind::Quarantine],
-    size: |_| Some(Remediation::Quarantine),
+    // Agents of earlier releases propose `quarantine`, and teams' runbooks name it.
+    remedies: &[
+        RemediationKind::DenyTraffic,
+        RemediationKind::QuarantinePod,
+        RemediationKind::Quarantine,
+    ],
+    size: next_step,
+    obstacle: |readings, _| readings.planned.clone()?.err(),
     has_enough_evidence: has_serious_finding,
     phrases: &[
         "cryptomin",
@@ -40,6 +44,16 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     ..CauseProfile::new(Cause::SuspiciousWorkload, "behaviour of an intruder")
 };
 
+/// Without a plan this is the first step, which is the same for every pod.
+fn next_step(target: RemedyTarget<'_>) -> Option<Remediation> {
+    match target.readings.and_then(|known| known.planned.clone()) {
+        Some(planned) => planned.ok().filter(|step| step.kind().is_containment()),
+        None => Some(Remediation::DenyTraffic {
+            cluster_wide: false,
+        }),
+    }
+}
+
 fn observe_serious_security_finding(signs: &DiagnosticSignEvaluator<'_>) -> Observation {
     let name = &signs.service.name;
     let found = signs
@@ -50,7 +64,7 @@ fn observe_serious_security_finding(signs: &DiagnosticSignEvaluator<'_>) -> Obse
         return signs.observation_without_data("a security sensor");
     }
     signs.observation_from_optional_anomaly(
-        found.filter(|a| a.score >= SERIOUS_FINDING_SCORE),
+        found.filter(|a| a.score >= SERIOUS_EVENT_SCORE),
         &format!("a serious security finding on {name}"),
         &format!("no serious security finding on {name}"),
     )
@@ -61,6 +75,6 @@ fn has_serious_finding(target: RemedyTarget<'_>, incident: &Incident) -> bool {
     incident.anomalies.iter().any(|a| {
         a.service == *target.service
             && a.symptom == Symptom::SecurityFinding
-            && a.score >= SERIOUS_FINDING_SCORE
+            && a.score >= SERIOUS_EVENT_SCORE
     })
 }

@@ -57,6 +57,16 @@ pub const HISTORY_DAYS_MIN: SettingSpec = SettingSpec::new(
     14.0,
 );
 
+/// A setting of the SecOps agent.
+pub const HARDENING_LEVEL: SettingSpec = SettingSpec::new(
+    "hardening_level",
+    "Which hardening the agent proposes. 0: none. 1: no privilege escalation, and the default \
+     seccomp profile. 2: also no capabilities, no root, a read-only file system and no token.",
+    0.0,
+    0.0,
+    2.0,
+);
+
 /// A setting as a manifest declares it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SettingSpec {

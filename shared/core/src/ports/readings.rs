@@ -68,6 +68,9 @@ pub struct Readings {
     /// What Picket has done to these requests. The agent adds it for a diagnosis.
     #[serde(skip)]
     pub request_record: Option<RequestRecord>,
+    /// The next step that the agent has planned, or why there is none. It adds this for a diagnosis.
+    #[serde(skip)]
+    pub planned: Option<Result<crate::action::Remediation, String>>,
     /// When a node last evicted one of the workload's pods for lack of resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evicted_at: Option<Timestamp>,

@@ -41,7 +41,7 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         | Kind::Job => WORKLOAD,
         Kind::CronJob => CRON_JOB,
         Kind::Node => NODE,
-        Kind::Namespace => &[METADATA],
+        Kind::Namespace | Kind::ApiService => &[METADATA],
         Kind::Service => SERVICE,
         Kind::PersistentVolumeClaim => CLAIM,
         Kind::HorizontalPodAutoscaler => AUTOSCALER,

@@ -1,0 +1,121 @@
+//! Diagnoses an incident with the plans of the agent's planner.
+
+use super::{Agent, StepInputs};
+use crate::IncidentCase;
+use crate::cluster::ClusterView;
+use crate::intrusion::is_security_event;
+use crate::plan::{Plan, PlanInputs, add_facts};
+use picket_core::diagnosis::Diagnosis;
+use picket_core::ids::ServiceId;
+use picket_core::incident::Incident;
+use picket_core::phase::Phase;
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+};
+use picket_core::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    Agent<B, C, D, P, N>
+{
+    /// Returns the diagnosis, and whether its plan needs approval.
+    pub(super) async fn diagnose(
+        &self,
+        case: &IncidentCase,
+        round: StepInputs<'_>,
+    ) -> PortResult<Option<(Diagnosis, bool)>> {
+        let (now, kind) = (round.now, self.profile.kind);
+        let Some(view) = round.clusters.get(&case.incident.service.cluster) else {
+            return Ok(None);
+        };
+        let phase = round.status.phases.get(&kind);
+        let reliability = phase.map(|phase| phase.state.reliability.clone());
+        let mut incident = view.current(&case.incident);
+        let mut context = view.diagnosis_context(
+            &incident,
+            &self.acts,
+            reliability.unwrap_or_default(),
+            self.experience.all(),
+            now,
+        );
+        let plans = self.plans(case, &incident, view, now);
+        for (service, readings) in &mut context.readings {
+            view.add_requests(service, readings);
+            readings.planned = plans.get(service).map(|plan| plan.next.clone());
+        }
+        let mut suspects = BTreeSet::new();
+        for event in incident
+            .anomalies
+            .iter_mut()
+            .filter(|a| is_security_event(a))
+        {
+            suspects.insert(event.service.clone());
+            // An intruder has not left because the sensor was silent while a step was approved.
+            if case.is_containing() {
+                event.last_seen = event.last_seen.max(context.now);
+            }
+        }
+        let started = (self.settings.stopwatch)();
+        let mut diagnosis = self.ports.engine.diagnose(&incident, &context).await?;
+        diagnosis.latency_ms = (self.settings.stopwatch)() - started;
+        diagnosis.at = now;
+        view.add_api_evidence(&incident.service, &mut diagnosis);
+        let joined = suspects.iter().flat_map(|service| {
+            let findings = view.findings.of_workload(kind, service);
+            let changes = view.changes_since(std::slice::from_ref(service), Timestamp(0));
+            self.earlier_events
+                .describe_workload(&incident, service, findings, &changes)
+        });
+        add_facts(&mut diagnosis, 's', joined);
+        let remedy = diagnosis.verdict.remedy();
+        let plan = remedy.and_then(|(_, action)| {
+            let plan = plans.get(&action.service)?;
+            (plan.next.as_ref() == Ok(&action.remediation)).then_some(plan)
+        });
+        if let Some(plan) = plan {
+            plan.explain_in(&mut diagnosis);
+        }
+        Ok(Some((diagnosis, plan.is_some_and(|p| p.needs_approval))))
+    }
+
+    /// Returns true if a step waits for an approval that it would not need if it were proposed now.
+    pub(super) fn has_outgrown_approval(
+        &self,
+        case: &IncidentCase,
+        view: &ClusterView,
+        now: Timestamp,
+    ) -> bool {
+        let proposed = case.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
+        case.plan_needs_approval
+            && case.is_offer_open()
+            && self.phase.phase_in(&case.incident.service.cluster) == Phase::Autonomous
+            && proposed.is_some_and(|(_, action)| {
+                let plans = self.plans(case, &case.incident, view, now);
+                let plan = plans.get(&action.service);
+                plan.is_some_and(|plan| plan.next.is_ok() && !plan.needs_approval)
+            })
+    }
+
+    fn plans(
+        &self,
+        case: &IncidentCase,
+        incident: &Incident,
+        view: &ClusterView,
+        now: Timestamp,
+    ) -> BTreeMap<ServiceId, Plan> {
+        let Some(planner) = self.profile.planner else {
+            return BTreeMap::new();
+        };
+        let services: BTreeSet<_> = incident.anomalies.iter().map(|a| &a.service).collect();
+        let plan = |service: &ServiceId| {
+            let plan = (planner.run)(&PlanInputs {
+                cluster: view.findings.inputs(self.profile.kind, now),
+                incident,
+                service,
+                finished: &case.finished_steps,
+            })?;
+            Some((service.clone(), plan))
+        };
+        services.into_iter().filter_map(plan).collect()
+    }
+}
