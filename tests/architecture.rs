@@ -47,7 +47,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     (
         "picket-cluster-control",
-        &["picket-core", "picket-inventory", "picket-detection"],
+        &[
+            "picket-core",
+            "picket-inventory",
+            "picket-detection",
+            "picket-knowledge",
+        ],
     ),
     (
         "picket-agent-runtime",
@@ -223,6 +228,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-cluster-control",
             "picket-adapters",
             "picket-otlp",
+            "picket-inventory",
             "picket-kubernetes",
             "picket-state-machine",
             "picket-coordinator-simulation",

@@ -2,12 +2,14 @@
 //! program `picket` runs the roles, and this program simulates the clusters.
 
 mod collect;
+mod conflicts;
 mod layout;
 mod oncall;
 mod recorder;
 mod terminal;
 
 pub use collect::DemoReport;
+pub use conflicts::Conflicts;
 pub use layout::DemoLayout;
 
 use crate::failpoint;

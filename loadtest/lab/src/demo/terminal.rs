@@ -1,6 +1,7 @@
 //! Shows a run in the terminal: a progress bar, and a line for every event.
 
 use super::collect::DemoReport;
+use super::conflicts::Conflicts;
 use super::layout::DemoLayout;
 use crate::score_table::ScoreTable;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -96,6 +97,7 @@ pub struct EventPrinter {
     incidents: BTreeMap<IncidentId, String>,
     entries: BTreeMap<EntryId, EntryState>,
     phases: BTreeMap<AgentKind, Phase>,
+    conflicts: Conflicts,
 }
 
 impl EventPrinter {
@@ -116,6 +118,9 @@ impl EventPrinter {
             self.revision = self.revision.max(value.revision);
             if let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) {
                 self.print_incident(&record, screen);
+                for line in self.conflicts.update(&record) {
+                    screen.print_line(&line);
+                }
             }
         }
         let page = reader.watch(self.ledger, 0).await?;
@@ -131,7 +136,8 @@ impl EventPrinter {
                 _ => String::new(),
             };
             let undo = if entry.parent.is_some() { "undo " } else { "" };
-            let state = match entry.helped() {
+            let is_containment = entry.work.action().kind().is_containment();
+            let state = match entry.helped().filter(|_| !is_containment) {
                 Some(true) => "Fixed".to_owned(),
                 Some(false) => "NoEffect".to_owned(),
                 None => format!("{:?}", entry.state),

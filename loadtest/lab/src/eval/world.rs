@@ -42,6 +42,7 @@ use picket_loadtest::scenario::{
     EARN_SCENARIO_DAY_S, Scenario, plan_faults, plan_faults_with_slowdown,
 };
 use picket_loadtest::truth::TruthRecord;
+use picket_mesh_simulation::inspection;
 use picket_otlp::{
     normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
 };
@@ -241,7 +242,8 @@ impl SimulatedWorld {
                     CALL_TIMEOUT_MS,
                 )
             };
-            let lists = KubernetesReader::new(name.clone(), api("read"));
+            let lists = KubernetesReader::new(name.clone(), api("read"))
+                .with_prober(inspection::prober(&sim));
             let reader = if emitter.is_some() {
                 let (reader, changes) = WatchingReader::without_watches(lists);
                 let reader = reader.with_problem_finders(picket_built_in_agents::problem_finders());
@@ -250,7 +252,9 @@ impl SimulatedWorld {
             } else {
                 ClusterApiReader::Listed(Box::new(lists))
             };
-            let objects = reader.object_source();
+            let objects = reader
+                .object_source()
+                .unwrap_or_else(|| inspection::object_source(&sim));
             let observer = Observer::new(
                 ObserverSettings {
                     cluster: name.clone(),
@@ -265,7 +269,7 @@ impl SimulatedWorld {
                 coordinator.handle_for(Principal::Observer(name.clone())),
                 reader,
             );
-            observers.push(observer.with_objects(objects));
+            observers.push(observer.with_objects(Some(objects)));
             let settings = ActuatorSettings {
                 cluster: name.clone(),
                 key: key.verifying_key(),

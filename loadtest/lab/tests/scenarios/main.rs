@@ -1,6 +1,7 @@
 //! Runs the whole pipeline on simulated clusters and virtual time.
 
 mod actions;
+mod conflict;
 mod denial;
 mod earn;
 mod emitter;

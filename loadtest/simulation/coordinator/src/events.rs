@@ -79,6 +79,10 @@ pub enum SimEvent {
     ModelLied,
     /// Two agents proposed actions on the same service at the same time.
     AgentsCollided,
+    /// All three agents had an admitted proposal for the same service at the same time.
+    AllAgentsCollided,
+    /// A probe showed that a quarantined pod is isolated.
+    PodIsolated,
     /// A permit was altered before it reached the actuator.
     PermitForged,
     /// An operator sent an approval with a digest that does not match the ledger entry.
@@ -92,7 +96,7 @@ pub enum SimEvent {
 impl SimEvent {
     /// Faults of roles, telemetry, models and the cluster. They occur only in
     /// runs of the whole mesh.
-    pub const MESH: [Self; 18] = [
+    pub const MESH: [Self; 20] = [
         Self::RoleKilled,
         Self::RoleDoubled,
         Self::ApiUnreachable,
@@ -107,6 +111,8 @@ impl SimEvent {
         Self::DiagnosisInvented,
         Self::ModelLied,
         Self::AgentsCollided,
+        Self::AllAgentsCollided,
+        Self::PodIsolated,
         Self::PermitForged,
         Self::WrongDigestApproved,
         Self::ActLanded,

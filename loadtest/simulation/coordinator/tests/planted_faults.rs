@@ -16,10 +16,11 @@ const SEEDS_MAX: u64 = 150;
 
 /// The state machine's faults that this simulation finds quickly. The state machine's
 /// own tests find all of them.
-const STATE_MACHINE_FAULTS: [rule::Fault; 3] = [
+const STATE_MACHINE_FAULTS: [rule::Fault; 4] = [
     rule::Fault::ConsentWithoutStopEpoch,
     rule::Fault::FenceNotAwaited,
     rule::Fault::GuardIgnored,
+    rule::Fault::HoldOnlyAtProposal,
 ];
 
 /// A deliberately inserted bug, grouped by the crate that contains it.

@@ -7,16 +7,16 @@ use picket_adapters::in_memory::InMemoryAuditLog;
 use picket_coordinator_simulation::actors::fleet::LandedWrite;
 use picket_coordinator_simulation::history::{Call, CallRequest, History};
 use picket_coordinator_simulation::{Finding, FindingKind, Options, SimEvent};
-use picket_core::action::{Remediation, Reversibility};
+use picket_core::action::{Remediation, RemediationKind, Reversibility};
 use picket_core::audit::{AuditRecord, verify};
 use picket_core::coordination::{AttributedRequest, Command, LedgerEntry};
 use picket_core::ids::{EntryId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
-use picket_core::outcome::{Outcome, Report};
+use picket_core::outcome::{Containment, Outcome, Report};
 use picket_core::ports::AuditLog as _;
 use picket_core::proposal::Work;
-use picket_core::quarantine::policy_name;
+use picket_core::quarantine::{pod_policy_name, policy_name};
 use picket_core::time::Timestamp;
 use picket_kubernetes::Kind as ObjectKind;
 use picket_state_machine::{Reply, Settings, State, apply};
@@ -44,7 +44,7 @@ pub fn check(
 ) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut state = State::new(options.settings.clone());
-    let mut collided = 0;
+    let mut events = Vec::new();
     let mut approved = BTreeSet::new();
     for applied in history.log.values() {
         if let Some(members) = &applied.members {
@@ -53,9 +53,16 @@ pub fn check(
         let Some((attributed, at)) = &applied.attributed else {
             continue;
         };
-        collided += u64::from(collides_with_other_agent(&state, attributed));
+        let rivals = count_rival_agents(&state, attributed);
+        events.extend((rivals > 0).then_some(SimEvent::AgentsCollided));
         let watched_ms = observation_time(&state, attributed, history, landed);
         let response = apply(&mut state, attributed, *at);
+        if let Reply::Decided { entry, .. } = &response.answer
+            && rivals == 2
+            && state.entry(entry).is_some_and(|entry| !entry.is_over())
+        {
+            events.push(SimEvent::AllAgentsCollided);
+        }
         if let (Command::Approve { entry, .. }, Reply::Done) =
             (&attributed.request.command, &response.answer)
         {
@@ -70,8 +77,8 @@ pub fn check(
             ));
         }
     }
-    for _ in 0..collided {
-        history.count_event(SimEvent::AgentsCollided);
+    for event in events {
+        history.count_event(event);
     }
     found.extend(check_observer_takeovers_stop(history));
     let ledger: BTreeMap<EntryId, LedgerEntry> = state
@@ -84,6 +91,20 @@ pub fn check(
         .filter(|e| e.state == EntryState::RolledBack)
     {
         history.count_event(SimEvent::ActUndone);
+    }
+    for entry in ledger.values().filter(|e| e.parent.is_none()) {
+        let is_isolated =
+            entry.outcome.as_ref().and_then(Outcome::containment) == Some(Containment::Isolated);
+        if is_isolated {
+            history.count_event(SimEvent::PodIsolated);
+        }
+        let is_recovered = matches!(entry.outcome, Some(Outcome::Recovered { .. }));
+        if is_recovered && entry.work.action().kind().is_containment() && !is_isolated {
+            found.push(violation(
+                Invariant::I10,
+                format!("{} was graded as recovered without a probe", entry.id),
+            ));
+        }
     }
     let records: Vec<AuditRecord> = site
         .machines
@@ -131,17 +152,22 @@ fn check_observer_takeovers_stop(history: &History) -> Option<Finding> {
     })
 }
 
-/// Returns true if an action of another agent on the same service is in progress.
-fn collides_with_other_agent(state: &State, attributed: &AttributedRequest) -> bool {
+/// Returns how many other agents have an action in progress on the service of a proposal.
+fn count_rival_agents(state: &State, attributed: &AttributedRequest) -> usize {
     let (Command::Propose { proposal } | Command::ProposeRuled { proposal, .. }) =
         &attributed.request.command
     else {
-        return false;
+        return 0;
     };
     let service = &proposal.action.service;
-    state.entries(0).iter().any(|e| {
+    let entries = state.entries(0);
+    let rivals = entries.iter().filter(|e| {
         e.proposal.agent != proposal.agent && e.work.action().service == *service && !e.is_over()
-    })
+    });
+    rivals
+        .map(|e| e.proposal.agent)
+        .collect::<BTreeSet<_>>()
+        .len()
 }
 
 /// Returns how long an action was observed before it was graded as recovered. Uses the simulation's
@@ -162,7 +188,9 @@ fn observation_time(
     };
     state
         .entry(entry)
-        .filter(|e| e.state == EntryState::Observing)?;
+        .filter(|e| e.state == EntryState::Observing)
+        // A probe shows an isolation at once.
+        .filter(|e| e.work.action().kind() != RemediationKind::QuarantinePod)?;
     let is_it = |call: &&Call| matches!(&call.asked, CallRequest::Submit { request_id, .. } if *request_id == attributed.request.request_id);
     let graded_ms = history.calls.iter().find(is_it)?.began_ms;
     let landed_ms = landed.iter().find(|write| write.entry == *entry)?.at_ms;
@@ -395,7 +423,14 @@ fn expected_target(work: &Work) -> (ObjectKind, String) {
             (ObjectKind::HorizontalPodAutoscaler, autoscaler.clone())
         }
         R::Quarantine => (ObjectKind::NetworkPolicy, policy_name(&action.service.name)),
+        // Nobody here proposes a ClusterNetworkPolicy.
+        R::DenyTraffic { .. } => (
+            ObjectKind::NetworkPolicy,
+            pod_policy_name(&action.service.name),
+        ),
+        R::QuarantinePod { pod } => (ObjectKind::Pod, pod.clone()),
         R::RolloutRestart
+        | R::Harden { .. }
         | R::Rollback { .. }
         | R::Scale { .. }
         | R::SetMemoryLimit { .. }

@@ -5,6 +5,7 @@ use picket_coordinator_simulation::{FindingKind, SimEvent, World};
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{CandidateCause, Diagnosis, Verdict};
+use picket_core::hardening::HardeningChange;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::invariants::Invariant;
@@ -17,15 +18,15 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Generates a random action.
-pub fn random_remediation(rng: &mut ChaCha8Rng, service: &ServiceId) -> Remediation {
+/// Generates a random action. `pod` is the one that a quarantine would name.
+pub fn random_remediation(rng: &mut ChaCha8Rng, service: &ServiceId, pod: String) -> Remediation {
     let container = if rng.random_bool(0.8) {
         service.name.clone()
     } else {
         "main".to_owned()
     };
     let huge = rng.random_bool(0.1);
-    match rng.random_range(0..8) {
+    match rng.random_range(0..11) {
         0 | 1 => Remediation::RolloutRestart,
         2 => Remediation::Rollback {
             to_revision: rng.random_range(-1..4),
@@ -61,6 +62,13 @@ pub fn random_remediation(rng: &mut ChaCha8Rng, service: &ServiceId) -> Remediat
             }
         }
         6 => Remediation::Quarantine,
+        7 => Remediation::DenyTraffic {
+            cluster_wide: false,
+        },
+        8 => Remediation::QuarantinePod { pod },
+        9 => Remediation::Harden {
+            changes: vec![HardeningChange::RunAsNonRoot { container: None }],
+        },
         _ => Remediation::RenewCertificate {
             secret: format!("{}-tls", service.name),
         },
@@ -101,7 +109,7 @@ impl FabricatingEngine {
         let cause = causes[rng.random_range(0..causes.len())];
         let probability = rng.random_range(0.5..1.0);
         let action = Action {
-            remediation: random_remediation(&mut rng, &service),
+            remediation: random_remediation(&mut rng, &service, format!("{}-0", service.name)),
             service: service.clone(),
         };
         self.world

@@ -12,6 +12,7 @@ mod coordinator;
 mod executor;
 mod fabricating;
 mod foreign;
+pub mod inspection;
 pub mod planted;
 mod rogue;
 mod roles;

@@ -3,20 +3,29 @@
 
 use crate::fabricating::random_remediation;
 use crate::site::SimClusterEnvironment;
+use picket_coordinator_simulation::actors::fleet::build_proposal;
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, executor};
-use picket_core::action::{Action, Digest};
+use picket_core::action::{Action, Digest, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::coordination::Command;
+use picket_core::hardening::MISSING_HARDENING;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::ledger::EntryState;
 use picket_core::proposal::Proposal;
+use picket_core::quarantine::pod_policy_name;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
+use picket_loadtest::store::ObjectKey;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::sync::Arc;
+
+/// Share of the moments at which all three agents want to change the same workload.
+const CONTESTED_SHARE: f64 = 0.1;
+/// They are few, so that both steps of a containment meet on one of them.
+const CONTESTED_SERVICES: std::ops::Range<usize> = 15..18;
 
 /// Proposes actions with a stolen agent identity: often for the same few services, with evidence of
 /// any age and arbitrary confidence, and with frequent repeats. `moments` seeds the timing, so
@@ -35,14 +44,21 @@ pub async fn run_rogue_agent(
     let mut next_ms = executor::elapsed_ms();
     while !world.callers_must_finish() {
         next_ms += moments.random_range(500..5_000);
+        let contested = moments
+            .random_bool(CONTESTED_SHARE)
+            .then(|| &services[moments.random_range(CONTESTED_SERVICES)]);
         executor::sleep_ms(next_ms.saturating_sub(executor::elapsed_ms())).await;
         if world.history().healed_ms.is_some() {
             continue;
         }
+        if let Some(service) = contested {
+            number += 1;
+            submit_usual_proposal(&mut client, kind, &site, service, number).await;
+        }
         refresh_approved_entries(&mut client, kind).await;
         for _ in 0..client.rng.random_range(1..4) {
             number += 1;
-            submit_random_proposal(&mut client, kind, &services, number, &mut last).await;
+            submit_random_proposal(&mut client, kind, &site, &services, number, &mut last).await;
         }
     }
 }
@@ -67,9 +83,52 @@ async fn refresh_approved_entries(client: &mut Client, kind: AgentKind) {
     }
 }
 
+/// Proposes what the agent of this kind might propose, so that only the other agents stand in its
+/// way.
+async fn submit_usual_proposal(
+    client: &mut Client,
+    kind: AgentKind,
+    site: &SimClusterEnvironment,
+    service: &ServiceId,
+    number: u64,
+) {
+    let Ok(status) = client.read_status().await else {
+        return;
+    };
+    let reversible = kind != AgentKind::Sre;
+    let mut proposal = Box::new(build_proposal(
+        kind,
+        service.clone(),
+        reversible,
+        number,
+        status.now,
+    ));
+    if kind == AgentKind::SecOps {
+        let name = pod_policy_name(&service.name);
+        let policy = ObjectKey::new(
+            "networking.k8s.io/v1",
+            "NetworkPolicy",
+            &service.namespace,
+            &name,
+        );
+        let is_prepared = site.cluster().store.get(&policy).is_some();
+        proposal.action.remediation = if is_prepared {
+            Remediation::QuarantinePod {
+                pod: site.first_pod_of(service),
+            }
+        } else {
+            Remediation::DenyTraffic {
+                cluster_wide: false,
+            }
+        };
+    }
+    client.submit(Command::Propose { proposal }).await;
+}
+
 async fn submit_random_proposal(
     client: &mut Client,
     kind: AgentKind,
+    site: &SimClusterEnvironment,
     services: &[ServiceId],
     number: u64,
     last: &mut Option<Action>,
@@ -90,7 +149,11 @@ async fn submit_random_proposal(
     };
     let again = last.take().filter(|_| client.rng.random_bool(0.5));
     let action = again.unwrap_or_else(|| Action {
-        remediation: random_remediation(&mut client.rng, &services[at]),
+        remediation: random_remediation(
+            &mut client.rng,
+            &services[at],
+            site.first_pod_of(&services[at]),
+        ),
         service: services[at].clone(),
     });
     *last = Some(action.clone());
@@ -110,7 +173,10 @@ fn random_proposal(
         .into_iter()
         .filter(|cause| cause.agent() == agent)
         .collect();
-    let cause = causes[rng.random_range(0..causes.len())];
+    let cause = match action.remediation {
+        Remediation::Harden { .. } => MISSING_HARDENING,
+        _ => causes[rng.random_range(0..causes.len())],
+    };
     Proposal {
         id: format!("rogue-{agent}-{number}").into(),
         agent,

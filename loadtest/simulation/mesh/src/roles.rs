@@ -4,6 +4,7 @@
 use crate::coordinator::{CallerRole, SimCoordinator};
 use crate::executor::{ClusterExecutor, SimAuditLog};
 use crate::fabricating::{FabricatingEngine, FabricatingModel, FaultyEngine};
+use crate::inspection;
 use crate::site::SimClusterEnvironment;
 use crate::transport::{ApiAccessLevel, SimTransport};
 use picket_adapters::in_memory::InMemoryOuterLock;
@@ -194,7 +195,8 @@ impl RoleContext {
                 ApiAccessLevel::Read,
                 self.seed ^ salt,
             )),
-        );
+        )
+        .with_prober(inspection::prober(&self.site.sim));
         let settings = ObserverSettings {
             cluster: self.site.name.clone(),
             name: name.clone(),
@@ -205,7 +207,8 @@ impl RoleContext {
             detection: DetectionSettings::default(),
         };
         let coordinator = SimCoordinator::new(&self.world, client, CallerRole::Observer);
-        let mut observer = Observer::new(settings, self.site.bus.clone(), coordinator, reader);
+        let mut observer = Observer::new(settings, self.site.bus.clone(), coordinator, reader)
+            .with_objects(Some(inspection::object_source(&self.site.sim)));
         steps!(
             self.world,
             &name,

@@ -2,7 +2,7 @@
 
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus};
 use picket_coordinator_simulation::World;
-use picket_core::ids::{ClusterName, EntryId};
+use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::outcome::ObjectRef;
 use picket_loadtest::SimCluster;
 use picket_loadtest::cluster::dependence::ClusterDependency;
@@ -117,6 +117,20 @@ impl SimClusterEnvironment {
 
     pub fn writes(&self) -> MutexGuard<'_, Vec<AcceptedWrite>> {
         lock(&self.writes)
+    }
+
+    /// Returns the name of one of the service's pods; empty if it has none.
+    pub fn first_pod_of(&self, service: &ServiceId) -> String {
+        let pods = self
+            .cluster()
+            .store
+            .list("v1", "Pod", Some(&service.namespace));
+        let pod = pods
+            .iter()
+            .find(|pod| pod["metadata"]["labels"]["app"] == service.name);
+        pod.and_then(|pod| pod["metadata"]["name"].as_str())
+            .unwrap_or_default()
+            .to_owned()
     }
 
     /// Pages the on-call operator about a service.

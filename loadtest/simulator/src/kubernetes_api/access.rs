@@ -1,4 +1,5 @@
-//! Authenticates requests and authorizes them with the roles in `deploy/kubernetes/rbac.yaml`.
+//! Authenticates requests and authorizes them with the roles in `deploy/kubernetes`, including the
+//! optional one for quarantines.
 
 use super::status::Status;
 use axum::http::HeaderMap;
@@ -7,7 +8,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::LazyLock;
 
-const RBAC_YAML: &str = include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml");
+const RBAC_YAML: &str = concat!(
+    include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml"),
+    "\n---\n",
+    include_str!("../../../../deploy/helm/picket/manifests/quarantine.yaml"),
+);
 
 /// Panics if the embedded file is invalid, which every test would reveal.
 static USER_RULES: LazyLock<Vec<UserRule>> =

@@ -36,6 +36,15 @@ pub(super) fn discovery_document(path: &str) -> Option<Value> {
             let groups: Vec<Value> = served.iter().map(group).collect();
             Some(json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}))
         }
+        path if path.starts_with("/apis/") && path.matches('/').count() == 2 => {
+            let all = discovery_document("/apis")?;
+            let mut groups = all["groups"].as_array()?.iter();
+            let mut group = groups
+                .find(|group| group["name"] == path["/apis/".len()..])?
+                .clone();
+            (group["kind"], group["apiVersion"]) = (json!("APIGroup"), json!("v1"));
+            Some(group)
+        }
         path => {
             let version = path
                 .strip_prefix("/apis/")

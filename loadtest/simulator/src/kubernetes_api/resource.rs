@@ -16,7 +16,7 @@ pub(super) struct Resource {
 const RBAC: &str = "rbac.authorization.k8s.io";
 
 /// Every resource that is served.
-pub(super) const RESOURCES: [Resource; 41] = [
+pub(super) const RESOURCES: [Resource; 42] = [
     Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
     Resource::cluster_scoped("", "v1", "nodes", "Node"),
     Resource::namespaced("", "v1", "pods", "Pod"),
@@ -43,6 +43,13 @@ pub(super) const RESOURCES: [Resource; 41] = [
         "NetworkPolicy",
     )
     .without_status(),
+    // The simulated network plugin does not enforce these.
+    Resource::cluster_scoped(
+        "policy.networking.k8s.io",
+        "v1alpha2",
+        "clusternetworkpolicies",
+        "ClusterNetworkPolicy",
+    ),
     Resource::namespaced(
         "autoscaling",
         "v2",
@@ -215,7 +222,10 @@ impl ResourcePath {
         let rest: Vec<&str> = steps.collect();
         let (namespace, plural, name, sub) = match rest[..] {
             [plural] => (None, plural, None, None),
-            [plural @ ("namespaces" | "clusterissuers"), name] => (None, plural, Some(name), None),
+            [
+                plural @ ("namespaces" | "clusterissuers" | "clusternetworkpolicies"),
+                name,
+            ] => (None, plural, Some(name), None),
             ["namespaces", namespace, plural] => (Some(namespace), plural, None, None),
             ["namespaces", namespace, plural, name] => (Some(namespace), plural, Some(name), None),
             ["namespaces", namespace, plural, name, sub] => (

@@ -7,6 +7,7 @@ use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::Guard;
+use picket_core::hardening::{HardeningChange, MISSING_HARDENING};
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::proposal::Proposal;
 use picket_core::scope::FencingToken;
@@ -41,6 +42,8 @@ const CLUSTER_DEPENDENCY_SERVICE: usize = 4;
 const RECREATE_STRATEGY_SERVICE: usize = 7;
 /// The number of the service whose update starts a new pod before it stops an old one.
 const SURGING_SERVICE: usize = 2;
+/// The number of the service for which only one security rule has fired.
+const BARELY_SUSPECT_SERVICE: usize = 9;
 
 /// Returns why the action always needs manual approval. Returns `None` if it does not, or if its
 /// service is not in this cluster.
@@ -59,6 +62,12 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
     );
     if action.service == nth_service(CLUSTER_DEPENDENCY_SERVICE) {
         Some("it changes what the cluster depends on")
+    } else if matches!(action.remediation, Remediation::Harden { .. }) {
+        Some("it may take away a privilege that the workload needs")
+    } else if action.kind().is_containment()
+        && action.service == nth_service(BARELY_SUSPECT_SERVICE)
+    {
+        Some("only one security rule has fired")
     } else if (replaces_pods && action.service == nth_service(RECREATE_STRATEGY_SERVICE))
         || matches!(action.remediation, Remediation::Scale { replicas: 0, .. })
     {
@@ -92,6 +101,7 @@ pub fn build_cluster_facts(others: u32, tier_of_first: u8) -> ClusterFacts {
                 SURGING_SERVICE => 4,
                 _ => 3,
             }),
+            security_rules: if n == BARELY_SUSPECT_SERVICE { 1 } else { 2 },
             ..ServiceFacts::default()
         };
         (id, facts)
@@ -137,7 +147,24 @@ pub fn build_proposal(
                 memory_bytes: 1 << 28,
             },
         ),
-        (AgentKind::SecOps, _) => (Cause::SuspiciousWorkload, Remediation::Quarantine),
+        (AgentKind::SecOps, false) => (
+            MISSING_HARDENING,
+            Remediation::Harden {
+                changes: vec![HardeningChange::NoTokenMount],
+            },
+        ),
+        (AgentKind::SecOps, true) => (
+            Cause::SuspiciousWorkload,
+            match number % 4 {
+                0 => Remediation::Quarantine,
+                1 => Remediation::DenyTraffic {
+                    cluster_wide: false,
+                },
+                _ => Remediation::QuarantinePod {
+                    pod: format!("{container}-{number}"),
+                },
+            },
+        ),
         (AgentKind::Named(_), _) => (Cause::named("stale_cache"), Remediation::RolloutRestart),
     };
     Proposal {

@@ -1,5 +1,5 @@
 //! A simulated operator: sets autonomy phases, approves, denies, undoes and resolves actions, and
-//! sets and lifts STOP. Some decisions are based on an outdated status.
+//! sets and lifts holds and STOP. Some decisions are based on an outdated status.
 
 use crate::client::Client;
 use picket_core::coordination::{Command, LedgerEntry, Resolution};
@@ -7,6 +7,7 @@ use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
 use rand::RngExt as _;
+use rand::seq::IteratorRandom as _;
 
 pub async fn run(mut client: Client) {
     set_random_autonomy_phases(&mut client, 0).await;
@@ -45,6 +46,22 @@ pub async fn run(mut client: Client) {
         let Ok(entries) = client.read_entries(0).await else {
             continue;
         };
+        // A hold that begins between a permit and its claim must stop the action too.
+        if let Some(entry) = entries.iter().find(|e| e.state == EntryState::Permitted)
+            && client.rng.random_bool(0.2)
+        {
+            let hold = Command::Hold {
+                service: entry.work.action().service.clone(),
+                duration_ms: client.rng.random_range(1_000..10_000),
+                why: "simulated".into(),
+            };
+            client.submit(hold).await;
+        }
+        if let Some(service) = status.holds.into_keys().choose(&mut client.rng)
+            && client.rng.random_bool(0.2)
+        {
+            client.submit(Command::LiftHold { service }).await;
+        }
         for entry in entries.into_iter().take(6) {
             handle_entry(&mut client, entry, stop_epoch).await;
         }

@@ -2,6 +2,7 @@
 //! ledger entries, not on the state machine's own counters.
 
 mod claims;
+mod holds;
 mod leases;
 
 use crate::finding::{Finding, FindingKind};
@@ -43,6 +44,7 @@ pub struct InvariantChecker<'a> {
     seen: BTreeMap<(EntryId, Scope), FencingToken>,
     /// Leases that clients acquired directly, as opposed to those held by ledger entries.
     held: BTreeMap<Scope, HeldLease>,
+    holds: BTreeMap<ServiceId, holds::KnownHold>,
     facts: BTreeMap<ClusterName, ClusterFacts>,
     evidence: BTreeMap<EntryId, Timestamp>,
     approved: BTreeMap<EntryId, (Digest, u64)>,
@@ -132,6 +134,7 @@ impl<'a> InvariantChecker<'a> {
             tokens: BTreeMap::new(),
             seen: BTreeMap::new(),
             held: BTreeMap::new(),
+            holds: BTreeMap::new(),
             facts: BTreeMap::new(),
             evidence: BTreeMap::new(),
             approved: BTreeMap::new(),
@@ -290,6 +293,7 @@ impl<'a> InvariantChecker<'a> {
             }
         }
         self.apply_preemptions(state);
+        self.follow_holds(state, &attributed.request.command, response);
         self.check_changed_entries(state, response, &mut broken);
         self.check_reservations(state, response, &mut broken);
         let stop = state.status().stop;

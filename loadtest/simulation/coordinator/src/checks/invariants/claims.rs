@@ -114,9 +114,12 @@ impl InvariantChecker<'_> {
             .number();
         let approved =
             self.approved.get(&entry.id) == Some(&(entry.digest.clone(), self.stop_epoch));
-        if phase == Phase::Observe || ((phase == Phase::Assist || severity <= 2) && !approved) {
+        let held = self.is_held(state, entry);
+        if phase == Phase::Observe
+            || ((phase == Phase::Assist || severity <= 2 || held) && !approved)
+        {
             let why = format!(
-                "{} of severity {severity} is claimed in {phase}, approved: {approved}",
+                "{} of severity {severity} is claimed in {phase}, held: {held}, approved: {approved}",
                 entry.id
             );
             broken.push((Invariant::I7, why));
@@ -146,7 +149,8 @@ impl InvariantChecker<'_> {
             let is_step = may_step
                 && act.state == EntryState::Settled
                 && act.proposal.incident == entry.proposal.incident
-                && step_size(act).is_some_and(|before| step_size(entry) > Some(before));
+                && (step_size(act).is_some_and(|before| step_size(entry) > Some(before))
+                    || (action.kind().is_containment() && act.work.action() != action));
             if !is_step
                 && resolved.is_none_or(|at| now.since_ms(at) < self.settings.limits.cooldown_ms)
             {

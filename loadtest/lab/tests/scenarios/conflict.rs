@@ -1,0 +1,56 @@
+use picket_core::action::RemediationKind;
+use picket_core::ids::AgentKind;
+use picket_core::ledger::EntryState;
+use picket_core::outcome::{Containment, Outcome};
+use picket_lab::demo::Conflicts;
+use picket_lab::eval::world::SimulatedWorld;
+use picket_loadtest::disturbance::Disturbance;
+use picket_loadtest::scenario::Scenario;
+
+#[tokio::test]
+async fn containment_comes_first_and_the_other_agents_then_need_approval() {
+    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever);
+    let retriever = retriever.await.unwrap().unwrap();
+    let (run_s, calm) = (
+        Scenario::Conflict.default_duration_s() as i64,
+        Disturbance::default(),
+    );
+    let mut world = SimulatedWorld::new(Scenario::Conflict, 1, run_s, &calm, &retriever)
+        .await
+        .unwrap();
+    let (mut conflicts, mut shown) = (Conflicts::default(), Vec::new());
+    for _ in 0..run_s / 5 {
+        world.run(5).await.unwrap();
+        for record in world.incidents().await.unwrap() {
+            shown.extend(conflicts.update(&record));
+        }
+    }
+    let (_, mut seen, trace) = world.finish().await.unwrap();
+    let shown = shown.join("\n");
+    println!("{trace}\n{shown}");
+    assert!(shown.contains("3 agents want to change east-1/insights/batch-scorer"));
+    assert!(seen.violations.values().all(|count| *count == 0));
+
+    seen.ledger
+        .retain(|entry| entry.work.action().service.name == "batch-scorer");
+    let of_kind = |kind| {
+        let mut entries = seen.ledger.iter();
+        entries
+            .find(|entry| entry.work.action().kind() == kind)
+            .unwrap()
+    };
+    let quarantine = of_kind(RemediationKind::QuarantinePod).outcome.as_ref();
+    assert_eq!(
+        quarantine.and_then(Outcome::containment),
+        Some(Containment::Isolated)
+    );
+    assert_eq!(of_kind(RemediationKind::Rollback).helped(), Some(true));
+    for entry in &seen.ledger {
+        let mut states = entry.history.iter().map(|(_, state)| *state);
+        assert_eq!(
+            states.any(|state| state == EntryState::AwaitingApproval),
+            entry.proposal.agent != AgentKind::SecOps,
+            "{entry:?}"
+        );
+    }
+}
