@@ -234,6 +234,10 @@ impl Correlator {
                 continue;
             }
             let place = match anomaly_role(anomaly) {
+                // The rules that fire for one workload are evidence of one intrusion.
+                AnomalyRole::Standalone if anomaly.symptom == Symptom::SecurityFinding => {
+                    (anomaly.service.clone(), Some((anomaly.symptom, None)))
+                }
                 AnomalyRole::Standalone => (
                     anomaly.service.clone(),
                     Some((anomaly.symptom, anomaly.object.clone())),

@@ -356,6 +356,7 @@ fn each_risk_gets_own_incident_with_responsible_agent() {
             Symptom::SecurityFinding,
             "Terminal shell in container",
         ),
+        object_anomaly("cart", Symptom::SecurityFinding, "Read sensitive file"),
     ];
     let events = bench.ingest_as_seen_at(10, &all);
     assert_eq!(events.len(), 5);
@@ -365,10 +366,8 @@ fn each_risk_gets_own_incident_with_responsible_agent() {
         .filter(|i| i.agent == AgentKind::SecOps)
         .collect();
     assert_eq!(sec.len(), 2);
-    assert!(
-        sec.iter()
-            .all(|i| i.severity == Severity::Four && i.anomalies.len() == 1)
-    );
+    assert!(sec.iter().all(|i| i.severity == Severity::Four
+        && i.anomalies.len() == 1 + usize::from(i.service.name == "cart")));
     let mut filtered = CorrelatorFixture::with_settings(CorrelationSettings {
         agent: Some(AgentKind::SecOps),
         ..CorrelationSettings::default()

@@ -73,11 +73,11 @@ fn number_of_open_incidents_is_limited() {
         max_incidents: 8,
         ..CorrelationSettings::default()
     });
-    let rules: Vec<_> = (0..50)
-        .map(|i| object_anomaly("db", Symptom::SecurityFinding, &format!("rule {i:02}")))
+    let volumes: Vec<_> = (0..50)
+        .map(|i| object_anomaly("db", Symptom::DiskFilling, &format!("data-{i:02}")))
         .collect();
     assert_eq!(
-        bench.ingest_as_seen_at(0, &rules).len(),
+        bench.ingest_as_seen_at(0, &volumes).len(),
         5,
         "one service must have at most five open incidents"
     );
