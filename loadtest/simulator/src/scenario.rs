@@ -22,7 +22,7 @@ const UNTREATED_FAULT_DURATION_S: f64 = 600.0;
 /// The FinOps agent finds the waste shortly after this time.
 const WASTE_FOUND_AFTER_S: f64 = 290.0;
 /// Time that the containment of an intruder takes.
-const CONTAINED_AFTER_S: f64 = 30.0;
+const CONTAINED_AFTER_S: f64 = 15.0;
 /// The faults of a shorter demo leave no quiet time in which the FinOps agent could act.
 const LONG_DEMO_S: f64 = 1800.0;
 
@@ -325,13 +325,13 @@ impl FaultPlanner {
         self.plan(FaultKind::IdleService, cluster, "exporter", 0.0);
     }
 
-    /// Plans an intruder and a bad release on an over-requested service. SecOps then wants to
-    /// quarantine one of its pods, SRE to roll it back, and FinOps to lower its requests.
+    /// Plans an intruder and OOM kills on an over-requested service. SecOps then wants to
+    /// quarantine one of its pods, SRE to raise its limit, and FinOps to lower its requests.
     fn plan_contested_workload(&mut self, cluster: &ClusterName, warmup_s: f64) {
         let (service, at_s) = ("batch-scorer", WASTE_FOUND_AFTER_S.max(warmup_s));
         self.plan(FaultKind::SuspiciousWorkload, cluster, service, at_s);
         self.plan(
-            FaultKind::ErrorSurge,
+            FaultKind::OomKill,
             cluster,
             service,
             at_s + CONTAINED_AFTER_S,

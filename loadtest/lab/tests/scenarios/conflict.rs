@@ -1,16 +1,18 @@
+use picket_built_in_agents::built_in_documents;
 use picket_core::action::RemediationKind;
 use picket_core::ids::AgentKind;
 use picket_core::ledger::EntryState;
 use picket_core::outcome::{Containment, Outcome};
+use picket_diagnosis::Retriever;
 use picket_lab::demo::Conflicts;
 use picket_lab::eval::world::SimulatedWorld;
 use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::scenario::Scenario;
+use std::sync::Arc;
 
 #[tokio::test]
 async fn containment_comes_first_and_the_other_agents_then_need_approval() {
-    let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever);
-    let retriever = retriever.await.unwrap().unwrap();
+    let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
     let (run_s, calm) = (
         Scenario::Conflict.default_duration_s() as i64,
         Disturbance::default(),
@@ -44,7 +46,10 @@ async fn containment_comes_first_and_the_other_agents_then_need_approval() {
         quarantine.and_then(Outcome::containment),
         Some(Containment::Isolated)
     );
-    assert_eq!(of_kind(RemediationKind::Rollback).helped(), Some(true));
+    assert_eq!(
+        of_kind(RemediationKind::SetMemoryLimit).helped(),
+        Some(true)
+    );
     for entry in &seen.ledger {
         let mut states = entry.history.iter().map(|(_, state)| *state);
         assert_eq!(
