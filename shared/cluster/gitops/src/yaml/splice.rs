@@ -1,6 +1,6 @@
 //! Replaces one entry of a document by the same entry of another text, including comments.
 
-use super::tree::{Node, parse};
+use super::tree::{Node, NodeKind, parse};
 use super::{EditResult, lines};
 use crate::pointer;
 use std::ops::Range;
@@ -46,7 +46,10 @@ fn entry_line_range(
         .ok_or("cannot replace the whole document")?;
     let parent = path
         .iter()
-        .try_fold(root, |at: &Node, step| at.get(step))
+        .try_fold(root, |at: &Node, step| match &at.kind {
+            NodeKind::List(items) => items.get(step.parse::<usize>().ok()?),
+            _ => at.get(step),
+        })
         .ok_or_else(|| format!("{pointer} does not exist"))?;
     let entry = parent
         .entries()
