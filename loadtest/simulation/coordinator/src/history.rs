@@ -9,7 +9,6 @@ use picket_coordinator::raft::{ApplyOutcome, Entry};
 use picket_core::coordination::{Answer, AttributedRequest, LedgerEntry, WatchPage};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::limits::LimitRule;
-use picket_core::limits::LimitRule;
 use picket_core::time::Timestamp;
 use picket_state_machine::{Reply, State};
 use std::cell::RefCell;
