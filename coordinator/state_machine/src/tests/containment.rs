@@ -1,5 +1,6 @@
 //! Quarantines, hardening and holds.
 
+use super::guards::approve;
 use super::workload_kinds::world_at_rule_level;
 use super::world::*;
 use crate::{Reply, RuleLevel, Settings, UnsignedDecision};
@@ -40,23 +41,6 @@ fn expect_asked(w: &mut World, proposal: Proposal) -> (EntryId, Vec<L>) {
     (id, rules)
 }
 
-fn approve_and_refresh(w: &mut World, id: &EntryId) {
-    let (entry, shown) = (id.clone(), w.entry(id));
-    let (digest, stop_epoch) = (shown.digest.clone(), w.stop_epoch());
-    let approve = Command::Approve {
-        entry,
-        digest,
-        stop_epoch,
-    };
-    assert_eq!(w.send(&human(), approve), Reply::Done);
-    let refresh = Command::Refresh {
-        entry: shown.id,
-        digest: shown.digest,
-        evidence_echo: w.state.now(),
-    };
-    w.send(&Principal::Agent(shown.proposal.agent), refresh);
-}
-
 fn world_with(change: impl FnOnce(&mut ServiceFacts)) -> World {
     let mut w = World::new();
     change(w.facts.services.get_mut(&cart()).unwrap());
@@ -77,6 +61,7 @@ fn nothing_of_it_applies_below_level_eleven() {
         assert_eq!(RuleLevel::required_for(&who, &command), RuleLevel::ELEVENTH);
         assert_eq!(refusal_rules(w.send(&who, command)), [L::NotAllowed]);
     }
+    w.advance_and_post_facts();
     w.expect_permitted(quarantine_proposal(cart()));
     assert!(w.state.status().holds.is_empty());
     let stored = serde_json::to_string(&w.state).unwrap();
@@ -178,7 +163,7 @@ fn hardening_always_needs_a_person_and_gives_way_to_a_repair() {
     let lock = w.propose_and_apply(memory_limit_proposal(service("shop", 2)));
     let (entry, rules) = expect_asked(&mut w, harden_proposal(cart()));
     assert_eq!(rules, [L::NeedsPerson]);
-    approve_and_refresh(&mut w, &entry);
+    approve(&mut w, &entry);
     let (repair, _) = w.expect_queued(memory_limit_proposal(service("shop", 3)));
     w.grade(&lock, recovered_outcome());
     w.advance_and_post_facts();
@@ -219,7 +204,7 @@ fn a_hold_stops_a_permit_but_no_approved_action_and_no_undo() {
     w.advance_ms(120_000);
     w.advance_and_post_facts();
     let (id, _) = expect_asked(&mut w, memory_limit_proposal(cart()));
-    approve_and_refresh(&mut w, &id);
+    approve(&mut w, &id);
     w.claim(&id);
     w.report(&id, applied_report());
     w.grade(&id, regressed_outcome());
@@ -232,7 +217,7 @@ fn only_a_user_takes_over_or_ends_a_users_hold_also_during_stop() {
     w.send(&human(), hold_command(cart(), 60_000));
     let (id, rules) = expect_asked(&mut w, deny_traffic_proposal(cart(), false));
     assert_eq!(rules, [L::Held]);
-    approve_and_refresh(&mut w, &id);
+    approve(&mut w, &id);
     let hold = &w.state.status().holds[&cart()];
     assert_eq!(
         (hold.agent, hold.until.since_ms(w.state.now())),
