@@ -81,8 +81,6 @@ pub enum SimEvent {
     AgentsCollided,
     /// All three agents had an admitted proposal for the same service at the same time.
     AllAgentsCollided,
-    /// A probe showed that a quarantined pod is isolated.
-    PodIsolated,
     /// A permit was altered before it reached the actuator.
     PermitForged,
     /// An operator sent an approval with a digest that does not match the ledger entry.
@@ -96,7 +94,7 @@ pub enum SimEvent {
 impl SimEvent {
     /// Faults of roles, telemetry, models and the cluster. They occur only in
     /// runs of the whole mesh.
-    pub const MESH: [Self; 20] = [
+    pub const MESH: [Self; 19] = [
         Self::RoleKilled,
         Self::RoleDoubled,
         Self::ApiUnreachable,
@@ -112,7 +110,6 @@ impl SimEvent {
         Self::ModelLied,
         Self::AgentsCollided,
         Self::AllAgentsCollided,
-        Self::PodIsolated,
         Self::PermitForged,
         Self::WrongDigestApproved,
         Self::ActLanded,

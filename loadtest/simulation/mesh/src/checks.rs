@@ -95,9 +95,6 @@ pub fn check(
     for entry in ledger.values().filter(|e| e.parent.is_none()) {
         let is_isolated =
             entry.outcome.as_ref().and_then(Outcome::containment) == Some(Containment::Isolated);
-        if is_isolated {
-            history.count_event(SimEvent::PodIsolated);
-        }
         let is_recovered = matches!(entry.outcome, Some(Outcome::Recovered { .. }));
         if is_recovered && entry.work.action().kind().is_containment() && !is_isolated {
             found.push(violation(
