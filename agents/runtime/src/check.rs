@@ -2,7 +2,7 @@
 
 use crate::FoundSymptom;
 use picket_core::advice::WorkloadAdvice;
-use picket_core::finding::{Finding, FindingSeverity};
+use picket_core::finding::{Exception, Finding, FindingSeverity};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::policy::{SettingSpec, SettingValues};
 use picket_core::time::Timestamp;
@@ -88,6 +88,13 @@ pub struct Found {
     pub fix: Option<String>,
     pub evidence: Vec<String>,
     pub monthly_saving_usd: Option<f64>,
+    /// This and the next five fields are those of [`Finding`].
+    pub paths: Vec<String>,
+    pub patch: Option<String>,
+    pub rank: Option<u32>,
+    pub chain: Vec<String>,
+    pub is_system: bool,
+    pub exception: Option<Exception>,
     /// See [`Found::with_symptom`].
     pub symptom: Option<(ProblemSubject, FoundSymptom)>,
 }
@@ -103,6 +110,12 @@ impl Found {
             fix: None,
             evidence: Vec::new(),
             monthly_saving_usd: None,
+            paths: Vec::new(),
+            patch: None,
+            rank: None,
+            chain: Vec::new(),
+            is_system: false,
+            exception: None,
             symptom: None,
         }
     }
@@ -116,6 +129,32 @@ impl Found {
     #[must_use]
     pub fn with_fix(mut self, fix: impl Into<String>) -> Self {
         self.fix = Some(fix.into());
+        self
+    }
+
+    /// Adds a field that fails the check, such as `spec.template.spec.containers[0].ports`.
+    #[must_use]
+    pub fn at_path(mut self, path: impl Into<String>) -> Self {
+        self.paths.push(path.into());
+        self
+    }
+
+    /// Sets the fix as the operations of a JSON patch (RFC 6902).
+    #[must_use]
+    pub fn with_patch(mut self, operations: &Value) -> Self {
+        self.patch = Some(operations.to_string());
+        self
+    }
+
+    #[must_use]
+    pub const fn with_rank(mut self, rank: u32) -> Self {
+        self.rank = Some(rank);
+        self
+    }
+
+    #[must_use]
+    pub fn with_chain(mut self, steps: Vec<String>) -> Self {
+        self.chain = steps;
         self
     }
 }
@@ -206,6 +245,12 @@ impl Found {
             fix: self.fix,
             evidence: self.evidence,
             monthly_saving_usd: self.monthly_saving_usd,
+            paths: self.paths,
+            patch: self.patch,
+            rank: self.rank,
+            chain: self.chain,
+            is_system: self.is_system,
+            exception: self.exception,
         }
     }
 }

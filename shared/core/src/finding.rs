@@ -3,7 +3,9 @@
 
 use crate::action::Digest;
 use crate::ids::{AgentKind, ClusterName};
+use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::fmt;
 
 /// How soon a finding needs attention.
@@ -59,9 +61,51 @@ pub struct Finding {
     pub evidence: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monthly_saving_usd: Option<f64>,
+    /// The fields that fail the check, such as `spec.template.spec.hostPID`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<String>,
+    /// The fix as a JSON patch, for `kubectl patch --type json`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patch: Option<String>,
+    /// What an intruder could do with it. A higher rank matters more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rank: Option<u32>,
+    /// The steps of an attack path.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chain: Vec<String>,
+    /// Whether the subject is a component of the cluster, which needs its privileges.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_system: bool,
+    /// The exception that was in force when the check ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exception: Option<Exception>,
+}
+
+/// The decision to live with a finding for a while, as the subject's annotations state it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exception {
+    pub reason: String,
+    pub expires: Timestamp,
 }
 
 impl Finding {
+    /// Returns true if the finding is listed apart from those that need attention.
+    #[must_use]
+    pub const fn is_set_apart(&self) -> bool {
+        self.is_system || self.exception.is_some()
+    }
+
+    /// Returns a key that sorts what matters most first: by rank, then by severity. Findings that
+    /// are set apart come last.
+    #[must_use]
+    pub const fn order(&self) -> (bool, Reverse<Option<u32>>, Reverse<FindingSeverity>) {
+        (
+            self.is_set_apart(),
+            Reverse(self.rank),
+            Reverse(self.severity),
+        )
+    }
+
     /// Returns the id of a finding, which is the same whenever the same check finds it again. A
     /// scan knows no cluster name.
     #[must_use]
