@@ -1,5 +1,6 @@
 //! Findings and their acceptance.
 
+use crate::incidents::Curve;
 use crate::list::Page;
 use serde::{Deserialize, Serialize};
 
@@ -49,6 +50,44 @@ pub struct Finding {
     /// The id of the incident record that carries its proposal.
     pub episode: Option<String>,
     pub can_accept: bool,
+    /// The fields that fail the check.
+    pub paths: Vec<String>,
+    /// The fix as a JSON patch.
+    pub patch: Option<String>,
+    /// The steps of an attack path.
+    pub chain: Vec<String>,
+    /// True for a system component that needs its privileges.
+    pub is_system: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Security {
+    /// The ten worst open attack paths.
+    pub paths: Vec<Finding>,
+    /// Number of all open attack paths.
+    pub path_count: u32,
+    /// Worst first; at most a hundred.
+    pub namespaces: Vec<NamespaceFindings>,
+    /// The numbers of attack paths and of findings, for up to a week.
+    pub curves: Vec<Curve>,
+    pub unknown: Vec<UnknownCheck>,
+    /// What is missing on the page and why; empty if nothing is.
+    pub notice: String,
+}
+
+/// Numbers of open findings. Those of system components count only under `system`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NamespaceFindings {
+    pub cluster: String,
+    /// Empty for objects without a namespace.
+    pub namespace: String,
+    pub critical: u32,
+    pub high: u32,
+    pub medium: u32,
+    pub low: u32,
+    pub system: u32,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

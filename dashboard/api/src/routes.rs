@@ -105,6 +105,8 @@ pub const SHADOW: Route = get("/api/agents/{id}/shadow");
 pub const SHADOW_CSV: Route = get("/api/agents/{id}/shadow.csv");
 /// Takes a list's query and returns [`crate::agents::Savings`].
 pub const SAVINGS: Route = get("/api/agents/{id}/savings");
+/// Takes a list's query and returns [`crate::findings::Security`].
+pub const SECURITY: Route = get("/api/agents/{id}/security");
 /// Returns a [`crate::policy::PolicyPage`].
 pub const POLICY: Route = get("/api/agents/{id}/policy");
 /// Takes a [`crate::policy::PolicyRequest`] and returns a [`crate::policy::Validation`].
@@ -171,6 +173,7 @@ pub const ROUTES: &[Route] = &[
     SHADOW,
     SHADOW_CSV,
     SAVINGS,
+    SECURITY,
     POLICY,
     VALIDATE_POLICY,
     PREVIEW_POLICY,

@@ -26,6 +26,7 @@ pub enum Page {
 pub enum AgentTab {
     Record,
     Savings,
+    Security,
     Judge,
     Policy,
     Versions,
@@ -33,9 +34,10 @@ pub enum AgentTab {
 }
 
 impl AgentTab {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Record,
         Self::Savings,
+        Self::Security,
         Self::Judge,
         Self::Policy,
         Self::Versions,
@@ -46,6 +48,7 @@ impl AgentTab {
         match self {
             Self::Record => "",
             Self::Savings => "savings",
+            Self::Security => "security",
             Self::Judge => "judge",
             Self::Policy => "policy",
             Self::Versions => "versions",

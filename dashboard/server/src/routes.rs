@@ -3,6 +3,7 @@
 use crate::guard::{self, AllowedHosts};
 use crate::pages::{
     access, agents, audit, clusters, entries, findings, incidents, overview, policy, savings,
+    security,
 };
 use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
@@ -73,6 +74,7 @@ fn api_routes() -> Router {
         .serve(api::SHADOW, agents::shadow_report)
         .serve(api::SHADOW_CSV, agents::shadow_csv)
         .serve(api::SAVINGS, savings::show)
+        .serve(api::SECURITY, security::show)
         .serve(api::POLICY, policy::show)
         .serve(api::VALIDATE_POLICY, policy::validate)
         .serve(api::PREVIEW_POLICY, policy::preview)

@@ -23,12 +23,22 @@ use picket_store::{FindingQuery, PageQuery, StoreRequest, StoreResponse, format_
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-fn to_finding(view: &View, record: &FindingRecord) -> Finding {
+pub fn to_finding(view: &View, record: &FindingRecord) -> Finding {
     let (finding, state) = (record.finding.clone(), record.state(view.now));
     let accepted = record
         .accepted
         .as_ref()
         .filter(|_| state == FindingState::Accepted);
+    let excepted = finding.exception.map(|exception| Acceptance {
+        until_ms: exception.expires.0,
+        by: "an annotation".to_owned(),
+        why: exception.reason,
+    });
+    let accepted = accepted.map(|one| Acceptance {
+        until_ms: one.until.0,
+        by: one.by.clone(),
+        why: one.why.clone(),
+    });
     Finding {
         id: finding.id,
         agent: finding.agent.to_string(),
@@ -43,12 +53,12 @@ fn to_finding(view: &View, record: &FindingRecord) -> Finding {
         fix: finding.fix,
         evidence: finding.evidence,
         monthly_saving_usd: finding.monthly_saving_usd,
+        paths: finding.paths,
+        patch: finding.patch,
+        chain: finding.chain,
+        is_system: finding.is_system,
         first_seen_ms: record.first_seen.0,
-        accepted: accepted.map(|one| Acceptance {
-            until_ms: one.until.0,
-            by: one.by.clone(),
-            why: one.why.clone(),
-        }),
+        accepted: accepted.or(excepted),
         episode: record.episode.as_ref().map(ToString::to_string),
         can_accept: state != FindingState::Gone
             && view.access.may(Permission::Acknowledge, &record.target()),
@@ -114,7 +124,7 @@ fn count_by_agent(records: &[&FindingRecord]) -> Vec<AgentFindings> {
 }
 
 /// The reason why a check is unknown can name any namespace of its cluster.
-fn unknown_checks(view: &View, cluster: &str, agent: Option<AgentKind>) -> Vec<UnknownCheck> {
+pub fn unknown_checks(view: &View, cluster: &str, agent: Option<AgentKind>) -> Vec<UnknownCheck> {
     let mut unknown = Vec::new();
     for of in view.inventory.checks.values() {
         let is_selected = (cluster.is_empty() || of.cluster.as_str() == cluster)
@@ -153,7 +163,8 @@ pub async fn list(caller: Caller, Query(list): Query<ListQuery>) -> Reply<Findin
         let cents = (finding.monthly_saving_usd.unwrap_or(0.0) * 100.0) as i64;
         (
             record.state(view.now),
-            Reverse((finding.severity, cents)),
+            finding.order(),
+            Reverse(cents),
             &finding.subject,
             &finding.id,
         )

@@ -12,3 +12,4 @@ pub mod overview;
 pub mod policy;
 mod policy_form;
 pub mod savings;
+pub mod security;

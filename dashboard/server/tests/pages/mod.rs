@@ -161,6 +161,61 @@ async fn savings_have_their_amounts_and_curves_and_follow_the_filter() {
 }
 
 #[tokio::test]
+async fn security_ranks_paths_and_counts_findings_by_namespace_and_time() {
+    let running = fake::start_dashboard().await;
+    let finding = |id: &str, team: &str, more: serde_json::Value| {
+        let mut finding = json!({
+            "id": id, "agent": "secops", "check": "any", "controls": [], "severity": "high",
+            "subject": format!("{team}/Deployment/web"), "summary": "",
+            "cluster": "east", "first_seen": 0, "updated_at": 0,
+        });
+        finding
+            .as_object_mut()
+            .unwrap()
+            .extend(more.as_object().unwrap().clone());
+        finding
+    };
+    let findings = [
+        finding(
+            "f-lesser",
+            "shop",
+            json!({"chain": ["internet", "web"], "rank": 1}),
+        ),
+        finding(
+            "f-worst",
+            "shop",
+            json!({"chain": ["internet", "api"], "rank": 9}),
+        ),
+        finding(
+            "f-gone",
+            "shop",
+            json!({"chain": ["internet", "old"], "gone_at": 1}),
+        ),
+        finding("f-plain", "bank", json!({"severity": "low"})),
+        finding("f-system", "kube-system", json!({"is_system": true})),
+    ];
+    publish(&running, "finding.east.secops.0", &findings).await;
+    let text = wait_for(&running, "", "/api/agents/secops/security", "f-worst").await;
+    let found: picket_dashboard_api::findings::Security = serde_json::from_str(&text).unwrap();
+    let paths = found.paths.iter().map(|path| path.id.as_str());
+    assert_eq!(Vec::from_iter(paths), ["f-worst", "f-lesser"]);
+    let rows = found.namespaces.iter();
+    let rows = rows.map(|row| (row.namespace.as_str(), row.high, row.low, row.system));
+    let expected = [
+        ("shop", 2, 0, 0),
+        ("bank", 0, 1, 0),
+        ("kube-system", 0, 0, 1),
+    ];
+    assert_eq!(Vec::from_iter(rows), expected);
+    let last = found
+        .curves
+        .iter()
+        .map(|curve| curve.points.last().unwrap().value);
+    assert_eq!(Vec::from_iter(last), [2.0, 3.0]);
+    running.shut_down().await;
+}
+
+#[tokio::test]
 async fn incident_has_its_curves_and_the_exact_change_and_can_be_judged() {
     let running = fake::start_dashboard().await;
     let incident = publish_team(&running, 1, "shop", "cart").await.incident;

@@ -14,7 +14,7 @@ use crate::widgets::{
     block, bullets, details, facts, link, list, nothing, panel, paragraph, row, span, tabs, title,
 };
 use leptos::prelude::AnyView;
-use picket_dashboard_api::findings::{AcceptRequest, Finding, Findings};
+use picket_dashboard_api::findings::{AcceptRequest, Finding, Findings, UnknownCheck};
 use picket_dashboard_api::routes;
 use picket_dashboard_presentation::address::Page;
 use picket_dashboard_presentation::figures::{count, monthly};
@@ -76,18 +76,7 @@ fn results(findings: Findings) -> AnyView {
     );
     let rows = findings.page.items.iter().map(finding_row).collect();
     let heading = format!("{}, worst first", count(findings.total, "finding"));
-    let unknown: Vec<String> = findings
-        .unknown
-        .iter()
-        .map(|check| format!("{} in {}: {}", check.check, check.cluster, check.why))
-        .collect();
-    let unknown = match unknown.len() {
-        0 => nothing(),
-        checks => details(
-            &format!("{} could not run", count(checks as u32, "check")),
-            vec![bullets(&unknown)],
-        ),
-    };
+    let unknown = unknown_checks(&findings.unknown);
     let results = panel(
         &heading,
         vec![list("rows", rows, empty), page_end(&findings.page)],
@@ -95,7 +84,19 @@ fn results(findings: Findings) -> AnyView {
     block("stack", vec![tabs("Agents", links), unknown, results])
 }
 
-fn finding_row(finding: &Finding) -> AnyView {
+pub fn unknown_checks(checks: &[UnknownCheck]) -> AnyView {
+    if checks.is_empty() {
+        return nothing();
+    }
+    let reasons: Vec<String> = checks
+        .iter()
+        .map(|check| format!("{} in {}: {}", check.check, check.cluster, check.why))
+        .collect();
+    let summary = format!("{} could not run", count(checks.len() as u32, "check"));
+    details(&summary, vec![bullets(&reasons)])
+}
+
+pub fn finding_row(finding: &Finding) -> AnyView {
     let is_severe = matches!(finding.severity.as_str(), "high" | "critical");
     let heading = vec![
         span(
@@ -104,6 +105,14 @@ fn finding_row(finding: &Finding) -> AnyView {
         ),
         span("strong", &finding.subject),
         span("small quiet", &finding.cluster),
+        span(
+            "badge",
+            if finding.is_system {
+                "system component"
+            } else {
+                ""
+            },
+        ),
         span(
             "",
             &finding.monthly_saving_usd.map(monthly).unwrap_or_default(),
@@ -128,6 +137,8 @@ fn finding_row(finding: &Finding) -> AnyView {
         bullets(&finding.evidence),
         facts(vec![
             ("Fix", finding.fix.clone().unwrap_or_default()),
+            ("Fields", finding.paths.join(", ")),
+            ("JSON patch", finding.patch.clone().unwrap_or_default()),
             ("Container", finding.container.clone().unwrap_or_default()),
             ("Check", finding.check.clone()),
             ("Controls", finding.controls.join(", ")),

@@ -4,6 +4,7 @@ mod judge;
 mod record;
 mod report;
 mod savings;
+mod security;
 
 pub use record::accuracy_in_words;
 
@@ -16,11 +17,16 @@ use picket_dashboard_presentation::address::{AgentTab, Page};
 pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
     let protects = matches!(name.as_str(), "sre" | "secops");
     let shown = AgentTab::ALL.into_iter();
-    let shown = shown.filter(|other| !(protects && *other == AgentTab::Savings));
+    let shown = shown.filter(|other| match other {
+        AgentTab::Savings => !protects,
+        AgentTab::Security => name == "secops",
+        _ => true,
+    });
     let links = shown.map(|other| {
         let text = match other {
             AgentTab::Record => "Track record",
             AgentTab::Savings => "Savings",
+            AgentTab::Security => "Security",
             AgentTab::Judge => "Judge",
             AgentTab::Policy => "Policy",
             AgentTab::Versions => "Versions",
@@ -38,6 +44,7 @@ pub fn page(name: String, tab: AgentTab) -> Vec<AnyView> {
     let content = match tab {
         AgentTab::Record => record::tab(name),
         AgentTab::Savings => savings::tab(&name),
+        AgentTab::Security => security::tab(name),
         AgentTab::Judge => judge::tab(name),
         AgentTab::Policy => policy::tab(name),
         AgentTab::Versions => policy::versions::tab(name),
