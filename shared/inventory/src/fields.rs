@@ -54,6 +54,25 @@ pub fn string_map_at(object: &Value, pointer: &str) -> BTreeMap<String, String> 
         .collect()
 }
 
+/// Returns true if a label selector selects an object with these labels. An empty or missing
+/// selector selects every object, and an unknown operator none.
+pub fn selects(selector: &Value, labels: &Value) -> bool {
+    let mut wanted = selector["matchLabels"].as_object().into_iter().flatten();
+    let holds = |expression: &Value| {
+        let label = labels.get(str_at(expression, "/key").unwrap_or_default());
+        let is_listed = label.is_some_and(|label| array_at(expression, "/values").contains(label));
+        match expression["operator"].as_str() {
+            Some("In") => is_listed,
+            Some("NotIn") => !is_listed,
+            Some("Exists") => label.is_some(),
+            Some("DoesNotExist") => label.is_none(),
+            _ => false,
+        }
+    };
+    wanted.all(|(name, value)| labels.get(name) == Some(value))
+        && array_at(selector, "/matchExpressions").iter().all(holds)
+}
+
 /// An entry of `status.conditions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {

@@ -71,7 +71,8 @@ impl std::fmt::Display for ContainerSpec<'_> {
 
 impl Object {
     /// Returns the pod itself, or the template of a workload's pods.
-    fn pod(&self) -> &Value {
+    #[must_use]
+    pub fn pod(&self) -> &Value {
         match self.kind {
             Kind::Pod => &self.fields,
             Kind::CronJob => &self.fields["spec"]["jobTemplate"]["spec"]["template"],

@@ -1,6 +1,7 @@
 //! Reduces an object of the Kubernetes API to the fields that checks may read.
 
 mod allowed;
+mod credential;
 mod heap;
 #[cfg(test)]
 mod tests;
@@ -11,7 +12,7 @@ use allowed::Field;
 use serde_json::{Map, Value};
 
 /// Returns the fields of an object that checks may read; `None` if the object has no name or its
-/// kind is not in [`Kind::FOR_CHECKS`].
+/// kind is neither in [`Kind::FOR_CHECKS`] nor `ConfigMap`, whose content only manifests show.
 #[must_use]
 pub fn reduce(kind: Kind, object: &Value) -> Option<Object> {
     let allowed = allowed::fields_of(kind, is_created_from_template(kind, object))?;

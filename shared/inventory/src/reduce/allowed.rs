@@ -1,9 +1,10 @@
 //! The fields that checks may read. To give them another field, add a line.
 //!
 //! Never add a field that can hold a credential: literal environment values, commands, arguments,
-//! headers of probes, options of volume drivers, annotations. Do not add a field that changes on
+//! headers of probes, options of volume drivers, other annotations. Do not add a field that changes on
 //! its own either, such as a version, a heartbeat or a measurement: a quiet cluster sends nothing.
 
+use super::credential;
 use super::heap::heap_size;
 use crate::Kind;
 use crate::fields::array_at;
@@ -43,6 +44,10 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         Kind::Node => NODE,
         Kind::Namespace => &[METADATA],
         Kind::Service => SERVICE,
+        Kind::ConfigMap => &[
+            METADATA,
+            Derived("credentialKeys", credential::keys_in_config_map),
+        ],
         Kind::PersistentVolumeClaim => CLAIM,
         Kind::HorizontalPodAutoscaler => AUTOSCALER,
         Kind::Ingress
@@ -69,8 +74,38 @@ const METADATA: Field = Part(
         Whole("creationTimestamp"),
         Whole("deletionTimestamp"),
         Part("ownerReferences", OWNER),
+        ANNOTATIONS,
     ],
 );
+
+const ANNOTATIONS: Field = Derived("annotations", known_annotations);
+
+/// The beginnings of the names of annotations with a known meaning, which is not confidential.
+const KNOWN_ANNOTATIONS: [&str; 13] = [
+    "container.apparmor.security.beta.kubernetes.io/",
+    "container.seccomp.security.alpha.kubernetes.io/",
+    "seccomp.security.alpha.kubernetes.io/pod",
+    "picket.dev/except",
+    "picket.dev/skip-",
+    "kubescape.io/skip-",
+    "kubernetes.io/ingress.class",
+    // Whether a load balancer is reachable from the internet.
+    "alb.ingress.kubernetes.io/scheme",
+    "service.beta.kubernetes.io/aws-load-balancer-scheme",
+    "service.beta.kubernetes.io/aws-load-balancer-internal",
+    "service.beta.kubernetes.io/azure-load-balancer-internal",
+    "networking.gke.io/load-balancer-type",
+    "cloud.google.com/load-balancer-type",
+];
+
+fn known_annotations(metadata: &Value) -> Option<Value> {
+    let all = metadata["annotations"].as_object()?.iter();
+    let known: serde_json::Map<_, _> = all
+        .filter(|(name, _)| KNOWN_ANNOTATIONS.iter().any(|own| name.starts_with(own)))
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect();
+    (!known.is_empty()).then(|| known.into())
+}
 
 const OWNER: Fields = &[
     Whole("apiVersion"),
@@ -97,7 +132,10 @@ const WORKLOAD_SPEC: Fields = &[
     Part("volumeClaimTemplates", CLAIM),
     Part(
         "template",
-        &[Part("metadata", &[Whole("labels")]), Part("spec", POD_SPEC)],
+        &[
+            Part("metadata", &[Whole("labels"), ANNOTATIONS]),
+            Part("spec", POD_SPEC),
+        ],
     ),
 ];
 
@@ -213,16 +251,33 @@ const CONTAINER: Fields = &[
     Whole("imagePullPolicy"),
     Whole("ports"),
     Whole("securityContext"),
-    Part("env", &[Whole("name"), Whole("valueFrom")]),
+    Part(
+        "env",
+        &[
+            Whole("name"),
+            Whole("valueFrom"),
+            Derived("isCredential", credential::in_variable),
+        ],
+    ),
     Whole("envFrom"),
     Derived("heap", heap_size),
     Part(
         "volumeMounts",
         &[Whole("name"), Whole("mountPath"), Whole("readOnly")],
     ),
-    Part("livenessProbe", &[]),
-    Part("readinessProbe", &[]),
-    Part("startupProbe", &[]),
+    Part("livenessProbe", HANDLER),
+    Part("readinessProbe", HANDLER),
+    Part("startupProbe", HANDLER),
+    Part(
+        "lifecycle",
+        &[Part("postStart", HANDLER), Part("preStop", HANDLER)],
+    ),
+];
+
+/// The host that a probe or a hook makes the kubelet connect to.
+const HANDLER: Fields = &[
+    Part("httpGet", &[Whole("host")]),
+    Part("tcpSocket", &[Whole("host")]),
 ];
 
 const VOLUME: Fields = &[
@@ -232,6 +287,16 @@ const VOLUME: Fields = &[
     Whole("persistentVolumeClaim"),
     Part("secret", &[Whole("secretName")]),
     Part("configMap", &[Whole("name")]),
+    Part(
+        "projected",
+        &[Part(
+            "sources",
+            &[
+                Whole("serviceAccountToken"),
+                Part("secret", &[Whole("name")]),
+            ],
+        )],
+    ),
     NamesOfOthers,
 ];
 

@@ -41,9 +41,10 @@ fn no_kind_keeps_confidential_or_restless_fields() {
             _ => json!({}),
         };
         let status = json!({"conditions": [{"lastHeartbeatTime": SECRET}]});
-        let object = json!({"metadata": metadata, "spec": spec, "status": status, "data": SECRET});
+        let object = json!({"metadata": metadata, "spec": spec, "status": status, "data": {"password": SECRET}});
         let reduced = reduce(kind, &object).map(|object| object.fields.to_string());
-        assert_eq!(reduced.is_some(), Kind::FOR_CHECKS.contains(&kind));
+        let is_kept = Kind::FOR_CHECKS.contains(&kind) || kind == Kind::ConfigMap;
+        assert_eq!(reduced.is_some(), is_kept);
         assert!(!reduced.unwrap_or_default().contains(SECRET), "{kind:?}");
     }
 }
@@ -72,8 +73,9 @@ fn pod_keeps_its_spec_unless_checks_can_read_its_template() {
             "resources": resources,
             "image": "shop/app:1",
             "securityContext": {"privileged": true},
-            "env": [{"name": "PASSWORD"}],
-            "livenessProbe": {},
+            "env": [{"name": "PASSWORD", "isCredential": true}],
+            "lifecycle": {"postStart": {}},
+            "livenessProbe": {"httpGet": {}},
         }],
         "volumes": [{"name": "share", "csi": {}}],
     });
