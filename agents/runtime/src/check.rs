@@ -95,6 +95,8 @@ pub struct Found {
     pub chain: Vec<String>,
     pub is_system: bool,
     pub exception: Option<Exception>,
+    /// The check's controls that fail; `None` for all of them.
+    pub controls: Option<Vec<&'static str>>,
     /// See [`Found::with_symptom`].
     pub symptom: Option<(ProblemSubject, FoundSymptom)>,
 }
@@ -116,6 +118,7 @@ impl Found {
             chain: Vec::new(),
             is_system: false,
             exception: None,
+            controls: None,
             symptom: None,
         }
     }
@@ -129,6 +132,13 @@ impl Found {
     #[must_use]
     pub fn with_fix(mut self, fix: impl Into<String>) -> Self {
         self.fix = Some(fix.into());
+        self
+    }
+
+    /// Names the controls that fail, if they are not all of the check's.
+    #[must_use]
+    pub fn with_controls(mut self, controls: impl IntoIterator<Item = &'static str>) -> Self {
+        self.controls = Some(controls.into_iter().collect());
         self
     }
 
@@ -233,6 +243,7 @@ impl Found {
         controls: &[&str],
     ) -> Finding {
         let (subject, container) = (self.subject.to_string(), self.container);
+        let controls = self.controls.as_deref().unwrap_or(controls);
         Finding {
             id: Finding::id_of(cluster, agent, check, &subject, container.as_deref()),
             agent,

@@ -83,6 +83,10 @@ pub enum Kind {
     ClusterRoleBinding,
     /// `v1`. Read only.
     ReplicationController,
+    /// `cilium.io/v2`, where Cilium is installed. Read only.
+    CiliumNetworkPolicy,
+    /// `cilium.io/v2`; cluster-scoped. Read only.
+    CiliumClusterwideNetworkPolicy,
 }
 
 const RBAC: &str = "rbac.authorization.k8s.io";
@@ -96,7 +100,7 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 39] = [
+    pub const ALL: [Self; 41] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
@@ -136,10 +140,12 @@ impl Kind {
         Self::ClusterRole,
         Self::ClusterRoleBinding,
         Self::ReplicationController,
+        Self::CiliumNetworkPolicy,
+        Self::CiliumClusterwideNetworkPolicy,
     ];
 
     /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
-    pub const FOR_CHECKS: [Self; 25] = [
+    pub const FOR_CHECKS: [Self; 27] = [
         Self::Deployment,
         Self::StatefulSet,
         Self::DaemonSet,
@@ -165,6 +171,8 @@ impl Kind {
         Self::RoleBinding,
         Self::ClusterRole,
         Self::ClusterRoleBinding,
+        Self::CiliumNetworkPolicy,
+        Self::CiliumClusterwideNetworkPolicy,
     ];
 
     const fn resource(self) -> ApiResourceName {
@@ -244,6 +252,18 @@ impl Kind {
             Self::RoleBinding => ("RoleBinding", "rolebindings", RBAC, "v1"),
             Self::ClusterRole => ("ClusterRole", "clusterroles", RBAC, "v1"),
             Self::ClusterRoleBinding => ("ClusterRoleBinding", "clusterrolebindings", RBAC, "v1"),
+            Self::CiliumNetworkPolicy => (
+                "CiliumNetworkPolicy",
+                "ciliumnetworkpolicies",
+                "cilium.io",
+                "v2",
+            ),
+            Self::CiliumClusterwideNetworkPolicy => (
+                "CiliumClusterwideNetworkPolicy",
+                "ciliumclusterwidenetworkpolicies",
+                "cilium.io",
+                "v2",
+            ),
             Self::ReplicationController => {
                 ("ReplicationController", "replicationcontrollers", "", "v1")
             }
@@ -293,6 +313,7 @@ impl Kind {
                 | Self::ClusterIssuer
                 | Self::ClusterRole
                 | Self::ClusterRoleBinding
+                | Self::CiliumClusterwideNetworkPolicy
         )
     }
 
@@ -308,6 +329,8 @@ impl Kind {
                 | Self::CertificateRequest
                 | Self::Order
                 | Self::Challenge
+                | Self::CiliumNetworkPolicy
+                | Self::CiliumClusterwideNetworkPolicy
                 | Self::Issuer
                 | Self::ClusterIssuer
         )

@@ -44,9 +44,14 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         Kind::Node => NODE,
         Kind::Namespace => &[METADATA],
         Kind::Service => SERVICE,
+        Kind::CiliumNetworkPolicy | Kind::CiliumClusterwideNetworkPolicy => &[
+            METADATA,
+            Part("spec", CILIUM_RULE),
+            Part("specs", CILIUM_RULE),
+        ],
         Kind::ConfigMap => &[
             METADATA,
-            Derived("credentialKeys", credential::keys_in_config_map),
+            Derived("credentials", credential::keys_in_config_map),
         ],
         Kind::PersistentVolumeClaim => CLAIM,
         Kind::HorizontalPodAutoscaler => AUTOSCALER,
@@ -256,7 +261,7 @@ const CONTAINER: Fields = &[
         &[
             Whole("name"),
             Whole("valueFrom"),
-            Derived("isCredential", credential::in_variable),
+            Derived("credential", credential::in_variable),
         ],
     ),
     Whole("envFrom"),
@@ -298,6 +303,15 @@ const VOLUME: Fields = &[
         )],
     ),
     NamesOfOthers,
+];
+
+/// Which pods and directions a rule covers. Its details can contain HTTP headers.
+const CILIUM_RULE: Fields = &[
+    Whole("endpointSelector"),
+    Part("ingress", &[]),
+    Part("ingressDeny", &[]),
+    Part("egress", &[]),
+    Part("egressDeny", &[]),
 ];
 
 const NODE: Fields = &[

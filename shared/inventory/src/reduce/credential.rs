@@ -66,16 +66,30 @@ const KEY_PREFIXES: [&str; 10] = [
     "eyJhbGciO",
 ];
 
-/// Returns `true` for an environment variable with a credential as its literal value.
+/// Returns `likely` or `possible` for an environment variable whose value may be a credential.
 pub(super) fn in_variable(variable: &Value) -> Option<Value> {
-    is_credential(variable["name"].as_str()?, &variable["value"]).then_some(true.into())
+    likelihood(variable["name"].as_str()?, &variable["value"])
 }
 
-/// Returns the keys of a ConfigMap that hold a credential.
+/// Returns the keys of a ConfigMap that may hold a credential, each with `likely` or `possible`.
 pub(super) fn keys_in_config_map(map: &Value) -> Option<Value> {
     let entries = map["data"].as_object()?.iter();
-    let found = entries.filter(|(key, value)| is_credential(key, value));
-    Some(found.map(|(key, _)| key.as_str()).collect())
+    let found = entries.filter_map(|(key, value)| Some((key.clone(), likelihood(key, value)?)));
+    Some(Value::Object(found.collect()))
+}
+
+fn likelihood(name: &str, value: &Value) -> Option<Value> {
+    if is_credential(name, value) {
+        return Some("likely".into());
+    }
+    let line = value
+        .as_str()
+        .filter(|text| !text.contains('\n') && is_literal(text))?;
+    let line = line.to_ascii_lowercase();
+    let hints = ["jwt", "bearer", "_key_", "_secret_", "private key"];
+    let is_possible =
+        hints.iter().any(|hint| line.contains(hint)) || name.to_ascii_lowercase().ends_with("key");
+    is_possible.then(|| "possible".into())
 }
 
 fn is_credential(name: &str, value: &Value) -> bool {

@@ -73,7 +73,7 @@ fn pod_keeps_its_spec_unless_checks_can_read_its_template() {
             "resources": resources,
             "image": "shop/app:1",
             "securityContext": {"privileged": true},
-            "env": [{"name": "PASSWORD", "isCredential": true}],
+            "env": [{"name": "PASSWORD", "credential": "likely"}],
             "lifecycle": {"postStart": {}},
             "livenessProbe": {"httpGet": {}},
         }],
