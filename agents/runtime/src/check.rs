@@ -97,6 +97,8 @@ pub struct Found {
     pub exception: Option<Exception>,
     /// The check's controls that fail; `None` for all of them.
     pub controls: Option<Vec<&'static str>>,
+    /// False if the check is stricter than its controls, and this finding passes them.
+    pub fails_controls: bool,
     /// See [`Found::with_symptom`].
     pub symptom: Option<(ProblemSubject, FoundSymptom)>,
 }
@@ -119,6 +121,7 @@ impl Found {
             is_system: false,
             exception: None,
             controls: None,
+            fails_controls: true,
             symptom: None,
         }
     }
@@ -149,10 +152,10 @@ impl Found {
         self
     }
 
-    /// Sets the fix as the operations of a JSON patch (RFC 6902).
+    /// Sets the fix as a strategic merge patch, or as the list of a JSON patch.
     #[must_use]
-    pub fn with_patch(mut self, operations: &Value) -> Self {
-        self.patch = Some(operations.to_string());
+    pub fn with_patch(mut self, patch: &Value) -> Self {
+        self.patch = Some(patch.to_string());
         self
     }
 
@@ -227,10 +230,14 @@ impl Check {
 
     pub(crate) fn run_on(&self, inputs: &CheckInputs<'_>) -> Result<Vec<Found>, String> {
         let mut kinds = self.kinds.iter();
-        match kinds.find_map(|kind| inputs.objects.why_unknown(*kind)) {
-            Some(why) => Err(why),
-            None => Ok((self.run)(inputs)),
+        if let Some(why) = kinds.find_map(|kind| inputs.objects.why_unknown(*kind)) {
+            return Err(why);
         }
+        let mut all = (self.run)(inputs);
+        for found in &mut all {
+            crate::exception::apply_exception(found, self, inputs);
+        }
+        Ok(all)
     }
 }
 
@@ -244,6 +251,7 @@ impl Found {
     ) -> Finding {
         let (subject, container) = (self.subject.to_string(), self.container);
         let controls = self.controls.as_deref().unwrap_or(controls);
+        let controls = if self.fails_controls { controls } else { &[] };
         Finding {
             id: Finding::id_of(cluster, agent, check, &subject, container.as_deref()),
             agent,

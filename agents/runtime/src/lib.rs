@@ -11,6 +11,7 @@ mod cluster;
 mod crashes;
 mod denials;
 mod early_policy;
+mod exception;
 mod experience;
 mod facts_cache;
 mod findings;

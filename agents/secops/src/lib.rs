@@ -4,6 +4,8 @@
 mod causes;
 mod certificate;
 mod checks;
+mod edits;
+mod system;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;

@@ -64,7 +64,7 @@ pub struct Finding {
     /// The fields that fail the check, such as `spec.template.spec.hostPID`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paths: Vec<String>,
-    /// The fix as a JSON patch, for `kubectl patch --type json`.
+    /// The fix, for `kubectl patch`. See [`Finding::patch_type`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch: Option<String>,
     /// What an intruder could do with it. A higher rank matters more.
@@ -89,6 +89,13 @@ pub struct Exception {
 }
 
 impl Finding {
+    /// Returns the `--type` that `kubectl patch` needs. Only a JSON patch is a list.
+    #[must_use]
+    pub fn patch_type(&self) -> Option<&'static str> {
+        let is_list = self.patch.as_ref()?.starts_with('[');
+        Some(if is_list { "json" } else { "strategic" })
+    }
+
     /// Returns true if the finding is listed apart from those that need attention.
     #[must_use]
     pub const fn is_set_apart(&self) -> bool {

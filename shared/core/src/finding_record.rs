@@ -18,7 +18,7 @@ const PAGES: u8 = 128;
 #[serde(rename_all = "lowercase")]
 pub enum FindingState {
     Open,
-    /// A person has accepted it until a date.
+    /// A person has accepted it until a date, by a command or by an exception.
     Accepted,
     /// Its check no longer finds it.
     Gone,
@@ -84,9 +84,11 @@ impl FindingRecord {
 
     #[must_use]
     pub fn state(&self, now: Timestamp) -> FindingState {
+        let exception = self.finding.exception.as_ref();
         match (self.gone_at, &self.accepted) {
             (Some(_), _) => FindingState::Gone,
             (None, Some(accepted)) if now < accepted.until => FindingState::Accepted,
+            (None, _) if exception.is_some_and(|one| now < one.expires) => FindingState::Accepted,
             (None, _) => FindingState::Open,
         }
     }

@@ -15,6 +15,9 @@ const SUMMARY_BYTES_MAX: usize = 500;
 const FIX_BYTES_MAX: usize = 1_000;
 const EVIDENCE_LINES_MAX: usize = 5;
 const EVIDENCE_BYTES_MAX: usize = 200;
+const PATHS_MAX: usize = 3;
+const CHAIN_STEPS_MAX: usize = 8;
+const PATCH_BYTES_MAX: usize = 1_000;
 
 /// The bus drops a topic after a week without a write, so all are written again after this time.
 const REWRITE_INTERVAL_MS: i64 = 86_400_000;
@@ -156,7 +159,11 @@ impl FindingBook {
         let mut all: Vec<_> = known.map(|record| &record.finding).chain(&new).collect();
         if all.len() > FINDINGS_MAX {
             let saving = |finding: &Finding| finding.monthly_saving_usd.unwrap_or(0.0);
-            all.sort_by(|a, b| (b.severity.cmp(&a.severity)).then(saving(b).total_cmp(&saving(a))));
+            all.sort_by(|a, b| {
+                a.order()
+                    .cmp(&b.order())
+                    .then(saving(b).total_cmp(&saving(a)))
+            });
             let least = all[FINDINGS_MAX..].iter();
             let least: BTreeMap<_, _> = least.map(|f| (f.id.clone(), f.check.clone())).collect();
             new.retain(|finding| !least.contains_key(&finding.id));
@@ -317,9 +324,19 @@ fn shorten_texts(finding: &mut Finding) {
         shorten(fix, FIX_BYTES_MAX);
     }
     finding.evidence.truncate(EVIDENCE_LINES_MAX);
-    for line in &mut finding.evidence {
+    finding.paths.truncate(PATHS_MAX);
+    finding.chain.truncate(CHAIN_STEPS_MAX);
+    let lists = [
+        &mut finding.evidence,
+        &mut finding.paths,
+        &mut finding.chain,
+    ];
+    let reason = finding.exception.as_mut().map(|one| &mut one.reason);
+    for line in lists.into_iter().flatten().chain(reason) {
         shorten(line, EVIDENCE_BYTES_MAX);
     }
+    // A part of a patch is of no use.
+    finding.patch.take_if(|patch| patch.len() > PATCH_BYTES_MAX);
     // NaN differs from itself, so it would be written again and again.
     finding.monthly_saving_usd = finding.monthly_saving_usd.filter(|usd| usd.is_finite());
 }
