@@ -50,6 +50,8 @@ impl WatchedCluster {
         kinds.extend((checked_kinds.iter()).filter(|kind| !Inventory::KINDS.contains(kind)));
         let tasks =
             ClusterWatcher::new(objects.clone(), namespaces.to_vec()).start(&kinds, &sender);
+        // If another tool's API is down, the problems are still up to date.
+        kinds.retain(|kind| !kind.is_report());
         Self {
             view: LiveInventory::default(),
             listing: ProblemTracker::default(),
@@ -71,7 +73,9 @@ impl WatchedCluster {
     /// Returns an error if the server times out or the credentials cannot list pods.
     pub async fn wait_for_sync(&mut self) -> anyhow::Result<()> {
         let until = Instant::now() + SYNC_TIMEOUT;
-        while !self.view.is_complete(&self.kinds, self.namespaces) {
+        while !self.view.is_complete(&self.kinds, self.namespaces)
+            || !self.checked.has_all_answers()
+        {
             match tokio::time::timeout_at(until, self.updates.recv()).await {
                 Ok(Some(update)) => self.apply_update(update),
                 Ok(None) => bail!("all watches have stopped"),
@@ -112,7 +116,9 @@ impl WatchedCluster {
 
     fn apply_update(&mut self, update: InventoryUpdate) {
         self.checked.apply_update(&update);
-        self.view.apply_update(update);
+        if !matches!(update, InventoryUpdate::Access { kind, .. } if kind.is_report()) {
+            self.view.apply_update(update);
+        }
     }
 
     /// Updates the problems, their log lines and the findings.

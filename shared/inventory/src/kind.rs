@@ -87,9 +87,31 @@ pub enum Kind {
     CiliumNetworkPolicy,
     /// `cilium.io/v2`; cluster-scoped. Read only.
     CiliumClusterwideNetworkPolicy,
+    /// `aquasecurity.github.io/v1alpha1`. Read only.
+    VulnerabilityReport,
+    /// `aquasecurity.github.io/v1alpha1`. Read only.
+    ConfigAuditReport,
+    /// `aquasecurity.github.io/v1alpha1`. Read only.
+    ExposedSecretReport,
+    /// `wgpolicyk8s.io/v1alpha2`. Read only.
+    PolicyReport,
+    /// `wgpolicyk8s.io/v1alpha2`; cluster-scoped. Read only.
+    ClusterPolicyReport,
+    /// `openreports.io/v1alpha1`. Read only.
+    Report,
+    /// `openreports.io/v1alpha1`; cluster-scoped. Read only.
+    ClusterReport,
+    /// `spdx.softwarecomposition.kubescape.io/v1beta1`. Read only.
+    VulnerabilityManifest,
+    /// `spdx.softwarecomposition.kubescape.io/v1beta1`. Read only.
+    WorkloadConfigurationScan,
 }
 
 const RBAC: &str = "rbac.authorization.k8s.io";
+const TRIVY: &str = "aquasecurity.github.io";
+const POLICY_REPORTS: &str = "wgpolicyk8s.io";
+const OPEN_REPORTS: &str = "openreports.io";
+const KUBESCAPE: &str = "spdx.softwarecomposition.kubescape.io";
 
 /// How the API server names a kind.
 struct ApiResourceName {
@@ -100,7 +122,7 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 50] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
@@ -142,10 +164,19 @@ impl Kind {
         Self::ReplicationController,
         Self::CiliumNetworkPolicy,
         Self::CiliumClusterwideNetworkPolicy,
+        Self::VulnerabilityReport,
+        Self::ConfigAuditReport,
+        Self::ExposedSecretReport,
+        Self::PolicyReport,
+        Self::ClusterPolicyReport,
+        Self::Report,
+        Self::ClusterReport,
+        Self::VulnerabilityManifest,
+        Self::WorkloadConfigurationScan,
     ];
 
     /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
-    pub const FOR_CHECKS: [Self; 27] = [
+    pub const FOR_CHECKS: [Self; 36] = [
         Self::Deployment,
         Self::StatefulSet,
         Self::DaemonSet,
@@ -173,6 +204,15 @@ impl Kind {
         Self::ClusterRoleBinding,
         Self::CiliumNetworkPolicy,
         Self::CiliumClusterwideNetworkPolicy,
+        Self::VulnerabilityReport,
+        Self::ConfigAuditReport,
+        Self::ExposedSecretReport,
+        Self::PolicyReport,
+        Self::ClusterPolicyReport,
+        Self::Report,
+        Self::ClusterReport,
+        Self::VulnerabilityManifest,
+        Self::WorkloadConfigurationScan,
     ];
 
     const fn resource(self) -> ApiResourceName {
@@ -267,6 +307,42 @@ impl Kind {
             Self::ReplicationController => {
                 ("ReplicationController", "replicationcontrollers", "", "v1")
             }
+            Self::VulnerabilityReport => (
+                "VulnerabilityReport",
+                "vulnerabilityreports",
+                TRIVY,
+                "v1alpha1",
+            ),
+            Self::ConfigAuditReport => {
+                ("ConfigAuditReport", "configauditreports", TRIVY, "v1alpha1")
+            }
+            Self::ExposedSecretReport => (
+                "ExposedSecretReport",
+                "exposedsecretreports",
+                TRIVY,
+                "v1alpha1",
+            ),
+            Self::PolicyReport => ("PolicyReport", "policyreports", POLICY_REPORTS, "v1alpha2"),
+            Self::ClusterPolicyReport => (
+                "ClusterPolicyReport",
+                "clusterpolicyreports",
+                POLICY_REPORTS,
+                "v1alpha2",
+            ),
+            Self::Report => ("Report", "reports", OPEN_REPORTS, "v1alpha1"),
+            Self::ClusterReport => ("ClusterReport", "clusterreports", OPEN_REPORTS, "v1alpha1"),
+            Self::VulnerabilityManifest => (
+                "VulnerabilityManifest",
+                "vulnerabilitymanifests",
+                KUBESCAPE,
+                "v1beta1",
+            ),
+            Self::WorkloadConfigurationScan => (
+                "WorkloadConfigurationScan",
+                "workloadconfigurationscans",
+                KUBESCAPE,
+                "v1beta1",
+            ),
         };
         ApiResourceName {
             kind,
@@ -313,6 +389,8 @@ impl Kind {
                 | Self::ClusterIssuer
                 | Self::ClusterRole
                 | Self::ClusterRoleBinding
+                | Self::ClusterPolicyReport
+                | Self::ClusterReport
                 | Self::CiliumClusterwideNetworkPolicy
         )
     }
@@ -333,6 +411,33 @@ impl Kind {
                 | Self::CiliumClusterwideNetworkPolicy
                 | Self::Issuer
                 | Self::ClusterIssuer
+        ) || self.is_report()
+    }
+
+    /// Returns true if another security tool writes its results into objects of this kind.
+    #[must_use]
+    pub const fn is_report(self) -> bool {
+        matches!(
+            self,
+            Self::VulnerabilityReport
+                | Self::ConfigAuditReport
+                | Self::ExposedSecretReport
+                | Self::PolicyReport
+                | Self::ClusterPolicyReport
+                | Self::Report
+                | Self::ClusterReport
+                | Self::VulnerabilityManifest
+                | Self::WorkloadConfigurationScan
+        )
+    }
+
+    /// Returns true if lists and watches leave out the objects' `spec`, so that each object needs a
+    /// request of its own.
+    #[must_use]
+    pub const fn is_listed_without_spec(self) -> bool {
+        matches!(
+            self,
+            Self::VulnerabilityManifest | Self::WorkloadConfigurationScan
         )
     }
 

@@ -16,6 +16,7 @@ mod problem;
 pub mod published;
 pub mod record;
 mod reduce;
+mod reports;
 mod schedule;
 mod subject;
 mod switched_off;
@@ -33,6 +34,7 @@ pub use problem::{
     sanitised_first_line, with_reason,
 };
 pub use reduce::reduce;
+pub use reports::{Failure, Vulnerability};
 pub use subject::ProblemSubject;
 pub use switched_off::SwitchedOff;
 pub use view::{InventoryUpdate, KindAccess, LiveInventory};

@@ -15,18 +15,21 @@ use serde_json::{Map, Value};
 /// kind is neither in [`Kind::FOR_CHECKS`] nor `ConfigMap`, whose content only manifests show.
 #[must_use]
 pub fn reduce(kind: Kind, object: &Value) -> Option<Object> {
-    let allowed = allowed::fields_of(kind, is_created_from_template(kind, object))?;
-    let (namespace, name) = key_of(object)?;
+    let (mut namespace, name) = key_of(object)?;
+    // The API server ignores a namespace in the manifest of a cluster-scoped object.
+    if !kind.is_namespaced() {
+        namespace.clear();
+    }
+    let fields = match allowed::fields_of(kind, is_created_from_template(kind, object)) {
+        Some(allowed) => select(allowed, object)?,
+        None if kind.is_report() => crate::reports::reduce(kind, object, &namespace, &name),
+        None => return None,
+    };
     Some(Object {
         kind,
-        // The API server ignores a namespace in the manifest of a cluster-scoped object.
-        namespace: if kind.is_namespaced() {
-            namespace
-        } else {
-            String::new()
-        },
+        namespace,
         name,
-        fields: select(allowed, object)?,
+        fields,
     })
 }
 

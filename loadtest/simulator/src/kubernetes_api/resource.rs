@@ -14,9 +14,13 @@ pub(super) struct Resource {
 }
 
 const RBAC: &str = "rbac.authorization.k8s.io";
+const TRIVY: &str = "aquasecurity.github.io";
+const POLICY_REPORTS: &str = "wgpolicyk8s.io";
+const OPEN_REPORTS: &str = "openreports.io";
+const KUBESCAPE: &str = "spdx.softwarecomposition.kubescape.io";
 
 /// Every resource that is served.
-pub(super) const RESOURCES: [Resource; 41] = [
+pub(super) const RESOURCES: [Resource; 50] = [
     Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
     Resource::cluster_scoped("", "v1", "nodes", "Node"),
     Resource::namespaced("", "v1", "pods", "Pod"),
@@ -106,6 +110,48 @@ pub(super) const RESOURCES: [Resource; 41] = [
     Resource::cluster_scoped(RBAC, "v1", "clusterroles", "ClusterRole").without_status(),
     Resource::cluster_scoped(RBAC, "v1", "clusterrolebindings", "ClusterRoleBinding")
         .without_status(),
+    Resource::namespaced(
+        TRIVY,
+        "v1alpha1",
+        "vulnerabilityreports",
+        "VulnerabilityReport",
+    )
+    .without_status(),
+    Resource::namespaced(TRIVY, "v1alpha1", "configauditreports", "ConfigAuditReport")
+        .without_status(),
+    Resource::namespaced(
+        TRIVY,
+        "v1alpha1",
+        "exposedsecretreports",
+        "ExposedSecretReport",
+    )
+    .without_status(),
+    Resource::namespaced(POLICY_REPORTS, "v1alpha2", "policyreports", "PolicyReport")
+        .without_status(),
+    Resource::cluster_scoped(
+        POLICY_REPORTS,
+        "v1alpha2",
+        "clusterpolicyreports",
+        "ClusterPolicyReport",
+    )
+    .without_status(),
+    Resource::namespaced(OPEN_REPORTS, "v1alpha1", "reports", "Report").without_status(),
+    Resource::cluster_scoped(OPEN_REPORTS, "v1alpha1", "clusterreports", "ClusterReport")
+        .without_status(),
+    Resource::namespaced(
+        KUBESCAPE,
+        "v1beta1",
+        "vulnerabilitymanifests",
+        "VulnerabilityManifest",
+    )
+    .without_status(),
+    Resource::namespaced(
+        KUBESCAPE,
+        "v1beta1",
+        "workloadconfigurationscans",
+        "WorkloadConfigurationScan",
+    )
+    .without_status(),
 ];
 
 impl Resource {

@@ -21,6 +21,8 @@ use std::time::Duration;
 pub(super) const FIELD_MANAGER: &str = "picket";
 /// The maximum number of objects in one page of a list.
 const PAGE_LIMIT: usize = 500;
+/// The same for reports that can take a megabyte each.
+const REPORT_PAGE_LIMIT: usize = 25;
 /// The maximum number of pages of a list. The limit keeps an API server that repeats its `continue`
 /// token from blocking the reader forever.
 pub(super) const PAGES_MAX: usize = 1000;
@@ -349,8 +351,14 @@ impl<W: ApiTransport> ApiObjects<W> {
         let next = next.map_or(String::new(), |next| {
             format!("&continue={}", percent_encode(next))
         });
+        let is_large = kind == Kind::VulnerabilityReport || kind.is_listed_without_spec();
+        let limit = if is_large {
+            REPORT_PAGE_LIMIT
+        } else {
+            PAGE_LIMIT
+        };
         let path = format!(
-            "{}?limit={PAGE_LIMIT}{next}{}",
+            "{}?limit={limit}{next}{}",
             kind.collection_path(namespace),
             field_selector(kind)
         );

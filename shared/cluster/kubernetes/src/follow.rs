@@ -1,7 +1,7 @@
 //! Lists each kind of a cluster's objects once, page by page, and then watches it for changes.
 
-use super::api::{ListPage, PAGES_MAX};
-use super::error::RequestError;
+use super::api::{ListPage, PAGES_MAX, percent_encode};
+use super::error::{CallKind, RequestError};
 use super::{ApiObjects, VersionedStore as _};
 use futures::StreamExt as _;
 use kube::core::WatchEvent;
@@ -9,7 +9,7 @@ use picket_core::ports::PortError;
 use picket_core::retry::Backoff;
 use picket_inventory::{InventoryUpdate, Kind, KindAccess, NamespacedName, key_of};
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -24,6 +24,8 @@ const PROBE_WATCH_DURATION: Duration = Duration::from_secs(10);
 const WATCH_END_GRACE: Duration = Duration::from_secs(3);
 /// The time between two lists if watches are not allowed.
 const LIST_INTERVAL: Duration = Duration::from_secs(30);
+/// The time between two lists of a kind whose objects are read one by one.
+const REPORT_LIST_INTERVAL: Duration = Duration::from_secs(300);
 /// The time between two attempts if the credentials do not allow a kind. An administrator may grant
 /// the permission meanwhile.
 const ACCESS_RETRY_INTERVAL: Duration = Duration::from_secs(120);
@@ -85,6 +87,7 @@ impl ClusterWatcher {
                     updates: updates.clone(),
                     watch_duration: self.watch_duration,
                     idle_timeout: self.idle_timeout,
+                    fetched: BTreeMap::new(),
                 };
                 tasks.spawn(one.run());
             }
@@ -109,10 +112,12 @@ struct KindWatcher {
     updates: mpsc::Sender<InventoryUpdate>,
     watch_duration: Duration,
     idle_timeout: Duration,
+    /// The uid and version of each object that was read on its own.
+    fetched: BTreeMap<NamespacedName, [Value; 2]>,
 }
 
 impl KindWatcher {
-    async fn run(self) {
+    async fn run(mut self) {
         let mut failures = 0;
         // An error means that the receiver of the updates is gone.
         while let Ok(pause) = self.list_and_watch(&mut failures).await {
@@ -122,12 +127,16 @@ impl KindWatcher {
 
     /// Lists the kind and then watches it until the list must be repeated. Returns the pause before
     /// that.
-    async fn list_and_watch(&self, failures: &mut u32) -> Result<Duration, WatchEnd> {
+    async fn list_and_watch(&mut self, failures: &mut u32) -> Result<Duration, WatchEnd> {
         let version = match self.list().await? {
             Ok(version) => version,
             Err(error) => return self.handle_list_error(&error, failures).await,
         };
         *failures = 0;
+        if self.kind.is_listed_without_spec() {
+            self.report_access(KindAccess::Listed).await?;
+            return Ok(REPORT_LIST_INTERVAL);
+        }
         self.report_access(KindAccess::Watched).await?;
         match self.watch(version).await {
             WatchEnd::Expired => Ok(Duration::ZERO),
@@ -165,7 +174,7 @@ impl KindWatcher {
     }
 
     async fn handle_list_error(
-        &self,
+        &mut self,
         error: &PortError,
         failures: &mut u32,
     ) -> Result<Duration, WatchEnd> {
@@ -178,6 +187,7 @@ impl KindWatcher {
         };
         match error {
             _ if is_absent => {
+                self.fetched.clear();
                 self.send(InventoryUpdate::EndOfList {
                     kind: self.kind,
                     namespace: self.namespace.clone(),
@@ -202,7 +212,7 @@ impl KindWatcher {
     }
 
     /// Reads the whole list, page by page, and returns its version.
-    async fn list(&self) -> Result<Result<String, PortError>, WatchEnd> {
+    async fn list(&mut self) -> Result<Result<String, PortError>, WatchEnd> {
         let mut listed: BTreeSet<NamespacedName> = BTreeSet::new();
         let mut next = None;
         let begun = Instant::now();
@@ -220,12 +230,17 @@ impl KindWatcher {
                 Err(error) => return Ok(Err(error)),
             };
             listed.extend(items.iter().filter_map(key_of));
-            self.send(InventoryUpdate::Put {
-                kind: self.kind,
-                objects: items,
-            })
-            .await?;
+            if !self.kind.is_listed_without_spec() {
+                self.send(InventoryUpdate::Put {
+                    kind: self.kind,
+                    objects: items,
+                })
+                .await?;
+            } else if let Err(error) = self.fetch_changed(items).await? {
+                return Ok(Err(error));
+            }
             if more.is_none() {
+                self.fetched.retain(|key, _| listed.contains(key));
                 self.send(InventoryUpdate::EndOfList {
                     kind: self.kind,
                     namespace: self.namespace.clone(),
@@ -245,6 +260,43 @@ impl KindWatcher {
                  pass the `continue` parameter to the API server"
             ),
         }))
+    }
+
+    /// Reads and sends each listed object that is new or has changed.
+    async fn fetch_changed(
+        &mut self,
+        items: Vec<Value>,
+    ) -> Result<Result<(), PortError>, WatchEnd> {
+        let kind = self.kind;
+        for item in items {
+            let Some(key) = key_of(&item) else { continue };
+            let version = ["uid", "resourceVersion"].map(|name| item["metadata"][name].clone());
+            if !version[1].is_null() && self.fetched.get(&key) == Some(&version) {
+                continue;
+            }
+            let collection = kind.collection_path(Some(&percent_encode(&key.0)));
+            let path = format!("{collection}/{}", percent_encode(&key.1));
+            let (what, json) = (
+                format!("{} {}/{}", kind.as_str(), key.0, key.1),
+                "application/json",
+            );
+            let read = self
+                .objects
+                .call(what, CallKind::Read, "GET", path, json, Vec::new());
+            match read.await {
+                Ok(object) => {
+                    let objects = vec![object];
+                    self.send(InventoryUpdate::Put { kind, objects }).await?;
+                    self.fetched.insert(key, version);
+                }
+                Err(PortError::NotFound { .. }) => {
+                    self.fetched.remove(&key);
+                    self.send(InventoryUpdate::Removed { kind, key }).await?;
+                }
+                Err(error) => return Ok(Err(error)),
+            }
+        }
+        Ok(Ok(()))
     }
 
     async fn watch(&self, mut version: String) -> WatchEnd {

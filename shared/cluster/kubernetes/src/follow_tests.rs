@@ -215,3 +215,49 @@ async fn reports_a_list_that_never_ends() {
     assert!(why.contains("pods") && why.contains("1000 pages"), "{why}");
     assert!(!view.inventory.has_read(Kind::Pod));
 }
+
+#[tokio::test]
+async fn reports_that_lists_leave_empty_are_read_once_each() {
+    let report = |name: &str, spec: Value| json!({"metadata": {"namespace": "lab", "name": name, "resourceVersion": "1"}, "spec": spec});
+    let kind = Kind::VulnerabilityManifest;
+    let list = json!({"items": [report("deleted", json!({})), report("api", json!({}))]});
+    let whole = report("api", json!({"payload": {}}));
+    let answer =
+        |body: Value| axum::routing::get(move || std::future::ready(axum::Json(body.clone())));
+    let missing = json!({"kind": "Status", "status": "Failure", "reason": "NotFound", "code": 404});
+    let router = axum::Router::new()
+        .route(&kind.collection_path(None), answer(list))
+        .route(
+            &format!("{}/api", kind.collection_path(Some("lab"))),
+            answer(whole.clone()),
+        )
+        .fallback(move || {
+            std::future::ready((
+                axum::http::StatusCode::NOT_FOUND,
+                axum::Json(missing.clone()),
+            ))
+        });
+    let (sender, mut updates) = mpsc::channel(16);
+    let mut watcher = KindWatcher {
+        objects: ApiObjects::new(client_from_router(router, "reads"), TIMEOUT_MS),
+        kind,
+        namespace: None,
+        updates: sender,
+        watch_duration: WATCH_DURATION,
+        idle_timeout: WATCH_DURATION,
+        fetched: BTreeMap::new(),
+    };
+    for _ in 0..2 {
+        assert_eq!(
+            watcher.list_and_watch(&mut 0).await.ok(),
+            Some(REPORT_LIST_INTERVAL)
+        );
+    }
+    let mut sent = Vec::new();
+    while let Ok(update) = updates.try_recv() {
+        if let InventoryUpdate::Put { objects, .. } = update {
+            sent.extend(objects);
+        }
+    }
+    assert_eq!(sent, [whole]);
+}

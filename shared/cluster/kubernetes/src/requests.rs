@@ -204,6 +204,12 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     conformance::run_suite(|| async { SimulatedServer::empty().with_layer(listen.clone()) }).await;
     let cluster = SimulatedServer::empty().with_layer(listen.clone());
     cluster.put_external(crashing_pod());
+    for kind in Kind::ALL.into_iter().filter(|k| k.is_listed_without_spec()) {
+        let metadata = json!({"namespace": "shop", "name": "cart"});
+        cluster.put_external(
+            json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": metadata}),
+        );
+    }
     let reader = WatchingReader::new(KubernetesReader::new(
         "east".into(),
         cluster.objects("reads"),
@@ -235,7 +241,12 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
                 .iter()
                 .any(|asked| asked.path.ends_with("/log"))
         };
-        while watches() < 36 || reader.problems(Timestamp(0)).await.is_none() || !has_read_log() {
+        let is_read = |kind: &Kind| reader.object_source().objects(*kind).is_ok();
+        while watches() < 43
+            || !Kind::FOR_CHECKS.iter().all(is_read)
+            || reader.problems(Timestamp(0)).await.is_none()
+            || !has_read_log()
+        {
             tokio::task::yield_now().await;
         }
     };

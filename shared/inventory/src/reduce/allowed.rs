@@ -27,7 +27,7 @@ pub(super) enum Field {
 
 type Fields = &'static [Field];
 
-/// Returns `None` for a kind that checks may not ask for.
+/// Returns `None` for reports, and for a kind that checks may not ask for.
 pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Option<Fields> {
     Some(match kind {
         Kind::Pod if is_created_from_template => POD_OF_WORKLOAD,
