@@ -5,6 +5,7 @@ mod causes;
 mod certificate;
 mod checks;
 mod edits;
+mod rights;
 mod system;
 
 use picket_agent_runtime::AgentProfile;
