@@ -5,17 +5,24 @@ mod causes;
 mod certificate;
 mod checks;
 mod edits;
+mod pod_security;
 mod rights;
 mod system;
 
-use picket_agent_runtime::AgentProfile;
+pub use pod_security::Standard;
+
+use picket_agent_runtime::{AgentProfile, Check};
 use picket_core::ids::AgentKind;
 use picket_core::manifest::PriorityClass;
+use std::sync::LazyLock;
+
+static CHECKS: LazyLock<Vec<Check>> =
+    LazyLock::new(|| [pod_security::CHECKS, checks::ALL].concat());
 
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
-        checks: checks::ALL,
+        checks: CHECKS.as_slice(),
         problems: &[|inventory, now| {
             certificate::find_certificate_problems(inventory, now).collect()
         }],

@@ -1,5 +1,3 @@
 //! The agent's checks, one file each.
 
-picket_agent_runtime::checks! {
-    mod privileged_container;
-}
+picket_agent_runtime::checks! {}

@@ -1,0 +1,207 @@
+//! The rules of the baseline standard, which forbids the known ways out of a container.
+
+use super::part::{Part, is, items, text};
+use serde_json::{Value, json};
+
+/// What container runtimes grant anyway, except `NET_RAW`.
+pub(super) const DEFAULT_CAPABILITIES: [&str; 13] = [
+    "AUDIT_WRITE",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "KILL",
+    "MKNOD",
+    "NET_BIND_SERVICE",
+    "SETFCAP",
+    "SETGID",
+    "SETPCAP",
+    "SETUID",
+    "SYS_CHROOT",
+];
+
+/// Each with the version that first allows it.
+const SAFE_SYSCTLS: [(&str, u32); 14] = [
+    ("kernel.shm_rmid_forced", 0),
+    ("net.ipv4.ip_local_port_range", 0),
+    ("net.ipv4.ip_unprivileged_port_start", 0),
+    ("net.ipv4.ping_group_range", 0),
+    ("net.ipv4.tcp_syncookies", 0),
+    ("net.ipv4.ip_local_reserved_ports", 27),
+    ("net.ipv4.tcp_fin_timeout", 29),
+    ("net.ipv4.tcp_keepalive_intvl", 29),
+    ("net.ipv4.tcp_keepalive_probes", 29),
+    ("net.ipv4.tcp_keepalive_time", 29),
+    ("net.ipv4.tcp_rmem", 32),
+    ("net.ipv4.tcp_wmem", 32),
+    ("net.ipv4.tcp_notsent_lowat", 37),
+    ("net.ipv4.tcp_slow_start_after_idle", 37),
+];
+
+pub(super) fn privileged(part: &mut Part<'_>) {
+    if part.container.is_some() && is(&part.context()["privileged"], true) {
+        part.set("privileged", false);
+    }
+}
+
+pub(super) fn host_process(part: &mut Part<'_>) {
+    if is(&part.context()["windowsOptions"]["hostProcess"], true) {
+        part.set("windowsOptions/hostProcess", Value::Null);
+    }
+}
+
+pub(super) fn host_network(part: &mut Part<'_>) {
+    if is(part.of_pod("hostNetwork"), true) {
+        part.edits.set("/spec/hostNetwork", false);
+    }
+}
+
+pub(super) fn host_pid_ipc(part: &mut Part<'_>) {
+    for field in ["hostPID", "hostIPC"] {
+        if is(part.of_pod(field), true) {
+            part.edits.set(&format!("/spec/{field}"), false);
+            part.names.push(field);
+        }
+    }
+}
+
+pub(super) fn host_path(part: &mut Part<'_>) {
+    for (index, volume) in items(part.of_pod("volumes")).enumerate() {
+        if !volume["hostPath"].is_null() {
+            replace_volume(part, index, "hostPath");
+            part.names.extend(text(&volume["hostPath"]["path"]));
+        }
+    }
+}
+
+/// An empty folder takes the place of the volume, so that its mounts stay valid.
+pub(super) fn replace_volume(part: &mut Part<'_>, index: usize, source: &str) {
+    let volume = format!("/spec/volumes/{index}");
+    part.edits.remove(&format!("{volume}/{source}"));
+    part.edits
+        .also_set(&format!("{volume}/emptyDir"), json!({}));
+}
+
+pub(super) fn capabilities(part: &mut Part<'_>) {
+    let added = items(&part.of_container("securityContext")["capabilities"]["add"]);
+    let (allowed, others): (Vec<_>, Vec<_>) = added
+        .filter_map(Value::as_str)
+        .partition(|name| DEFAULT_CAPABILITIES.contains(name));
+    if !others.is_empty() {
+        part.set("capabilities/add", allowed);
+        part.names = others;
+    }
+}
+
+pub(super) fn host_port(part: &mut Part<'_>) {
+    for (index, port) in items(part.of_container("ports")).enumerate() {
+        if !port["hostPort"].is_null() && port["hostPort"] != 0 {
+            part.edits.remove(&format!("/ports/{index}/hostPort"));
+        }
+    }
+}
+
+pub(super) fn probe_host(part: &mut Part<'_>) {
+    let Some(container) = part.container.filter(|_| part.is_since(34)) else {
+        return;
+    };
+    for handler in [
+        "livenessProbe",
+        "readinessProbe",
+        "startupProbe",
+        "lifecycle/postStart",
+        "lifecycle/preStop",
+    ] {
+        let fields = handler
+            .split('/')
+            .fold(container.fields, |of, name| &of[name]);
+        for protocol in ["httpGet", "tcpSocket"] {
+            if let Some(host) = text(&fields[protocol]["host"]) {
+                part.edits.remove(&format!("/{handler}/{protocol}/host"));
+                part.names.push(host);
+            }
+        }
+    }
+}
+
+pub(super) fn app_armor(part: &mut Part<'_>) {
+    require_confined(part, "appArmorProfile");
+    let prefixes = ["container.apparmor.security.beta.kubernetes.io/"];
+    require_confined_annotations(part, &prefixes, &["", "runtime/default"]);
+}
+
+pub(super) fn seccomp(part: &mut Part<'_>) {
+    if part.is_since(19) {
+        return require_confined(part, "seccompProfile");
+    }
+    let prefixes = [
+        "seccomp.security.alpha.kubernetes.io/pod",
+        "container.seccomp.security.alpha.kubernetes.io/",
+    ];
+    require_confined_annotations(part, &prefixes, &["runtime/default", "docker/default"]);
+}
+
+fn require_confined(part: &mut Part<'_>, field: &str) {
+    let profile = &part.context()[field];
+    let is_confined = matches!(
+        profile["type"].as_str(),
+        Some("RuntimeDefault" | "Localhost")
+    );
+    if !profile.is_null() && !is_confined {
+        part.set(&format!("{field}/type"), "RuntimeDefault");
+    }
+}
+
+fn require_confined_annotations(part: &mut Part<'_>, prefixes: &[&str], allowed: &[&str]) {
+    let all = part.pod["metadata"]["annotations"].as_object();
+    for (name, profile) in all
+        .filter(|_| part.container.is_none())
+        .into_iter()
+        .flatten()
+    {
+        let profile = profile.as_str().unwrap_or_default();
+        let is_confined = allowed.contains(&profile) || profile.starts_with("localhost/");
+        if !is_confined && prefixes.iter().any(|prefix| name.starts_with(prefix)) {
+            let step = name.replace('~', "~0").replace('/', "~1");
+            part.edits.remove(&format!("/metadata/annotations/{step}"));
+        }
+    }
+}
+
+pub(super) fn selinux(part: &mut Part<'_>) {
+    for field in ["type", "user", "role"] {
+        let Some(label) = text(&part.context()["seLinuxOptions"][field]) else {
+            continue;
+        };
+        let is_for_containers = match label {
+            "container_t" | "container_init_t" | "container_kvm_t" => true,
+            "container_engine_t" => part.is_since(31),
+            _ => false,
+        };
+        if field != "type" || !is_for_containers {
+            part.set(&format!("seLinuxOptions/{field}"), Value::Null);
+            part.names.push(label);
+        }
+    }
+}
+
+pub(super) fn proc_mount(part: &mut Part<'_>) {
+    let mount = &part.of_container("securityContext")["procMount"];
+    let is_excused = part.has_user_namespace() && !part.standard.is_restricted;
+    if !mount.is_null() && mount != "Default" && !is_excused {
+        part.set("procMount", "Default");
+    }
+}
+
+pub(super) fn sysctls(part: &mut Part<'_>) {
+    let is_safe = |sysctl: &&Value| {
+        let mut safe = SAFE_SYSCTLS.iter();
+        safe.any(|(name, since)| sysctl["name"] == *name && part.is_since(*since))
+    };
+    let all = items(&part.of_pod("securityContext")["sysctls"]);
+    let (safe, others): (Vec<_>, Vec<_>) = all.partition(is_safe);
+    if !others.is_empty() {
+        part.set("sysctls", Value::from_iter(safe.into_iter().cloned()));
+        part.names = others.iter().filter_map(|one| text(&one["name"])).collect();
+    }
+}
