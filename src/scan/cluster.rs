@@ -23,7 +23,7 @@ pub async fn read(
     namespaces: &[String],
 ) -> anyhow::Result<ClusterObjects> {
     let namespaces = Vec::from_iter(namespaces.iter().cloned().collect::<BTreeSet<_>>());
-    let mut live = LiveObjects::new(kinds, namespaces.len());
+    let mut live = LiveObjects::new(kinds, &namespaces);
     let (sender, mut updates) = mpsc::channel(QUEUED_UPDATES_MAX);
     let _tasks = ClusterWatcher::new(server.clone(), namespaces).start(kinds, &sender);
     let until = Instant::now() + READ_TIMEOUT;

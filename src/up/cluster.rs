@@ -58,7 +58,7 @@ impl WatchedCluster {
             last_lines: LastLogLines::default(),
             savings: CheckResults::default(),
             risks: CheckResults::default(),
-            checked: LiveObjects::new(&checked_kinds, namespaces.len()),
+            checked: LiveObjects::new(&checked_kinds, namespaces),
             objects,
             kinds,
             namespaces: namespaces.len(),

@@ -1,6 +1,6 @@
 //! The objects that checks read, for programs that read a cluster themselves.
 
-use crate::{ClusterObjects, InventoryUpdate, Kind, KindAccess, reduce};
+use crate::{ClusterObjects, InventoryUpdate, Kind, KindAccess, Object, reduce};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -9,18 +9,18 @@ use std::collections::BTreeMap;
 pub struct LiveObjects {
     pub objects: ClusterObjects,
     kinds: Vec<Kind>,
-    /// The number of namespaces that are read; 0 means all.
-    namespace_count: usize,
+    /// The namespaces that are read; empty for all.
+    namespaces: Vec<String>,
     access: BTreeMap<Kind, BTreeMap<Option<String>, KindAccess>>,
 }
 
 impl LiveObjects {
     #[must_use]
-    pub fn new(kinds: &[Kind], namespace_count: usize) -> Self {
+    pub fn new(kinds: &[Kind], namespaces: &[String]) -> Self {
         Self {
             objects: ClusterObjects::default(),
             kinds: kinds.to_vec(),
-            namespace_count,
+            namespaces: namespaces.to_vec(),
             access: BTreeMap::new(),
         }
     }
@@ -31,6 +31,7 @@ impl LiveObjects {
             InventoryUpdate::Put { kind, objects } if self.kinds.contains(kind) => objects
                 .iter()
                 .filter_map(|object| reduce(*kind, object))
+                .filter(|object| !object.is_other_namespace(&self.namespaces))
                 .for_each(|object| self.objects.put(object)),
             InventoryUpdate::Removed { kind, key } => self.objects.remove(*kind, key),
             InventoryUpdate::EndOfList {
@@ -68,7 +69,7 @@ impl LiveObjects {
 
     fn has_answer(&self, kind: Kind) -> bool {
         let answers = self.access.get(&kind).map_or(0, BTreeMap::len);
-        answers > 0 && (answers >= self.namespace_count || !kind.is_namespaced())
+        answers > 0 && (answers >= self.namespaces.len() || !kind.is_namespaced())
     }
 
     fn coverage(&self, kind: Kind) -> Result<(), String> {
@@ -85,6 +86,14 @@ impl LiveObjects {
             }),
             KindAccess::Lost { why } => Err(format!("{kinds} could not be read: {why}")),
         })
+    }
+}
+
+impl Object {
+    /// Returns true for a namespace whose objects are not read, so that it would look empty.
+    #[must_use]
+    pub fn is_other_namespace(&self, read: &[String]) -> bool {
+        self.kind == Kind::Namespace && !read.is_empty() && !read.contains(&self.name)
     }
 }
 
@@ -111,7 +120,7 @@ mod tests {
 
     #[test]
     fn a_kind_is_known_only_while_every_namespace_is_readable() {
-        let mut live = LiveObjects::new(&[Kind::Pod], 2);
+        let mut live = LiveObjects::new(&[Kind::Pod], &["a".into(), "b".into()]);
         let mut answer = |namespace: &str, access| {
             live.apply_update(&InventoryUpdate::Access {
                 kind: Kind::Pod,
@@ -129,7 +138,10 @@ mod tests {
 
     #[test]
     fn a_new_list_removes_only_objects_of_its_namespace() {
-        let (mut live, kind) = (LiveObjects::new(&[Kind::Pod], 2), Kind::Pod);
+        let (mut live, kind) = (
+            LiveObjects::new(&[Kind::Pod], &["a".into(), "b".into()]),
+            Kind::Pod,
+        );
         let pod = |namespace| json!({"metadata": {"namespace": namespace, "name": "one"}});
         let objects = vec![pod("a"), pod("b")];
         live.apply_update(&InventoryUpdate::Put { kind, objects });

@@ -187,6 +187,9 @@ impl Manifests {
             self.object_count += 1;
             return Ok(());
         };
+        if object.is_other_namespace(&self.namespaces) {
+            return Ok(());
+        }
         object.fields["metadata"]["ownerReferences"] = owners;
         let subject = object.subject().to_string();
         if Kind::WORKLOADS.contains(&object.kind)

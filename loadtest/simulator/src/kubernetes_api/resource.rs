@@ -20,7 +20,7 @@ const OPEN_REPORTS: &str = "openreports.io";
 const KUBESCAPE: &str = "spdx.softwarecomposition.kubescape.io";
 
 /// Every resource that is served.
-pub(super) const RESOURCES: [Resource; 50] = [
+pub(super) const RESOURCES: [Resource; 52] = [
     Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
     Resource::cluster_scoped("", "v1", "nodes", "Node"),
     Resource::namespaced("", "v1", "pods", "Pod"),
@@ -101,6 +101,18 @@ pub(super) const RESOURCES: [Resource; 50] = [
         "v1",
         "verticalpodautoscalers",
         "VerticalPodAutoscaler",
+    ),
+    Resource::namespaced(
+        "cilium.io",
+        "v2",
+        "ciliumnetworkpolicies",
+        "CiliumNetworkPolicy",
+    ),
+    Resource::cluster_scoped(
+        "cilium.io",
+        "v2",
+        "ciliumclusterwidenetworkpolicies",
+        "CiliumClusterwideNetworkPolicy",
     ),
     Resource::namespaced("", "v1", "replicationcontrollers", "ReplicationController"),
     Resource::namespaced("networking.k8s.io", "v1", "ingresses", "Ingress"),

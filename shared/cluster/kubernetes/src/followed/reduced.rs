@@ -73,10 +73,7 @@ impl ReducedObjects {
 
     fn reduce(&self, kind: Kind, object: &Value) -> Option<(NamespacedName, String)> {
         let object = reduce(kind, object)?;
-        // A namespace whose objects the observer does not read would look empty.
-        let is_unread = kind == Kind::Namespace
-            && !self.namespaces.is_empty()
-            && !self.namespaces.contains(&object.name);
+        let is_unread = object.is_other_namespace(&self.namespaces);
         (!is_unread).then(|| ((object.namespace, object.name), object.fields.to_string()))
     }
 
