@@ -26,3 +26,7 @@ pub fn is_system(workload: &Object) -> bool {
         // A static pod, such as the API server.
         || owners.any(|owner| owner["kind"] == Kind::Node.as_str())
 }
+
+pub fn is_system_namespace(name: &str) -> bool {
+    NAMESPACES.contains(&name) || matches!(name, "kube-public" | "kube-node-lease")
+}

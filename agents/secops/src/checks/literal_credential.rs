@@ -1,0 +1,71 @@
+//! Whoever may read a workload or a ConfigMap, or its repository, has the credentials in it.
+
+use super::in_each_container;
+use crate::edits::Edits;
+use picket_agent_runtime::{Check, CheckInputs, Found};
+use picket_core::finding::FindingSeverity;
+use picket_inventory::fields::{array_at, str_at};
+use picket_inventory::{Kind, Object};
+use serde_json::{Value, json};
+
+/// ConfigMaps are not among its kinds, because only manifests show their content.
+pub const CHECK: Check = Check {
+    name: "literal-credential",
+    controls: &["C-0012", "C-0259"],
+    kinds: &Kind::WORKLOADS,
+    run,
+};
+
+fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
+    let mut found = in_each_container(inputs, |workload, container| {
+        let mut edits = Edits::of_container(workload, container);
+        let mut suspects = Vec::new();
+        for (index, variable) in array_at(container.fields, "/env").iter().enumerate() {
+            if let Some(likelihood) = variable.get("credential") {
+                let name = str_at(variable, "/name").unwrap_or_default();
+                let source = json!({"secretKeyRef": {"name": workload.name, "key": name}});
+                edits.remove(&format!("/env/{index}/value"));
+                edits.also_set(&format!("/env/{index}/valueFrom"), source);
+                suspects.push((name, likelihood));
+            }
+        }
+        Some(edits.add_to(describe(workload, &container.to_string(), &suspects)?))
+    });
+    // No component needs a credential in its manifest.
+    found.iter_mut().for_each(|found| found.is_system = false);
+    found.extend(inputs.objects.of_kind(Kind::ConfigMap).filter_map(|map| {
+        let keys = map.fields["credentials"].as_object()?.iter();
+        let suspects: Vec<_> = keys
+            .map(|(key, likelihood)| (key.as_str(), likelihood))
+            .collect();
+        let mut edits = Edits::of_object(map);
+        suspects
+            .iter()
+            .for_each(|(key, _)| edits.remove(&format!("/data/{key}")));
+        Some(edits.add_to(describe(map, "The ConfigMap", &suspects)?.with_controls(["C-0012"])))
+    }));
+    found
+}
+
+fn describe(object: &Object, place: &str, suspects: &[(&str, &Value)]) -> Option<Found> {
+    let (severity, verb) = match suspects {
+        [] => return None,
+        _ if suspects
+            .iter()
+            .any(|(_, likelihood)| **likelihood == "likely") =>
+        {
+            (FindingSeverity::High, "seems to")
+        }
+        _ => (FindingSeverity::Low, "may"),
+    };
+    let names: Vec<_> = suspects.iter().map(|(name, _)| *name).collect();
+    let summary = format!(
+        "{place} {verb} have a credential as plain text in {}",
+        names.join(", ")
+    );
+    let fix = format!(
+        "Replace the credential, and put the new one into a Secret {} before you apply the patch",
+        object.name
+    );
+    Some(Found::new(object.subject(), severity, summary).with_fix(fix))
+}

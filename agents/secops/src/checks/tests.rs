@@ -1,0 +1,406 @@
+//! Tests the verdicts on Kubescape's controls, with all of the agent's checks.
+
+use picket_agent_runtime::{Check, CheckInputs, Found};
+use picket_core::finding::FindingSeverity;
+use picket_core::ids::AgentKind;
+use picket_core::time::Timestamp;
+use picket_inventory::ClusterObjects;
+use picket_inventory::fields::array_at;
+use picket_manifests::Manifests;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+fn failed_controls(objects: &ClusterObjects) -> BTreeSet<String> {
+    let inputs = CheckInputs::new(None, objects, Timestamp::default());
+    let checks = crate::profile()
+        .checks
+        .iter()
+        .filter(|check| !check.controls.is_empty());
+    let findings = checks.flat_map(|check| check.evaluate(AgentKind::SecOps, &inputs).unwrap());
+    findings.flat_map(|finding| finding.controls).collect()
+}
+
+fn claimed_controls() -> BTreeSet<&'static str> {
+    let checks = crate::profile().checks.iter();
+    checks
+        .flat_map(|check| check.controls)
+        .copied()
+        .filter(|id| id.starts_with("C-"))
+        .collect()
+}
+
+fn data_file(name: &str) -> PathBuf {
+    let data = std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set");
+    Path::new(&data).join("secops").join(name)
+}
+
+fn read_json(path: &Path) -> Value {
+    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
+}
+
+fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    std::fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .map(|entry| entry.unwrap().path())
+}
+
+#[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+fn verdicts_agree_with_the_cases_of_kubescape() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut tar = std::process::Command::new("tar");
+    tar.arg("-xf")
+        .arg(data_file("kubescape-dev.tar.xz"))
+        .arg("-C")
+        .arg(folder.path());
+    assert!(tar.status().unwrap().success());
+    let (claimed, library) = (
+        claimed_controls(),
+        read_json(&data_file("kubescape-controls.json")),
+    );
+    let (mut compared, mut wrong) = (Vec::new(), Vec::new());
+    for control in array_at(&library, "/controls") {
+        let id = control["controlID"].as_str().unwrap();
+        let rules = array_at(control, "/rulesNames")
+            .iter()
+            .filter(|_| claimed.contains(id));
+        let rules = rules.map(|rule| format!("kubescape/rules/{}/test", rule.as_str().unwrap()));
+        for case in rules.flat_map(|rule| entries(&folder.path().join(rule))) {
+            let mut manifests = Manifests::in_namespaces(&[]);
+            for input in entries(&case)
+                .filter(|path| !path.ends_with("expected.json") && !path.ends_with("data.json"))
+            {
+                manifests.read_path(&input).unwrap();
+            }
+            assert!(
+                manifests.object_count > 0,
+                "{case:?}: {:?}",
+                manifests.skipped
+            );
+            let fails = !array_at(&read_json(&case.join("expected.json")), "").is_empty();
+            if failed_controls(&manifests.objects).contains(id) != fails {
+                wrong.push(format!(
+                    "{id} must {} {case:?} {:?}",
+                    if fails { "fail" } else { "pass" },
+                    manifests.skipped
+                ));
+            }
+            compared.push(id);
+        }
+    }
+    let controls = BTreeSet::from_iter(&compared).len();
+    println!(
+        "{} verdicts on {controls} of {} controls",
+        compared.len(),
+        claimed.len()
+    );
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(compared.len() > 200);
+}
+
+#[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+fn manual_lists_every_control_as_checked_or_not() {
+    let manual = include_str!("../../../../docs/controls.md");
+    let (checked, unchecked) = manual
+        .split_once("## Controls that Picket does not check")
+        .unwrap();
+    let cells = unchecked.lines().filter_map(|line| line.split('|').nth(2));
+    let ranges: Vec<_> = (cells.flat_map(|cell| cell.split(',')).map(str::trim))
+        .map(|item| item.split_once(" to ").unwrap_or((item, item)))
+        .collect();
+    let (claimed, library) = (
+        claimed_controls(),
+        read_json(&data_file("kubescape-controls.json")),
+    );
+    for control in array_at(&library, "/controls") {
+        let id = control["controlID"].as_str().unwrap();
+        let is_unchecked = ranges
+            .iter()
+            .any(|(first, last)| (*first..=*last).contains(&id));
+        assert_eq!(
+            (checked.contains(id), !is_unchecked),
+            (claimed.contains(id), claimed.contains(id)),
+            "{id}"
+        );
+    }
+}
+
+fn object(kind: &str, name: &str, mut fields: Value) -> Value {
+    fields["kind"] = kind.into();
+    fields["metadata"]["name"] = name.into();
+    fields["metadata"]["namespace"] = "shop".into();
+    fields
+}
+
+fn workload(mut pod: Value, mut container: Value) -> Value {
+    container["name"] = "app".into();
+    pod["containers"] = json!([container]);
+    object(
+        "Deployment",
+        "api",
+        json!({"spec": {"template": {"spec": pod}}}),
+    )
+}
+
+fn role(group: &str, resource: &str, verb: &str) -> Value {
+    let rule = json!({"apiGroups": [group], "resources": [resource], "verbs": [verb]});
+    object("ClusterRole", "role", json!({"rules": [rule]}))
+}
+
+fn binding(kind: &str, role: &str, (subject_kind, subject): (&str, &str)) -> Value {
+    let subjects = json!([{"kind": subject_kind, "name": subject}]);
+    object(
+        kind,
+        "binding",
+        json!({"roleRef": {"kind": "ClusterRole", "name": role}, "subjects": subjects}),
+    )
+}
+
+/// Kubescape's library has no public cases for these controls, or only failing ones.
+#[test]
+fn controls_fail_and_pass_as_they_are_described() {
+    let pod = |spec| vec![workload(spec, json!({}))];
+    let container = |fields| vec![workload(json!({}), fields)];
+    let context = |fields: Value| container(json!({"securityContext": fields}));
+    let bound_to = |group, role| vec![role, binding("RoleBinding", "role", ("Group", group))];
+    let bound = |group, resource, verb| bound_to("staff", role(group, resource, verb));
+    let account = |mounts: Value| {
+        object(
+            "ServiceAccount",
+            "default",
+            json!({"automountServiceAccountToken": mounts}),
+        )
+    };
+    let with = |mut objects: Vec<Value>, other| {
+        objects.push(other);
+        objects
+    };
+    let config = |key: &str| {
+        vec![object(
+            "ConfigMap",
+            "app",
+            json!({"data": {key: "hunter2"}}),
+        )]
+    };
+    let limit = |name: &str| container(json!({"resources": {"limits": {name: "1"}}}));
+    let range = |kind: &str| {
+        object(
+            "LimitRange",
+            "all",
+            json!({"spec": {"limits": [{"type": kind, "max": {"cpu": 1}}]}}),
+        )
+    };
+    let seccomp = |kind: &str| pod(json!({"securityContext": {"seccompProfile": {"type": kind}}}));
+    let rbac = "rbac.authorization.k8s.io";
+    let cases = [
+        (
+            "C-0002",
+            bound("", "pods/exec", "create"),
+            bound("", "pods", "create"),
+        ),
+        (
+            "C-0002",
+            bound("*", "*/exec", "get"),
+            bound("apps", "*", "*"),
+        ),
+        ("C-0012", config("db.password"), config("db.user")),
+        (
+            "C-0013",
+            context(json!({"runAsNonRoot": true})),
+            context(json!({"runAsUser": 1, "runAsGroup": 1})),
+        ),
+        (
+            "C-0015",
+            bound("", "secrets", "list"),
+            bound("", "secrets", "delete"),
+        ),
+        (
+            "C-0016",
+            context(json!({})),
+            context(json!({"allowPrivilegeEscalation": false})),
+        ),
+        (
+            "C-0017",
+            context(json!({})),
+            context(json!({"readOnlyRootFilesystem": true})),
+        ),
+        (
+            "C-0034",
+            pod(json!({})),
+            pod(json!({"automountServiceAccountToken": false})),
+        ),
+        (
+            "C-0034",
+            vec![account(Value::Null)],
+            with(pod(json!({})), account(false.into())),
+        ),
+        (
+            "C-0034",
+            with(
+                pod(json!({"automountServiceAccountToken": true})),
+                account(false.into()),
+            ),
+            vec![],
+        ),
+        ("C-0035", bound("*", "*", "*"), bound("*", "*", "get")),
+        (
+            "C-0038",
+            pod(json!({"hostPID": true})),
+            pod(json!({"hostNetwork": true})),
+        ),
+        (
+            "C-0038",
+            pod(json!({"hostIPC": true})),
+            pod(json!({"hostIPC": false})),
+        ),
+        (
+            "C-0046",
+            context(json!({"capabilities": {"add": ["SYS_ADMIN"]}})),
+            context(json!({"capabilities": {"add": ["NET_BIND_SERVICE"]}})),
+        ),
+        ("C-0055", seccomp("Unconfined"), seccomp("RuntimeDefault")),
+        (
+            "C-0055",
+            context(json!({})),
+            context(json!({"capabilities": {"drop": ["ALL"]}})),
+        ),
+        (
+            "C-0057",
+            context(json!({"privileged": true})),
+            context(json!({"privileged": false})),
+        ),
+        (
+            "C-0065",
+            bound("", "users", "impersonate"),
+            bound("", "users", "get"),
+        ),
+        (
+            "C-0191",
+            bound(rbac, "roles", "bind"),
+            bound(rbac, "roles", "get"),
+        ),
+        (
+            "C-0191",
+            bound(rbac, "clusterroles", "escalate"),
+            bound("", "clusterroles", "escalate"),
+        ),
+        ("C-0210", seccomp("Unconfined"), seccomp("RuntimeDefault")),
+        (
+            "C-0265",
+            bound_to("system:authenticated", role("", "secrets", "get")),
+            bound_to("system:authenticated", role("", "pods", "get")),
+        ),
+        ("C-0270", limit("memory"), limit("cpu")),
+        (
+            "C-0270",
+            with(limit("memory"), range("Pod")),
+            with(limit("memory"), range("Container")),
+        ),
+        (
+            "C-0282",
+            bound("", "serviceaccounts/token", "create"),
+            bound("", "serviceaccounts", "create"),
+        ),
+    ];
+    for (control, failing, passing) in cases {
+        let fails = |objects: &[Value]| {
+            failed_controls(&ClusterObjects::of_manifests(objects)).contains(control)
+        };
+        assert_eq!(
+            (fails(&failing), fails(&passing)),
+            (true, false),
+            "{control}: {failing:?}"
+        );
+    }
+}
+
+fn only(check: Check, objects: &[Value]) -> Found {
+    let mut found = check.find_in(objects);
+    assert_eq!(found.len(), 1, "{found:?}");
+    found.remove(0)
+}
+
+#[test]
+fn workload_holds_rights_through_groups_and_aggregated_and_built_in_roles() {
+    let check = super::powerful_workload::CHECK;
+    let api = workload(json!({}), json!({}));
+    let edit = binding("RoleBinding", "edit", ("ServiceAccount", "default"));
+    let found = only(check, &[api.clone(), edit.clone()]);
+    assert_eq!(found.severity, FindingSeverity::Medium);
+    assert!(found.evidence[1].contains("read all Secrets of shop"));
+
+    let mut part = role("", "secrets", "get");
+    part["metadata"]["labels"] = json!({"part-of": "all"});
+    part["rules"][0]["resourceNames"] = json!(["tls"]);
+    let selectors = json!({"clusterRoleSelectors": [{"matchLabels": {"part-of": "all"}}]});
+    let all = object("ClusterRole", "all", json!({"aggregationRule": selectors}));
+    let group = binding(
+        "ClusterRoleBinding",
+        "all",
+        ("Group", "system:serviceaccounts:shop"),
+    );
+    let found = only(check, &[api, part, all, group]);
+    assert!(
+        found
+            .summary
+            .ends_with("may read the Secrets tls of the cluster")
+    );
+
+    let with_token = |token: Value| {
+        let volumes =
+            json!([{"name": "token", "projected": {"sources": [{"serviceAccountToken": token}]}}]);
+        let pod = json!({"automountServiceAccountToken": false, "volumes": volumes});
+        check
+            .find_in(&[workload(pod, json!({})), edit.clone()])
+            .len()
+    };
+    assert_eq!(
+        (
+            with_token(json!({})),
+            with_token(json!({"audience": "vault"}))
+        ),
+        (1, 0)
+    );
+}
+
+#[test]
+fn bindings_of_the_clusters_components_are_set_apart() {
+    let is_system = |name| {
+        let binding = binding("ClusterRoleBinding", "cluster-admin", ("User", name));
+        only(super::dangerous_binding::CHECK, &[binding]).is_system
+    };
+    assert!(
+        is_system("system:kube-scheduler")
+            && is_system("system:serviceaccount:kube-system:job-controller")
+    );
+    let others = [
+        "ana",
+        "system:anonymous",
+        "system:serviceaccounts",
+        "system:serviceaccount:kube-system:default",
+    ];
+    assert!(!others.into_iter().any(is_system));
+}
+
+#[test]
+fn credential_is_named_and_moved_but_not_shown() {
+    let env = json!({"env": [{"name": "MODE", "value": "fast"}, {"name": "DB_PASSWORD", "value": "hunter2"}]});
+    let found = only(
+        super::literal_credential::CHECK,
+        &[workload(json!({}), env)],
+    );
+    assert_eq!(
+        found.paths,
+        ["spec.template.spec.containers[0].env[1].value"]
+    );
+    assert!(!format!("{found:?}").contains("hunter2"));
+    let patch: Value = serde_json::from_str(&found.patch.unwrap()).unwrap();
+    let source = json!({"secretKeyRef": {"name": "api", "key": "DB_PASSWORD"}});
+    assert_eq!(
+        patch["spec"]["template"]["spec"]["containers"][0]["env"],
+        json!([{"name": "DB_PASSWORD", "value": null, "valueFrom": source}])
+    );
+}

@@ -1,0 +1,93 @@
+//! A pod that no network policy selects accepts every connection and can open any.
+
+use super::in_each_workload;
+use crate::edits::Edits;
+use picket_agent_runtime::{Check, CheckInputs, Found};
+use picket_core::finding::FindingSeverity;
+use picket_inventory::fields::{array_at, selects};
+use picket_inventory::{ClusterObjects, Kind, Object};
+use serde_json::{Map, Value};
+
+pub const CHECK: Check = Check {
+    name: "unrestricted-traffic",
+    controls: &["C-0030", "C-0260"],
+    kinds: picket_agent_runtime::workloads_and![
+        Kind::NetworkPolicy,
+        Kind::CiliumNetworkPolicy,
+        Kind::CiliumClusterwideNetworkPolicy
+    ],
+    run,
+};
+
+fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
+    in_each_workload(inputs, |workload| {
+        let (severity, open, controls) = match restricted_directions(inputs.objects, workload) {
+            (true, true) => return None,
+            (false, false) => (
+                FindingSeverity::Medium,
+                "incoming or outgoing",
+                CHECK.controls,
+            ),
+            // A policy for one direction passes the controls.
+            (false, true) => (FindingSeverity::Low, "incoming", &[][..]),
+            (true, false) => (FindingSeverity::Low, "outgoing", &[][..]),
+        };
+        let mut edits = Edits::of_pod(workload);
+        edits.blame("/metadata/labels");
+        let summary = format!("No network policy restricts the {open} traffic of its pods");
+        let found = Found::new(workload.subject(), severity, summary)
+            .with_fix("Add a NetworkPolicy for Ingress and Egress that selects the pods and allows what they need")
+            .with_controls(controls.iter().copied());
+        Some(edits.add_to(found))
+    })
+}
+
+/// Returns whether a policy covers the incoming and the outgoing traffic of a workload.
+fn restricted_directions(objects: &ClusterObjects, workload: &Object) -> (bool, bool) {
+    let (mut incoming, mut outgoing) = (false, false);
+    let has = |rule: &Value, list| !array_at(rule, list).is_empty();
+    for policy in objects.in_namespace(Kind::NetworkPolicy, &workload.namespace) {
+        let spec = &policy.fields["spec"];
+        if selects(&spec["podSelector"], &workload.pod()["metadata"]["labels"]) {
+            let types = array_at(spec, "/policyTypes");
+            let names = |direction: &str| types.iter().any(|own| own == direction);
+            incoming |= names("Ingress") || types.is_empty();
+            outgoing |= names("Egress") || (types.is_empty() && has(spec, "/egress"));
+        }
+    }
+    let local = objects.in_namespace(Kind::CiliumNetworkPolicy, &workload.namespace);
+    let policies = local.chain(objects.of_kind(Kind::CiliumClusterwideNetworkPolicy));
+    let mut labels = None;
+    for rule in policies.flat_map(cilium_rules) {
+        if selects(
+            &rule["endpointSelector"],
+            labels.get_or_insert_with(|| cilium_labels(workload)),
+        ) {
+            incoming |= has(rule, "/ingress") || has(rule, "/ingressDeny");
+            outgoing |= has(rule, "/egress") || has(rule, "/egressDeny");
+        }
+    }
+    (incoming, outgoing)
+}
+
+/// Returns the rules of a Cilium policy that are for pods, and not for nodes.
+pub(super) fn cilium_rules(policy: &Object) -> impl Iterator<Item = &Value> {
+    let rules = array_at(&policy.fields, "/specs")
+        .iter()
+        .chain([&policy.fields["spec"]]);
+    rules.filter(|rule| rule["endpointSelector"].is_object())
+}
+
+/// Cilium adds the namespace as a label, and a selector may name a label's source.
+fn cilium_labels(workload: &Object) -> Value {
+    let namespace = Value::from(workload.namespace.as_str());
+    let own = workload
+        .pod_labels()
+        .map(|(name, value)| (name.as_str(), value));
+    let mut labels = Map::new();
+    for (name, value) in own.chain([("io.kubernetes.pod.namespace", &namespace)]) {
+        labels
+            .extend(["", "k8s:", "any:"].map(|source| (format!("{source}{name}"), value.clone())));
+    }
+    labels.into()
+}
