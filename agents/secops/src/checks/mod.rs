@@ -1,6 +1,27 @@
 //! The agent's checks, one file each.
 
-picket_agent_runtime::checks! {}
+#[cfg(test)]
+mod tests;
+
+use crate::system::is_system;
+use picket_agent_runtime::{CheckInputs, Found};
+use picket_inventory::{ContainerSpec, Object};
+use serde_json::Value;
+
+picket_agent_runtime::checks! {
+    mod dangerous_binding;
+    mod ingress_without_tls;
+    mod literal_credential;
+    mod missing_limits;
+    mod mounted_token;
+    mod open_namespace;
+    mod powerful_workload;
+    mod root_group;
+    mod secret_in_environment;
+    mod unconfined_container;
+    mod unrestricted_traffic;
+    mod writable_root_filesystem;
+}
 
 /// Asks about each workload that has a pod specification of its own.
 fn in_each_workload<I: IntoIterator<Item = Found>>(
