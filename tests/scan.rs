@@ -8,9 +8,11 @@ use picket_core::time::Timestamp;
 use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiTokens, router_with_admin};
 use serde_json::{Value, json};
+use std::io::Read as _;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 fn manifests() -> [Value; 2] {
     let (metadata, labels) = (
@@ -62,12 +64,20 @@ fn checks(list: &Value) -> Vec<&str> {
     entries.map(|one| one["check"].as_str().unwrap()).collect()
 }
 
+/// Returns the findings of one check of each agent.
+fn one_of_each_agent(report: &Value) -> Vec<Value> {
+    let names = ["privileged-container", "single-replica", "missing-requests"];
+    let mut findings = report["findings"].as_array().unwrap().clone();
+    findings.retain(|one| names.iter().any(|name| one["check"] == *name));
+    findings
+}
+
 #[test]
 fn reports_manifests_worst_first() {
     let folder = folder();
     let report = scan_json(folder.path(), ". --json");
     assert_eq!(
-        checks(&report["findings"]),
+        checks(&one_of_each_agent(&report).into()),
         ["privileged-container", "single-replica", "missing-requests"]
     );
     let worst = &report["findings"][0];
@@ -99,6 +109,27 @@ fn exit_status_tells_a_pass_from_a_failure() {
         ("- --namespace other", 0, "nothing was checked"),
         ("missing.yaml", 1, "missing.yaml: cannot be read"),
         ("--namespace lab values.yaml", 2, "write paths before"),
+        (
+            ". --standard baseline@v1.30 --fail-on low",
+            1,
+            "is met by 1 finding",
+        ),
+        (
+            ". --standard restricted@v1.7 --fail-on low",
+            1,
+            "is met by 2 findings",
+        ),
+        (
+            ". --standard restricted --fail-on low",
+            1,
+            "is met by 5 findings",
+        ),
+        (". --standard baseline@1.30", 2, "the form `v1.34`"),
+        (
+            ". --standard baseline --agent sre",
+            1,
+            "needs the agent secops",
+        ),
         (". --agent nobody", 2, "sre, finops, secops"),
     ] {
         let (status, _, errors) = scan(folder.path(), arguments);
@@ -107,6 +138,41 @@ fn exit_status_tells_a_pass_from_a_failure() {
             "{arguments}: {status} {errors}"
         );
     }
+}
+
+#[test]
+fn prints_patches_and_lists_exceptions_and_system_components_apart() {
+    let folder = folder();
+    let (_, output, _) = scan(folder.path(), "- --standard baseline");
+    for expected in [
+        "at spec.template.spec.containers[0].securityContext.privileged\n",
+        r#"kubectl patch -n lab Deployment/web --type strategic -p '{"spec":{"template""#,
+    ] {
+        assert!(output.contains(expected), "{output}");
+    }
+    let ([mut excepted, _], [mut system, _]) = (manifests(), manifests());
+    excepted["metadata"]["annotations"] = json!({"picket.dev/skip-checks": "C-0057",
+        "picket.dev/skip-reason": "a driver", "picket.dev/skip-expiry": "2999-01-01"});
+    system["kind"] = json!("DaemonSet");
+    system["metadata"]["namespace"] = json!("kube-system");
+    std::fs::write(
+        folder.path().join("a.json"),
+        json!([excepted, system]).to_string(),
+    )
+    .unwrap();
+    let (status, output, _) = scan(folder.path(), "a.json --standard baseline --fail-on low");
+    for expected in [
+        "privileges:\nHIGH      kube-system/DaemonSet/web",
+        "until 2999-01-01T23:59:59Z: a driver",
+        "no findings, 2 listed apart\n",
+    ] {
+        assert!(status == 0 && output.contains(expected), "{output}");
+    }
+    let sarif = scan_json(folder.path(), "a.json --standard baseline --sarif");
+    assert_eq!(
+        sarif["runs"][0]["results"][1]["suppressions"],
+        json!([{"kind": "inSource", "justification": "a driver"}])
+    );
 }
 
 #[test]
@@ -157,11 +223,12 @@ async fn a_missing_permission_makes_a_check_unknown() {
     let folder = folder();
     std::fs::write(folder.path().join("kubeconfig"), kubeconfig.to_string()).unwrap();
     let report = scan_json(folder.path(), "--json --namespace lab");
-    assert_eq!(checks(&report["unknown"]), ["missing-requests"], "{report}");
+    let unknown = checks(&report["unknown"]);
+    assert!(unknown.contains(&"missing-requests"), "{report}");
     let of_manifests = scan_json(folder.path(), "- --json");
     assert_eq!(
-        report["findings"].as_array().unwrap()[..],
-        of_manifests["findings"].as_array().unwrap()[..2]
+        one_of_each_agent(&report),
+        one_of_each_agent(&of_manifests)[..2]
     );
     let (status, output, _) = scan(folder.path(), "--agent finops --fail-on high");
     assert!(
@@ -173,4 +240,69 @@ async fn a_missing_permission_makes_a_check_unknown() {
         status == 1 && errors.contains("refuses the token"),
         "{errors}"
     );
+}
+
+/// Each workload is privileged and has a Service, an account with a role, and no hardening. Every
+/// tenth has an Ingress.
+#[test]
+#[ignore = "measures time and memory, so it needs an optimised build"]
+fn five_thousand() {
+    let mut all = Vec::new();
+    for number in 0..5_000 {
+        let (name, namespace) = (format!("web-{number}"), format!("team-{}", number / 50));
+        let metadata = json!({"namespace": namespace, "name": name});
+        let labels = json!({"app": name});
+        let [mut workload, mut service] = manifests();
+        workload["spec"]["selector"]["matchLabels"] = labels.clone();
+        workload["spec"]["template"]["metadata"]["labels"] = labels.clone();
+        workload["spec"]["template"]["spec"]["serviceAccountName"] = json!(name);
+        service["spec"] = json!({"selector": labels, "ports": [{"port": 80}]});
+        let rbac = "rbac.authorization.k8s.io/v1";
+        let objects = [
+            workload,
+            service,
+            json!({"apiVersion": "v1", "kind": "ServiceAccount"}),
+            json!({"apiVersion": rbac, "kind": "Role", "rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]}),
+            json!({"apiVersion": rbac, "kind": "RoleBinding", "roleRef": {"kind": "Role", "name": name},
+                "subjects": [{"kind": "ServiceAccount", "namespace": namespace, "name": name}]}),
+            json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "spec": {"defaultBackend": {"service": {"name": name}}}}),
+        ];
+        for mut object in objects.into_iter().take(5 + usize::from(number % 10 == 0)) {
+            object["metadata"] = metadata.clone();
+            all.push(object.to_string());
+        }
+    }
+    let folder = folder();
+    std::fs::write(folder.path().join("all.yaml"), all.join("\n---\n")).unwrap();
+    let began = Instant::now();
+    // This parses every manifest and keeps none.
+    assert_eq!(scan(folder.path(), "all.yaml --namespace other").0, 0);
+    let reading = began.elapsed();
+    for format in ["--all", "--json", "--sarif"] {
+        let began = Instant::now();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_picket"));
+        command
+            .args(["scan", "all.yaml", format])
+            .current_dir(folder.path());
+        let mut picket = command.stdout(Stdio::piped()).spawn().unwrap();
+        let (mut output, mut peak_kib) = (picket.stdout.take().unwrap(), 0_u64);
+        let mut written = 0;
+        // Picket cannot end before its output is read.
+        while let bytes @ 1.. =
+            std::io::copy(&mut output.by_ref().take(1 << 20), &mut std::io::sink()).unwrap()
+        {
+            written += bytes;
+            let status = std::fs::read_to_string(format!("/proc/{}/status", picket.id())).unwrap();
+            if let Some(peak) = status.lines().find_map(|line| line.strip_prefix("VmHWM:")) {
+                peak_kib = peak.trim_end_matches("kB").trim().parse().unwrap();
+            }
+        }
+        assert!(picket.wait().unwrap().success() && written > 5_000_000);
+        let (time, megabytes) = (
+            began.elapsed().saturating_sub(reading),
+            peak_kib * 1024 / 1_000_000,
+        );
+        println!("{format}: {time:.1?} after {reading:.1?} of reading, {megabytes} MB");
+        assert!(time.as_secs() < 5 && (1..400).contains(&megabytes));
+    }
 }

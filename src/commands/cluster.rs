@@ -248,7 +248,7 @@ async fn add(
     Ok(())
 }
 
-fn quote_for_shell(word: &str) -> String {
+pub(crate) fn quote_for_shell(word: &str) -> String {
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.,:/=@".contains(&b);
     if !word.is_empty() && word.bytes().all(is_plain) {
         return word.to_owned();

@@ -3,6 +3,7 @@
 use super::incident::{ACCEPT_CHECK_INTERVAL, ACCEPT_CHECKS_MAX, parse_reason};
 use super::table;
 use crate::records::{RecordQuery, RecordSource};
+use crate::scan::{patch_command, printable};
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
@@ -185,7 +186,7 @@ async fn list(
         let finding = &record.finding;
         let cents = (finding.monthly_saving_usd.unwrap_or(0.0) * 100.0) as i64;
         let place = (record.cluster.clone(), finding.subject.clone());
-        (record.state(now), Reverse((finding.severity, cents)), place)
+        (record.state(now), finding.order(), Reverse(cents), place)
     });
     let mut coverage = source.read(RecordQuery::Coverage).await?.coverage;
     coverage.retain(|one| filter.covers(&one.cluster, one.agent, None));
@@ -339,7 +340,10 @@ fn print_table(records: &[FindingRecord], all: bool, now: Timestamp) {
         [
             finding.id.clone(),
             finding.severity.to_string(),
-            record.state(now).to_string(),
+            match record.state(now) {
+                FindingState::Open if finding.is_system => "open (system)".to_owned(),
+                state => state.to_string(),
+            },
             finding.check.clone(),
             format!("{}/{}", record.cluster, finding.subject),
             format!("{}{}", finding.summary, saving.unwrap_or_default()),
@@ -390,11 +394,33 @@ fn print_finding(record: &FindingRecord, now: Timestamp) {
                 .monthly_saving_usd
                 .map(|usd| format!("{usd:.2} USD a month")),
         ),
+        (
+            "exception",
+            finding
+                .exception
+                .as_ref()
+                .map(|one| format!("until {}: {}", format_utc(one.expires), one.reason)),
+        ),
+        (
+            "system component",
+            finding
+                .is_system
+                .then(|| "it needs its privileges".to_owned()),
+        ),
+        (
+            "attack path",
+            (!finding.chain.is_empty()).then(|| finding.chain.join(" → ")),
+        ),
+        (
+            "fields",
+            (!finding.paths.is_empty()).then(|| finding.paths.join(", ")),
+        ),
         ("fix", finding.fix.clone()),
+        ("patch", patch_command(finding)),
     ];
     for (name, text) in lines {
         if let Some(text) = text {
-            println!("{name}: {text}");
+            println!("{name}: {}", printable(&text));
         }
     }
     for line in &finding.evidence {

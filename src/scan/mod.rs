@@ -3,12 +3,15 @@
 pub(crate) mod cluster;
 mod report;
 mod sarif;
+mod text;
 
 pub(crate) use report::{CheckResults, printable};
+pub(crate) use text::patch_command;
 
 use anyhow::{Context as _, anyhow, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
-use picket_agent_runtime::AgentProfile;
+use picket_agent_runtime::{AgentProfile, Supplied};
+use picket_agent_secops::Standard;
 use picket_built_in_agents::built_in_profiles;
 use picket_core::finding::FindingSeverity;
 use picket_core::ids::AgentKind;
@@ -46,8 +49,15 @@ pub struct ScanOptions {
     /// Run only the checks of this agent: sre, finops or secops.
     #[arg(long, value_name = "NAME", value_parser = parse_agent)]
     agent: Option<AgentKind>,
+    /// Run only the checks of one Pod Security Standard: baseline or restricted, optionally with a
+    /// version, as in `restricted@v1.34`.
+    #[arg(long, value_name = "LEVEL[@VERSION]")]
+    standard: Option<Standard>,
+    /// Print the details of every finding, and not only of the first 20.
+    #[arg(long)]
+    all: bool,
     /// Exit with status 1 if a finding has this severity or a higher one, or if the result of a
-    /// check is unknown.
+    /// check is unknown. Exceptions and system components do not count.
     #[arg(long, value_name = "SEVERITY", ignore_case = true,
         value_parser = PossibleValuesParser::new(["low", "medium", "high", "critical"])
             .try_map(|name| serde_json::from_value::<FindingSeverity>(name.to_lowercase().into())))]
@@ -106,6 +116,15 @@ pub(crate) async fn run_agents(
 async fn scan(mut agents: Vec<AgentProfile>, options: &ScanOptions) -> anyhow::Result<()> {
     agents.retain(|agent| options.agent.is_none_or(|kind| kind == agent.kind));
     ensure!(!agents.is_empty(), "this program has no such agent");
+    let mut supplied = Supplied::default();
+    if let Some(standard) = options.standard {
+        agents.retain(|agent| agent.kind == AgentKind::SecOps);
+        let secops = agents
+            .first_mut()
+            .context("--standard needs the agent secops")?;
+        secops.checks = standard.checks();
+        supplied.insert(standard);
+    }
     let now = picket_adapters::clock::wall_clock();
     let report = if options.paths.is_empty() {
         let access = Kubeconfig {
@@ -119,19 +138,21 @@ async fn scan(mut agents: Vec<AgentProfile>, options: &ScanOptions) -> anyhow::R
         let objects = cluster::read(&server, &kinds_read_by(&agents), &options.namespace)
             .await
             .with_context(|| format!("the cluster of context {context}"))?;
-        ScanReport::new(&agents, &objects, now)
+        ScanReport::new(&agents, &objects, &supplied, now)
     } else {
         let manifests = read_manifests(options)?;
-        ScanReport::new(&agents, &manifests.objects, now).with_sources(manifests)
+        ScanReport::new(&agents, &manifests.objects, &supplied, now).with_sources(manifests)
     };
-    let text = if options.sarif {
-        format!("{:#}\n", sarif::to_sarif(&report, &agents))
+    let mut output = std::io::BufWriter::new(std::io::stdout());
+    if options.sarif {
+        serde_json::to_writer_pretty(&mut output, &sarif::to_sarif(&report, &agents))?;
     } else if options.json {
-        serde_json::to_string_pretty(&report)? + "\n"
+        serde_json::to_writer_pretty(&mut output, &report)?;
     } else {
-        report.to_text()
-    };
-    std::io::stdout().write_all(text.as_bytes())?;
+        output.write_all(report.to_text(options.all).as_bytes())?;
+    }
+    writeln!(output)?;
+    output.flush()?;
     options
         .fail_on
         .map_or(Ok(()), |severity| ensure_below(&report.results, severity))
@@ -171,8 +192,7 @@ fn read_manifests(options: &ScanOptions) -> anyhow::Result<Manifests> {
 }
 
 fn ensure_below(results: &CheckResults, severity: FindingSeverity) -> anyhow::Result<()> {
-    let findings = results.findings.iter();
-    let count = findings.filter(|f| f.finding.severity >= severity).count();
+    let count = results.open().filter(|f| f.severity >= severity).count();
     ensure!(
         count == 0,
         "--fail-on is met by {}",

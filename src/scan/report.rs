@@ -1,17 +1,16 @@
-//! Runs the checks, and formats their results.
+//! Runs the checks, and holds their results.
 
-use picket_agent_runtime::{AgentProfile, CheckInputs};
-use picket_core::finding::{Finding, FindingSeverity};
+use picket_agent_runtime::{AgentProfile, CheckInputs, Supplied};
+use picket_core::finding::Finding;
 use picket_core::time::Timestamp;
-use picket_inventory::{ClusterObjects, pluralise};
+use picket_inventory::ClusterObjects;
 use picket_manifests::{Manifests, Place, Skipped};
 use serde::Serialize;
-use std::cmp::Reverse;
 
 /// What the checks of some agents found.
 #[derive(Debug, Default, Serialize)]
 pub struct CheckResults {
-    /// The worst finding is first.
+    /// In the order of [`Finding::order`].
     pub findings: Vec<PlacedFinding>,
     pub unknown: Vec<UnknownResult>,
 }
@@ -34,11 +33,14 @@ pub struct UnknownResult {
 
 impl CheckResults {
     pub fn new(agents: &[AgentProfile], objects: &ClusterObjects, now: Timestamp) -> Self {
-        let inputs = CheckInputs::new(None, objects, now);
+        Self::of(agents, &CheckInputs::new(None, objects, now))
+    }
+
+    fn of(agents: &[AgentProfile], inputs: &CheckInputs<'_>) -> Self {
         let (mut findings, mut unknown) = (Vec::new(), Vec::new());
         for agent in agents {
             for check in agent.checks {
-                match check.evaluate(agent.kind, &inputs) {
+                match check.evaluate(agent.kind, inputs) {
                     Ok(found) => findings.extend(found),
                     Err(why) => unknown.push(UnknownResult {
                         check: check.name,
@@ -47,13 +49,19 @@ impl CheckResults {
                 }
             }
         }
-        findings.sort_by_cached_key(|found| (Reverse(found.severity), found.subject.clone()));
+        findings.sort_by_cached_key(|found| (found.order(), found.subject.clone()));
         let placed = |finding| PlacedFinding {
             finding,
             place: None,
         };
         let findings = findings.into_iter().map(placed).collect();
         Self { findings, unknown }
+    }
+
+    /// Returns the findings that are not set apart.
+    pub fn open(&self) -> impl Iterator<Item = &Finding> {
+        let all = self.findings.iter().map(|placed| &placed.finding);
+        all.filter(|finding| !finding.is_set_apart())
     }
 }
 
@@ -67,10 +75,17 @@ pub struct ScanReport {
 }
 
 impl ScanReport {
-    pub fn new(agents: &[AgentProfile], objects: &ClusterObjects, now: Timestamp) -> Self {
+    pub fn new(
+        agents: &[AgentProfile],
+        objects: &ClusterObjects,
+        supplied: &Supplied,
+        now: Timestamp,
+    ) -> Self {
+        let mut inputs = CheckInputs::new(None, objects, now);
+        inputs.supplied = supplied;
         Self {
             workloads: objects.workloads().count(),
-            results: CheckResults::new(agents, objects, now),
+            results: CheckResults::of(agents, &inputs),
             skipped: Vec::new(),
         }
     }
@@ -82,48 +97,6 @@ impl ScanReport {
         }
         self.skipped = [manifests.skipped, manifests.unopened].concat();
         self
-    }
-
-    /// Formats the report for a terminal.
-    pub fn to_text(&self) -> String {
-        let mut lines = Vec::new();
-        for PlacedFinding { finding, place } in &self.results.findings {
-            let severity = match finding.severity {
-                FindingSeverity::Low => "LOW",
-                FindingSeverity::Medium => "MEDIUM",
-                FindingSeverity::High => "HIGH",
-                FindingSeverity::Critical => "CRITICAL",
-            };
-            let place = place.as_ref().map_or(String::new(), |at| format!("  {at}"));
-            let (subject, agent, check) = (&finding.subject, finding.agent, &finding.check);
-            lines.push(format!("{severity:8}  {subject}  {agent}/{check}{place}"));
-            let details = [&finding.summary].into_iter().chain(&finding.evidence);
-            lines.extend(details.map(|line| format!("          {line}")));
-            lines.extend(finding.fix.iter().map(|fix| format!("       -> {fix}")));
-            lines.push(String::new());
-        }
-        for UnknownResult { check, why } in &self.results.unknown {
-            lines.push(format!("UNKNOWN   {check}: {why}"));
-        }
-        lines.push(self.summary());
-        lines.iter().map(|line| printable(line) + "\n").collect()
-    }
-
-    fn summary(&self) -> String {
-        let mut parts = vec![pluralise(self.workloads, "workload")];
-        match (self.results.findings.len(), self.results.unknown.len()) {
-            (0, 0) if self.workloads == 0 => parts.push("so there was nothing to check".into()),
-            (0, 0) => parts.push("no findings".into()),
-            (0, _) => {}
-            (findings, _) => parts.push(pluralise(findings, "finding")),
-        }
-        if let count @ 1.. = self.results.unknown.len() {
-            parts.push(format!("{} could not run", pluralise(count, "check")));
-        }
-        if let count @ 1.. = self.skipped.len() {
-            parts.push(format!("{} skipped", pluralise(count, "input")));
-        }
-        parts.join(", ")
     }
 }
 

@@ -50,7 +50,7 @@ struct FindingCount {
 impl FindingCount {
     fn of(results: &CheckResults) -> Self {
         Self {
-            findings: results.findings.len(),
+            findings: results.open().count(),
             unknown: results.unknown.len(),
         }
     }

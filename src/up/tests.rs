@@ -102,13 +102,12 @@ async fn reports_problem_with_reason() {
 async fn counts_savings_and_risks_after_the_problems() {
     let cluster = watch_simulated_cluster(&["lab".to_owned()], "admin").await;
     let text = ClusterReport::new("test", &cluster).to_text(NOW);
-    assert!(
-        text.ends_with(
-            "\nSavings:  2 findings; see `picket scan --agent finops`\n\
-             Risks:    no findings from `picket scan`\n"
-        ),
-        "{text}"
+    let risks = cluster.risks.open().count();
+    let expected = format!(
+        "\nSavings:  2 findings; see `picket scan --agent finops`\nRisks:    {risks} findings"
     );
+    assert!(text.contains(&expected), "{text}");
+    assert!(text.ends_with("; see `picket scan`\n"), "{text}");
 }
 
 #[tokio::test]

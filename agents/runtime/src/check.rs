@@ -97,8 +97,6 @@ pub struct Found {
     pub exception: Option<Exception>,
     /// The check's controls that fail; `None` for all of them.
     pub controls: Option<Vec<&'static str>>,
-    /// False if the check is stricter than its controls, and this finding passes them.
-    pub fails_controls: bool,
     /// See [`Found::with_symptom`].
     pub symptom: Option<(ProblemSubject, FoundSymptom)>,
 }
@@ -121,7 +119,6 @@ impl Found {
             is_system: false,
             exception: None,
             controls: None,
-            fails_controls: true,
             symptom: None,
         }
     }
@@ -251,7 +248,6 @@ impl Found {
     ) -> Finding {
         let (subject, container) = (self.subject.to_string(), self.container);
         let controls = self.controls.as_deref().unwrap_or(controls);
-        let controls = if self.fails_controls { controls } else { &[] };
         Finding {
             id: Finding::id_of(cluster, agent, check, &subject, container.as_deref()),
             agent,

@@ -26,9 +26,9 @@ pub(crate) fn apply_exception(found: &mut Found, check: &Check, inputs: &CheckIn
             let value = annotations.get(format!("{prefix}{end}"));
             value.and_then(Value::as_str).unwrap_or_default().trim()
         };
-        let is_named = text(list).split(',').map(str::trim).any(|name| {
-            name == check.name || (found.fails_controls && check.controls.contains(&name))
-        });
+        let controls = found.controls.as_deref().unwrap_or(check.controls);
+        let mut names = text(list).split(',').map(str::trim);
+        let is_named = names.any(|name| name == check.name || controls.contains(&name));
         if !is_named {
             continue;
         }

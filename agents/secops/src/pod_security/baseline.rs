@@ -66,12 +66,44 @@ pub(super) fn host_pid_ipc(part: &mut Part<'_>) {
 }
 
 pub(super) fn host_path(part: &mut Part<'_>) {
+    let (spec, mut is_written) = (&part.pod["spec"], false);
     for (index, volume) in items(part.of_pod("volumes")).enumerate() {
         if !volume["hostPath"].is_null() {
             replace_volume(part, index, "hostPath");
             part.names.extend(text(&volume["hostPath"]["path"]));
+            let containers = items(&spec["containers"]).chain(items(&spec["initContainers"]));
+            let mut mounts = containers.flat_map(|container| items(&container["volumeMounts"]));
+            is_written |= mounts
+                .any(|mount| mount["name"] == volume["name"] && !is(&mount["readOnly"], true));
         }
     }
+    let has_runtime = part.names.iter().any(|path| leads_to_runtime(path));
+    let controls = [
+        ("C-0048", true),
+        ("C-0045", is_written),
+        ("C-0074", has_runtime),
+    ]
+    .into_iter();
+    part.controls = Some(
+        controls
+            .filter_map(|(id, fails)| fails.then_some(id))
+            .collect(),
+    );
+}
+
+/// Returns true for the socket of a container runtime, and for its folder.
+fn leads_to_runtime(path: &str) -> bool {
+    let (folder, name) = path
+        .trim_end_matches('/')
+        .rsplit_once('/')
+        .unwrap_or_default();
+    let runtime = name
+        .strip_suffix(".sock")
+        .or(folder.ends_with("/run").then_some(name));
+    matches!(
+        runtime,
+        Some("docker" | "containerd" | "crio" | "cri-dockerd")
+    )
 }
 
 /// An empty folder takes the place of the volume, so that its mounts stay valid.

@@ -85,7 +85,7 @@ pub const CHECKS: &[Check] = &[
     ),
     check!(
         "host-path-volume",
-        ["C-0048"],
+        ["C-0048", "C-0045", "C-0074"],
         High,
         baseline::host_path,
         "mounts files of its node",
@@ -267,7 +267,7 @@ impl Rule {
         let mut found = Found::new(workload.subject(), self.severity, summary).with_fix(fix);
         found.container = part.container.map(|container| container.name.to_owned());
         found.is_system = is_system(workload);
-        found.fails_controls = part.fails_controls;
+        found.controls = part.controls;
         Some(part.edits.add_to(found))
     }
 }

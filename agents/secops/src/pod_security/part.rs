@@ -15,7 +15,8 @@ pub(super) struct Part<'a> {
     pub edits: Edits<'a>,
     /// The values that the summary names.
     pub names: Vec<&'a str>,
-    pub fails_controls: bool,
+    /// The check's controls that fail; `None` for all of them.
+    pub controls: Option<Vec<&'static str>>,
 }
 
 impl<'a> Part<'a> {
@@ -35,7 +36,7 @@ impl<'a> Part<'a> {
                 None => Edits::of_pod(holder),
             },
             names: Vec::new(),
-            fails_controls: true,
+            controls: None,
         }
     }
 

@@ -62,7 +62,7 @@ pub(super) fn non_root(part: &mut Part<'_>) {
         let user = own["runAsUser"]
             .as_u64()
             .or(inherited["runAsUser"].as_u64());
-        part.fails_controls = user.is_none_or(|user| user == 0);
+        part.controls = user.is_some_and(|user| user > 0).then(Vec::new);
     }
 }
 
@@ -100,5 +100,5 @@ pub(super) fn capabilities(part: &mut Part<'_>) {
         part.set("capabilities/add", Value::from_iter(allowed));
     }
     // Of the default capabilities, the control counts only this one as insecure.
-    part.fails_controls = part.names.contains(&"SETPCAP");
+    part.controls = (!part.names.contains(&"SETPCAP")).then(Vec::new);
 }
