@@ -12,6 +12,7 @@ pub mod config_file;
 pub mod cost;
 pub mod counted;
 pub mod election;
+mod exploit_files;
 pub mod hub;
 pub mod in_cluster;
 pub mod lab;

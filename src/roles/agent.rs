@@ -263,6 +263,7 @@ async fn run_together(
     let mut marker = BusMarker::new(MARKER_TOPIC.to_owned());
     let mut current: Option<Term> = None;
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
+    let mut exploits = crate::exploit_files::ExploitFeed::new(&wiring.config.security);
     let step = async || {
         let duty = duties.borrow().clone();
         let number = match duty {
@@ -293,6 +294,12 @@ async fn run_together(
             for (cluster, prices, jumps) in priced.await {
                 agents.supply(&cluster, prices);
                 agents.supply(&cluster, jumps);
+            }
+            if live_kinds.contains(&AgentKind::SecOps) {
+                let known = exploits.current().await;
+                term.clusters
+                    .iter()
+                    .for_each(|name| agents.supply(name, known.clone()));
             }
             term.read_at = Some(Instant::now());
         }

@@ -11,7 +11,7 @@ pub(crate) use text::patch_command;
 use anyhow::{Context as _, anyhow, ensure};
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use picket_agent_runtime::{AgentProfile, Supplied};
-use picket_agent_secops::Standard;
+use picket_agent_secops::{Exploits, Standard};
 use picket_built_in_agents::built_in_profiles;
 use picket_core::finding::FindingSeverity;
 use picket_core::ids::AgentKind;
@@ -53,6 +53,8 @@ pub struct ScanOptions {
     /// version, as in `restricted@v1.34`.
     #[arg(long, value_name = "LEVEL[@VERSION]")]
     standard: Option<Standard>,
+    #[command(flatten)]
+    exploits: crate::exploit_files::ExploitFiles,
     /// Print the details of every finding, and not only of the first 20.
     #[arg(long)]
     all: bool,
@@ -116,7 +118,9 @@ pub(crate) async fn run_agents(
 async fn scan(mut agents: Vec<AgentProfile>, options: &ScanOptions) -> anyhow::Result<()> {
     agents.retain(|agent| options.agent.is_none_or(|kind| kind == agent.kind));
     ensure!(!agents.is_empty(), "this program has no such agent");
-    let mut supplied = Supplied::default();
+    let (mut supplied, mut exploits) = (Supplied::default(), Exploits::default());
+    options.exploits.read_into(&mut exploits)?;
+    supplied.insert(exploits);
     if let Some(standard) = options.standard {
         agents.retain(|agent| agent.kind == AgentKind::SecOps);
         let secops = agents

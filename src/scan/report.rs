@@ -37,8 +37,9 @@ impl CheckResults {
     }
 
     fn of(agents: &[AgentProfile], inputs: &CheckInputs<'_>) -> Self {
-        let (mut findings, mut unknown) = (Vec::new(), Vec::new());
+        let (mut findings, mut unknown) = (Vec::<Finding>::new(), Vec::new());
         for agent in agents {
+            let first = findings.len();
             for check in agent.checks {
                 match check.evaluate(agent.kind, inputs) {
                     Ok(found) => findings.extend(found),
@@ -48,6 +49,10 @@ impl CheckResults {
                     }),
                 }
             }
+            let weights = (agent.weigh)(inputs);
+            findings[first..]
+                .iter_mut()
+                .for_each(|one| one.weigh(&weights));
         }
         findings.sort_by_cached_key(|found| (found.order(), found.subject.clone()));
         let placed = |finding| PlacedFinding {

@@ -97,6 +97,8 @@ pub struct Found {
     pub exception: Option<Exception>,
     /// The check's controls that fail; `None` for all of them.
     pub controls: Option<Vec<&'static str>>,
+    /// Whether a rollout may have caused it, and people should be told if the finding is new.
+    pub is_news: bool,
     /// See [`Found::with_symptom`].
     pub symptom: Option<(ProblemSubject, FoundSymptom)>,
 }
@@ -119,6 +121,7 @@ impl Found {
             is_system: false,
             exception: None,
             controls: None,
+            is_news: false,
             symptom: None,
         }
     }

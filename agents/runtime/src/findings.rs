@@ -3,6 +3,7 @@
 mod book;
 mod episodes;
 mod history;
+mod news;
 
 pub(crate) use episodes::is_episode_of_check;
 
@@ -13,7 +14,7 @@ use history::HistoryMirror;
 use picket_core::advice::WorkloadAdvice;
 use picket_core::anomaly::Anomaly;
 use picket_core::facts::ClusterFacts;
-use picket_core::finding::Finding;
+use picket_core::finding::{Finding, Weights};
 use picket_core::finding_record::{FindingAcceptance, FindingRecord, read_findings};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::policy::{Policy, SettingValues};
@@ -36,6 +37,7 @@ pub(crate) struct ClusterFindings {
     adviser: Option<(AgentKind, Adviser)>,
     history: HistoryMirror,
     pub advice: BTreeMap<ServiceId, WorkloadAdvice>,
+    pub news: news::News,
     agents: BTreeMap<AgentKind, AgentFindings>,
     is_loaded: bool,
     accepted_revision: u64,
@@ -49,6 +51,8 @@ struct AgentFindings {
     checks: &'static [Check],
     usage_checks: &'static [UsageCheck],
     follow_savings: crate::settings::FollowSavings,
+    weigh: fn(&CheckInputs<'_>) -> Weights,
+    weights: Weights,
     settings: SettingValues,
     book: FindingBook,
     /// The symptoms in each check's last result, by the id of their finding.
@@ -76,6 +80,8 @@ impl ClusterFindings {
                 checks: profile.checks,
                 usage_checks: profile.usage_checks,
                 follow_savings: profile.follow_savings,
+                weigh: profile.weigh,
+                weights: Weights::new(),
                 settings: SettingValues::default(),
                 book: FindingBook::new(cluster, profile.kind, names.collect()),
                 symptoms: BTreeMap::new(),
@@ -89,6 +95,7 @@ impl ClusterFindings {
             adviser,
             history: HistoryMirror::default(),
             advice: BTreeMap::new(),
+            news: news::News::default(),
             agents: agents.collect(),
             is_loaded: false,
             accepted_revision: 0,
@@ -129,7 +136,12 @@ impl ClusterFindings {
         }
         for (kind, agent) in &mut self.agents {
             let prefix = FindingRecord::topic_prefix(&self.cluster, *kind);
-            for record in read_findings(bus, &prefix).await? {
+            let records = read_findings(bus, &prefix).await?;
+            // A check that is not among them may be new in this release.
+            let has_found = |name: &&str| records.iter().any(|one| one.finding.check == *name);
+            let names = agent.checks.iter().map(|check| check.name);
+            self.news.has_run.extend(names.filter(has_found));
+            for record in records {
                 agent.book.restore(record, now);
             }
         }
@@ -176,7 +188,12 @@ impl ClusterFindings {
             if self.queue.is_empty() && is_due(self.queued_at, RECHECK_INTERVAL_MS) {
                 self.queued_at = Some(now);
                 self.advise(now);
-                for (kind, agent) in &self.agents {
+                for (kind, agent) in &mut self.agents {
+                    agent.weights = (agent.weigh)(&CheckInputs {
+                        supplied: &self.supplied,
+                        settings: &agent.settings,
+                        ..CheckInputs::new(Some(&self.cluster), self.mirror.objects(), now)
+                    });
                     let checks = agent.checks.iter();
                     self.queue.extend(checks.map(|check| (*kind, check)));
                 }
@@ -256,7 +273,15 @@ impl ClusterFindings {
         match result {
             Ok(found) => {
                 let name = (check.name, check.controls);
-                let findings = agent.take_symptoms(&self.cluster, kind, name, found, now);
+                let are_news: Vec<_> = found.iter().map(|found| found.is_news).collect();
+                let mut findings = agent.take_symptoms(&self.cluster, kind, name, found, now);
+                findings
+                    .iter_mut()
+                    .for_each(|one| one.weigh(&agent.weights));
+                let news = findings.iter().zip(are_news);
+                let news = news.filter_map(|(finding, is_news)| is_news.then_some(finding));
+                self.news
+                    .note((&self.cluster, check.name), news, &agent.book, now);
                 let book = &mut agent.book;
                 book.record_result(check.name, findings, |_| true, now);
                 book.set_unknown(check.name, None);

@@ -4,6 +4,7 @@ use crate::causes::CauseProfile;
 use crate::knowledge::Runbook;
 use crate::{Check, UsageCheck};
 use picket_core::action::Action;
+use picket_core::finding::Weights;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::manifest::PriorityClass;
@@ -24,6 +25,8 @@ pub type FollowSavings =
 pub struct AgentProfile {
     pub kind: AgentKind,
     pub checks: &'static [Check],
+    /// Ranks the findings of the checks by their subjects. It sees the kinds that the checks read.
+    pub weigh: fn(&crate::CheckInputs<'_>) -> Weights,
     /// Only the first adviser among the agents of a process runs.
     pub adviser: Option<crate::Adviser>,
     /// Finds what the cluster's API shows to be broken now. The observer runs these functions, so
@@ -59,6 +62,7 @@ impl AgentProfile {
         Self {
             kind,
             checks: &[],
+            weigh: |_| Weights::new(),
             adviser: None,
             problems: &[],
             usage_checks: &[],

@@ -5,10 +5,15 @@ mod causes;
 mod certificate;
 mod checks;
 mod edits;
+mod exploits;
+mod images;
+mod intrusion;
 mod pod_security;
+mod reported;
 mod rights;
 mod system;
 
+pub use exploits::Exploits;
 pub use pod_security::Standard;
 
 use picket_agent_runtime::{AgentProfile, Check};
@@ -17,12 +22,24 @@ use picket_core::manifest::PriorityClass;
 use std::sync::LazyLock;
 
 static CHECKS: LazyLock<Vec<Check>> =
-    LazyLock::new(|| [pod_security::CHECKS, checks::ALL].concat());
+    LazyLock::new(|| [pod_security::CHECKS, checks::ALL, PATHS_AND_REPORTS].concat());
+
+const PATHS_AND_REPORTS: &[Check] = &[
+    intrusion::ATTACK_PATH,
+    intrusion::EXPLOITABLE_PATH,
+    reported::VULNERABLE_IMAGE,
+    reported::UNSCANNED_IMAGE,
+    reported::SECRET_IN_IMAGE,
+    reported::TRIVY,
+    reported::POLICIES,
+    reported::KUBESCAPE,
+];
 
 #[must_use]
 pub fn profile() -> AgentProfile {
     AgentProfile {
         checks: CHECKS.as_slice(),
+        weigh: intrusion::weigh,
         problems: &[|inventory, now| {
             certificate::find_certificate_problems(inventory, now).collect()
         }],

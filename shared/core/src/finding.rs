@@ -6,7 +6,11 @@ use crate::ids::{AgentKind, ClusterName};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
+
+/// By how many percent the findings about each subject matter more than their severity says.
+pub type Weights = BTreeMap<String, u32>;
 
 /// How soon a finding needs attention.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -16,6 +20,18 @@ pub enum FindingSeverity {
     Medium,
     High,
     Critical,
+}
+
+impl FindingSeverity {
+    /// Returns the rank of a finding about which nothing else is known.
+    const fn rank(self) -> u32 {
+        match self {
+            Self::Low => 10,
+            Self::Medium => 25,
+            Self::High => 50,
+            Self::Critical => 80,
+        }
+    }
 }
 
 impl fmt::Display for FindingSeverity {
@@ -102,13 +118,25 @@ impl Finding {
         self.is_system || self.exception.is_some()
     }
 
+    /// Ranks the finding by its severity and its subject's weight, unless its check has ranked it.
+    pub fn weigh(&mut self, weights: &Weights) {
+        if let (None, Some(percent)) = (self.rank, weights.get(&self.subject)) {
+            self.rank = Some(
+                self.severity
+                    .rank()
+                    .saturating_mul(percent.saturating_add(100))
+                    / 100,
+            );
+        }
+    }
+
     /// Returns a key that sorts what matters most first: by rank, then by severity. Findings that
     /// are set apart come last.
     #[must_use]
-    pub const fn order(&self) -> (bool, Reverse<Option<u32>>, Reverse<FindingSeverity>) {
+    pub fn order(&self) -> (bool, Reverse<u32>, Reverse<FindingSeverity>) {
         (
             self.is_set_apart(),
-            Reverse(self.rank),
+            Reverse(self.rank.unwrap_or(self.severity.rank())),
             Reverse(self.severity),
         )
     }

@@ -50,6 +50,10 @@ const CHECK: Check = Check {
                 "web" => {
                     found.with_symptom(object.subject(), FoundSymptom::new(Symptom::CpuHigh, 1.0))
                 }
+                name if name.starts_with("path") => Found {
+                    is_news: name != "path-without-rollout",
+                    ..found.with_chain(vec![name.to_owned()])
+                },
                 _ => found,
             }
         });
@@ -84,6 +88,7 @@ const USAGE_CHECK: UsageCheck = UsageCheck {
 #[derive(Default)]
 struct Ports {
     proposals: Mutex<Vec<Proposal>>,
+    notices: Mutex<Vec<String>>,
 }
 
 impl Coordinator for &Ports {
@@ -146,7 +151,9 @@ impl DiagnosticEngine for &Ports {
 
 impl Notifier for &Ports {
     async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
-        panic!("unexpected page {text}")
+        assert!(text.contains("/path"), "unexpected page {text}");
+        self.notices.lock().unwrap().push(text.to_owned());
+        Ok(())
     }
 }
 
@@ -474,4 +481,21 @@ fn worst_findings_are_kept_and_topics_are_rewritten_daily() {
         book.records().count()
     };
     assert_eq!([89, 91].map(kept_after), [1, 0], "an applied saving stays");
+}
+
+#[tokio::test]
+async fn only_a_path_that_is_new_after_a_rollout_notifies_and_only_once() {
+    let ports = Ports::default();
+    let mut mesh = Mesh::new(&ports, &["path-old"]);
+    mesh.run_for_s(15).await;
+    let more: &[&str] = &["path-old", "path-new", "path-without-rollout"];
+    for deployments in [more, &["path-old"], more] {
+        mesh.deployments = Some(deployments);
+        mesh.run_for_s(15).await;
+        mesh.restart();
+    }
+    mesh.run_for_s(15).await;
+    let notices = ports.notices.lock().unwrap();
+    assert_eq!(notices.len(), 1, "{notices:?}");
+    assert!(notices[0].contains("east/shop/Deployment/path-new: it exists (Next"));
 }

@@ -62,6 +62,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             }
             let published = view.findings.publish(&self.agents[0].ports.bus).await;
             result = result.and(stepped).and(published);
+            if let Some(notice) = view.findings.news.due(now) {
+                let sent = self.agents[0]
+                    .ports
+                    .notifier
+                    .notify(&notice.key, &notice.text)
+                    .await;
+                result = result.and(sent.map(|()| view.findings.news.mark_sent()));
+            }
         }
         result
     }

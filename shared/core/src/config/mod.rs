@@ -72,6 +72,9 @@ section! {
         /// Where the prices of nodes come from.
         #[serde(skip_serializing_if = "CostSettings::is_default")]
         cost: CostSettings = CostSettings::default(),
+        /// Which vulnerabilities are exploited.
+        #[serde(skip_serializing_if = "SecuritySettings::is_default")]
+        security: SecuritySettings = SecuritySettings::default(),
         /// Addresses and credentials of Picket's components.
         mesh: Mesh = Mesh::default(),
     }
@@ -343,6 +346,23 @@ section! {
         price_sheet: String = String::new(),
         /// FOCUS billing files in CSV, plain or compressed with gzip, or folders of them.
         bills: Vec<String> = Vec::new(),
+    }
+}
+
+section! {
+    /// Which vulnerabilities are exploited (docs/attack-paths.md). The agents read these files every
+    /// hour.
+    SecuritySettings {
+        /// CISA's list of known exploited vulnerabilities, in JSON; empty for none.
+        kev_file: String = String::new(),
+        /// EPSS scores in CSV, plain or compressed with gzip; empty for none.
+        epss_file: String = String::new(),
+    }
+}
+
+impl SecuritySettings {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
     }
 }
 
