@@ -82,6 +82,15 @@ impl<'a> Edits<'a> {
         self.changes.push((pointer, value.into()));
     }
 
+    /// Removes an annotation of the pod, if it has it.
+    pub fn also_remove_annotation(&mut self, name: &str) {
+        if !self.object.pod()["metadata"]["annotations"][name].is_null() {
+            let (pod, step) = (Self::of_pod(self.object).base, name.replace('/', "~1"));
+            let pointer = format!("{pod}/metadata/annotations/{step}");
+            self.changes.push((pointer, Value::Null));
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.failing.is_empty()
     }

@@ -3,6 +3,11 @@
 use super::part::{Part, is, items, text};
 use serde_json::{Value, json};
 
+/// Annotations that are older than the fields. The name of a container follows the slash.
+const POD_SECCOMP: &str = "seccomp.security.alpha.kubernetes.io/pod";
+const CONTAINER_SECCOMP: &str = "container.seccomp.security.alpha.kubernetes.io/";
+const CONTAINER_APP_ARMOR: &str = "container.apparmor.security.beta.kubernetes.io/";
+
 /// What container runtimes grant anyway, except `NET_RAW`.
 pub(super) const DEFAULT_CAPABILITIES: [&str; 13] = [
     "AUDIT_WRITE",
@@ -158,7 +163,7 @@ pub(super) fn probe_host(part: &mut Part<'_>) {
 
 pub(super) fn app_armor(part: &mut Part<'_>) {
     require_confined(part, "appArmorProfile");
-    let prefixes = ["container.apparmor.security.beta.kubernetes.io/"];
+    let prefixes = [CONTAINER_APP_ARMOR];
     require_confined_annotations(part, &prefixes, &["", "runtime/default"]);
 }
 
@@ -166,10 +171,7 @@ pub(super) fn seccomp(part: &mut Part<'_>) {
     if part.is_since(19) {
         return require_confined(part, "seccompProfile");
     }
-    let prefixes = [
-        "seccomp.security.alpha.kubernetes.io/pod",
-        "container.seccomp.security.alpha.kubernetes.io/",
-    ];
+    let prefixes = [POD_SECCOMP, CONTAINER_SECCOMP];
     require_confined_annotations(part, &prefixes, &["runtime/default", "docker/default"]);
 }
 
@@ -180,8 +182,20 @@ fn require_confined(part: &mut Part<'_>, field: &str) {
         Some("RuntimeDefault" | "Localhost")
     );
     if !profile.is_null() && !is_confined {
-        part.set(&format!("{field}/type"), "RuntimeDefault");
+        set_default_profile(part, field);
     }
+}
+
+/// Also removes the annotation that the field has replaced, because the two must not differ.
+pub(super) fn set_default_profile(part: &mut Part<'_>, field: &str) {
+    part.set(&format!("{field}/type"), "RuntimeDefault");
+    let annotation = match (field, part.container) {
+        ("seccompProfile", None) => POD_SECCOMP.to_owned(),
+        ("seccompProfile", Some(own)) => format!("{CONTAINER_SECCOMP}{}", own.name),
+        (_, Some(own)) => format!("{CONTAINER_APP_ARMOR}{}", own.name),
+        (_, None) => return,
+    };
+    part.edits.also_remove_annotation(&annotation);
 }
 
 fn require_confined_annotations(part: &mut Part<'_>, prefixes: &[&str], allowed: &[&str]) {

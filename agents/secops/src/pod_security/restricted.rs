@@ -1,6 +1,6 @@
 //! The rules that the restricted standard adds. They leave out what a baseline rule reports.
 
-use super::baseline::{DEFAULT_CAPABILITIES, replace_volume};
+use super::baseline::{DEFAULT_CAPABILITIES, replace_volume, set_default_profile};
 use super::part::{Part, is, items};
 use serde_json::Value;
 
@@ -79,7 +79,7 @@ pub(super) fn seccomp(part: &mut Part<'_>) {
         && lacks_profile(part.context())
         && lacks_profile(part.pod_context())
     {
-        part.set("seccompProfile/type", "RuntimeDefault");
+        set_default_profile(part, "seccompProfile");
     }
 }
 

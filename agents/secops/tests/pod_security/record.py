@@ -97,19 +97,24 @@ def ask(server: Server, case: Json, reasons: list[str]) -> str:
     return " ".join(answers)
 
 
-def try_patches(server: Server, case: Json, name: str) -> None:
-    """Patches a Deployment of the pod. Its pods must then meet the restricted standard."""
+def try_patches(server: Server, case: Json, name: str) -> bool:
+    """Patches a Deployment of the pod, which must then meet the restricted standard.
+
+    Returns False if the pod is valid, but a template of it is not.
+    """
     labels = {"app": name}
     template = {"metadata": {**case["pod"]["metadata"], "labels": labels}, "spec": case["pod"]["spec"]}
     deployments = "/apis/apps/v1/namespaces/default/deployments"
     status, stored = server.call("POST", deployments, {"metadata": {"name": name}, "spec": {"selector": {"matchLabels": labels}, "template": template}})
+    if status == 422:
+        return False
     for patch in map(json.loads, case["patches"]):
-        assert status < 300, (stored, case)
         media = "json-patch+json" if isinstance(patch, list) else "strategic-merge-patch+json"
         status, stored = server.call("PATCH", f"{deployments}/{name}", patch, media)
-    assert status < 300, (stored, case)
+        assert status == 200, (stored, case)
     status, answer = server.try_pod(stored["spec"]["template"], "restricted@v1.34")
     assert status == 201, (answer, case)
+    return True
 
 
 def main() -> None:
@@ -120,9 +125,8 @@ def main() -> None:
         version = server.call("GET", "/version")[1]["gitVersion"]
         Path(__file__).with_name("answers.txt").write_text("\n".join([f"kube-apiserver {version}", work["heading"], *answers, ""]))
         failing = [case for case, answer in zip(work["cases"], answers) if answer != "invalid" and case["patches"]]
-        for number, case in enumerate(failing[::PATCHED_EVERY]):
-            try_patches(server, case, f"case-{number}")
-        print(f"{answers.count('invalid')} invalid pods; the patches fixed {len(failing[::PATCHED_EVERY])} pods")
+        fixed = [try_patches(server, case, f"case-{number}") for number, case in enumerate(failing[::PATCHED_EVERY])]
+        print(f"{answers.count('invalid')} invalid pods; the patches fixed {sum(fixed)} pods, and {fixed.count(False)} were no valid templates")
 
 
 main()
