@@ -18,7 +18,6 @@ picket_agent_runtime::checks! {
     mod powerful_workload;
     mod root_group;
     mod secret_in_environment;
-    mod unconfined_container;
     mod unrestricted_traffic;
     mod writable_root_filesystem;
 }

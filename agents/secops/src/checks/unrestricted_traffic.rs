@@ -21,36 +21,36 @@ pub const CHECK: Check = Check {
 
 fn run(inputs: &CheckInputs<'_>) -> Vec<Found> {
     in_each_workload(inputs, |workload| {
-        let (severity, open, controls) = match restricted_directions(inputs.objects, workload) {
+        let restricted = restricted_directions(inputs.objects, workload);
+        let (severity, open) = match restricted.unwrap_or_default() {
             (true, true) => return None,
-            (false, false) => (
-                FindingSeverity::Medium,
-                "incoming or outgoing",
-                CHECK.controls,
-            ),
-            // A policy for one direction passes the controls.
-            (false, true) => (FindingSeverity::Low, "incoming", &[][..]),
-            (true, false) => (FindingSeverity::Low, "outgoing", &[][..]),
+            (false, false) => (FindingSeverity::Medium, "incoming or outgoing"),
+            (false, true) => (FindingSeverity::Low, "incoming"),
+            (true, false) => (FindingSeverity::Low, "outgoing"),
         };
+        // Any policy that selects the pods passes the controls.
+        let controls = CHECK.controls.iter().filter(|_| restricted.is_none());
         let mut edits = Edits::of_pod(workload);
         edits.blame("/metadata/labels");
         let summary = format!("No network policy restricts the {open} traffic of its pods");
         let found = Found::new(workload.subject(), severity, summary)
             .with_fix("Add a NetworkPolicy for Ingress and Egress that selects the pods and allows what they need")
-            .with_controls(controls.iter().copied());
+            .with_controls(controls.copied());
         Some(edits.add_to(found))
     })
 }
 
-/// Returns whether a policy covers the incoming and the outgoing traffic of a workload.
-fn restricted_directions(objects: &ClusterObjects, workload: &Object) -> (bool, bool) {
-    let (mut incoming, mut outgoing) = (false, false);
+/// Returns whether a policy covers the incoming and the outgoing traffic of a workload; `None` if
+/// no policy selects it.
+fn restricted_directions(objects: &ClusterObjects, workload: &Object) -> Option<(bool, bool)> {
+    let (mut is_selected, mut incoming, mut outgoing) = (false, false, false);
     let has = |rule: &Value, list| !array_at(rule, list).is_empty();
     for policy in objects.in_namespace(Kind::NetworkPolicy, &workload.namespace) {
         let spec = &policy.fields["spec"];
         if selects(&spec["podSelector"], &workload.pod()["metadata"]["labels"]) {
             let types = array_at(spec, "/policyTypes");
             let names = |direction: &str| types.iter().any(|own| own == direction);
+            is_selected = true;
             incoming |= names("Ingress") || types.is_empty();
             outgoing |= names("Egress") || (types.is_empty() && has(spec, "/egress"));
         }
@@ -63,11 +63,13 @@ fn restricted_directions(objects: &ClusterObjects, workload: &Object) -> (bool, 
             &rule["endpointSelector"],
             labels.get_or_insert_with(|| cilium_labels(workload)),
         ) {
+            is_selected = true;
+            // Cilium ignores an empty list.
             incoming |= has(rule, "/ingress") || has(rule, "/ingressDeny");
             outgoing |= has(rule, "/egress") || has(rule, "/egressDeny");
         }
     }
-    (incoming, outgoing)
+    is_selected.then_some((incoming, outgoing))
 }
 
 /// Returns the rules of a Cilium policy that are for pods, and not for nodes.

@@ -167,7 +167,42 @@ pub(super) fn app_armor(part: &mut Part<'_>) {
     require_confined_annotations(part, &prefixes, &["", "runtime/default"]);
 }
 
+/// Without seccomp, C-0055 fails only for a container that nothing else confines.
+pub(super) fn name_seccomp_controls(part: &mut Part<'_>) {
+    let pod = part.pod;
+    let is_confined = |container: &Value| {
+        let context = &container["securityContext"];
+        let setting = |name: &str| match &context[name] {
+            Value::Null => &pod["spec"]["securityContext"][name],
+            own => own,
+        };
+        let annotation = format!(
+            "{CONTAINER_APP_ARMOR}{}",
+            text(&container["name"]).unwrap_or_default()
+        );
+        let profiles = [
+            &setting("seccompProfile")["type"],
+            &setting("appArmorProfile")["type"],
+            &pod["metadata"]["annotations"][annotation],
+        ];
+        profiles
+            .into_iter()
+            .filter_map(text)
+            .any(|profile| !profile.eq_ignore_ascii_case("unconfined"))
+            || setting("seLinuxOptions")
+                .as_object()
+                .is_some_and(|options| !options.is_empty())
+            || items(&context["capabilities"]["drop"]).next().is_some()
+    };
+    let mut all = items(&pod["spec"]["containers"]).chain(items(&pod["spec"]["initContainers"]));
+    let passes = part
+        .container
+        .map_or_else(|| all.all(is_confined), |own| is_confined(own.fields));
+    part.controls = passes.then(|| vec!["C-0210"]);
+}
+
 pub(super) fn seccomp(part: &mut Part<'_>) {
+    name_seccomp_controls(part);
     if part.is_since(19) {
         return require_confined(part, "seccompProfile");
     }

@@ -125,7 +125,7 @@ pub const CHECKS: &[Check] = &[
     ),
     check!(
         "unconfined-seccomp",
-        ["C-0210"],
+        ["C-0055", "C-0210"],
         Medium,
         baseline::seccomp,
         "switches the filter of system calls off",
@@ -189,7 +189,7 @@ pub const CHECKS: &[Check] = &[
     ),
     check!(
         "missing-seccomp",
-        ["C-0210"],
+        ["C-0055", "C-0210"],
         Low,
         restricted::seccomp,
         "has no seccomp profile, so it may make any system call",

@@ -1,6 +1,8 @@
 //! The rules that the restricted standard adds. They leave out what a baseline rule reports.
 
-use super::baseline::{DEFAULT_CAPABILITIES, replace_volume, set_default_profile};
+use super::baseline::{
+    DEFAULT_CAPABILITIES, name_seccomp_controls, replace_volume, set_default_profile,
+};
 use super::part::{Part, is, items};
 use serde_json::Value;
 
@@ -74,6 +76,7 @@ pub(super) fn root_user(part: &mut Part<'_>) {
 }
 
 pub(super) fn seccomp(part: &mut Part<'_>) {
+    name_seccomp_controls(part);
     let lacks_profile = |context: &Value| context["seccompProfile"].is_null();
     if is_linux_container(part, 19)
         && lacks_profile(part.context())
