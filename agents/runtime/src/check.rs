@@ -2,7 +2,7 @@
 
 use crate::FoundSymptom;
 use picket_core::advice::WorkloadAdvice;
-use picket_core::finding::{Finding, FindingSeverity};
+use picket_core::finding::{Exception, Finding, FindingSeverity};
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::policy::{SettingSpec, SettingValues};
 use picket_core::time::Timestamp;
@@ -88,6 +88,17 @@ pub struct Found {
     pub fix: Option<String>,
     pub evidence: Vec<String>,
     pub monthly_saving_usd: Option<f64>,
+    /// This and the next five fields are those of [`Finding`].
+    pub paths: Vec<String>,
+    pub patch: Option<String>,
+    pub rank: Option<u32>,
+    pub chain: Vec<String>,
+    pub is_system: bool,
+    pub exception: Option<Exception>,
+    /// The check's controls that fail; `None` for all of them.
+    pub controls: Option<Vec<&'static str>>,
+    /// Whether a rollout may have caused it, and people should be told if the finding is new.
+    pub is_news: bool,
     /// See [`Found::with_symptom`].
     pub symptom: Option<(ProblemSubject, FoundSymptom)>,
 }
@@ -103,6 +114,14 @@ impl Found {
             fix: None,
             evidence: Vec::new(),
             monthly_saving_usd: None,
+            paths: Vec::new(),
+            patch: None,
+            rank: None,
+            chain: Vec::new(),
+            is_system: false,
+            exception: None,
+            controls: None,
+            is_news: false,
             symptom: None,
         }
     }
@@ -116,6 +135,39 @@ impl Found {
     #[must_use]
     pub fn with_fix(mut self, fix: impl Into<String>) -> Self {
         self.fix = Some(fix.into());
+        self
+    }
+
+    /// Names the controls that fail, if they are not all of the check's.
+    #[must_use]
+    pub fn with_controls(mut self, controls: impl IntoIterator<Item = &'static str>) -> Self {
+        self.controls = Some(controls.into_iter().collect());
+        self
+    }
+
+    /// Adds a field that fails the check, such as `spec.template.spec.containers[0].ports`.
+    #[must_use]
+    pub fn at_path(mut self, path: impl Into<String>) -> Self {
+        self.paths.push(path.into());
+        self
+    }
+
+    /// Sets the fix as a strategic merge patch, or as the list of a JSON patch.
+    #[must_use]
+    pub fn with_patch(mut self, patch: &Value) -> Self {
+        self.patch = Some(patch.to_string());
+        self
+    }
+
+    #[must_use]
+    pub const fn with_rank(mut self, rank: u32) -> Self {
+        self.rank = Some(rank);
+        self
+    }
+
+    #[must_use]
+    pub fn with_chain(mut self, steps: Vec<String>) -> Self {
+        self.chain = steps;
         self
     }
 }
@@ -178,10 +230,14 @@ impl Check {
 
     pub(crate) fn run_on(&self, inputs: &CheckInputs<'_>) -> Result<Vec<Found>, String> {
         let mut kinds = self.kinds.iter();
-        match kinds.find_map(|kind| inputs.objects.why_unknown(*kind)) {
-            Some(why) => Err(why),
-            None => Ok((self.run)(inputs)),
+        if let Some(why) = kinds.find_map(|kind| inputs.objects.why_unknown(*kind)) {
+            return Err(why);
         }
+        let mut all = (self.run)(inputs);
+        for found in &mut all {
+            crate::exception::apply_exception(found, self, inputs);
+        }
+        Ok(all)
     }
 }
 
@@ -194,6 +250,7 @@ impl Found {
         controls: &[&str],
     ) -> Finding {
         let (subject, container) = (self.subject.to_string(), self.container);
+        let controls = self.controls.as_deref().unwrap_or(controls);
         Finding {
             id: Finding::id_of(cluster, agent, check, &subject, container.as_deref()),
             agent,
@@ -206,6 +263,12 @@ impl Found {
             fix: self.fix,
             evidence: self.evidence,
             monthly_saving_usd: self.monthly_saving_usd,
+            paths: self.paths,
+            patch: self.patch,
+            rank: self.rank,
+            chain: self.chain,
+            is_system: self.is_system,
+            exception: self.exception,
         }
     }
 }

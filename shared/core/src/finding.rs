@@ -3,8 +3,14 @@
 
 use crate::action::Digest;
 use crate::ids::{AgentKind, ClusterName};
+use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
+
+/// By how many percent the findings about each subject matter more than their severity says.
+pub type Weights = BTreeMap<String, u32>;
 
 /// How soon a finding needs attention.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -14,6 +20,18 @@ pub enum FindingSeverity {
     Medium,
     High,
     Critical,
+}
+
+impl FindingSeverity {
+    /// Returns the rank of a finding about which nothing else is known.
+    const fn rank(self) -> u32 {
+        match self {
+            Self::Low => 10,
+            Self::Medium => 25,
+            Self::High => 50,
+            Self::Critical => 80,
+        }
+    }
 }
 
 impl fmt::Display for FindingSeverity {
@@ -59,9 +77,70 @@ pub struct Finding {
     pub evidence: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monthly_saving_usd: Option<f64>,
+    /// The fields that fail the check, such as `spec.template.spec.hostPID`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<String>,
+    /// The fix, for `kubectl patch`. See [`Finding::patch_type`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patch: Option<String>,
+    /// What an intruder could do with it. A higher rank matters more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rank: Option<u32>,
+    /// The steps of an attack path.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chain: Vec<String>,
+    /// Whether the subject is a component of the cluster, which needs its privileges.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_system: bool,
+    /// The exception that was in force when the check ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exception: Option<Exception>,
+}
+
+/// The decision to live with a finding for a while, as the subject's annotations state it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exception {
+    pub reason: String,
+    pub expires: Timestamp,
 }
 
 impl Finding {
+    /// Returns the `--type` that `kubectl patch` needs. Only a JSON patch is a list.
+    #[must_use]
+    pub fn patch_type(&self) -> Option<&'static str> {
+        let is_list = self.patch.as_ref()?.starts_with('[');
+        Some(if is_list { "json" } else { "strategic" })
+    }
+
+    /// Returns true if the finding is listed apart from those that need attention.
+    #[must_use]
+    pub const fn is_set_apart(&self) -> bool {
+        self.is_system || self.exception.is_some()
+    }
+
+    /// Ranks the finding by its severity and its subject's weight, unless its check has ranked it.
+    pub fn weigh(&mut self, weights: &Weights) {
+        if let (None, Some(percent)) = (self.rank, weights.get(&self.subject)) {
+            self.rank = Some(
+                self.severity
+                    .rank()
+                    .saturating_mul(percent.saturating_add(100))
+                    / 100,
+            );
+        }
+    }
+
+    /// Returns a key that sorts what matters most first: by rank, then by severity. Findings that
+    /// are set apart come last.
+    #[must_use]
+    pub fn order(&self) -> (bool, Reverse<u32>, Reverse<FindingSeverity>) {
+        (
+            self.is_set_apart(),
+            Reverse(self.rank.unwrap_or(self.severity.rank())),
+            Reverse(self.severity),
+        )
+    }
+
     /// Returns the id of a finding, which is the same whenever the same check finds it again. A
     /// scan knows no cluster name.
     #[must_use]

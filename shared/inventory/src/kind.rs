@@ -85,9 +85,35 @@ pub enum Kind {
     ClusterRoleBinding,
     /// `v1`. Read only.
     ReplicationController,
+    /// `cilium.io/v2`, where Cilium is installed. Read only.
+    CiliumNetworkPolicy,
+    /// `cilium.io/v2`; cluster-scoped. Read only.
+    CiliumClusterwideNetworkPolicy,
+    /// `aquasecurity.github.io/v1alpha1`. Read only.
+    VulnerabilityReport,
+    /// `aquasecurity.github.io/v1alpha1`. Read only.
+    ConfigAuditReport,
+    /// `aquasecurity.github.io/v1alpha1`. Read only.
+    ExposedSecretReport,
+    /// `wgpolicyk8s.io/v1alpha2`. Read only.
+    PolicyReport,
+    /// `wgpolicyk8s.io/v1alpha2`; cluster-scoped. Read only.
+    ClusterPolicyReport,
+    /// `openreports.io/v1alpha1`. Read only.
+    Report,
+    /// `openreports.io/v1alpha1`; cluster-scoped. Read only.
+    ClusterReport,
+    /// `spdx.softwarecomposition.kubescape.io/v1beta1`. Read only.
+    VulnerabilityManifest,
+    /// `spdx.softwarecomposition.kubescape.io/v1beta1`. Read only.
+    WorkloadConfigurationScan,
 }
 
 const RBAC: &str = "rbac.authorization.k8s.io";
+const TRIVY: &str = "aquasecurity.github.io";
+const POLICY_REPORTS: &str = "wgpolicyk8s.io";
+const OPEN_REPORTS: &str = "openreports.io";
+const KUBESCAPE: &str = "spdx.softwarecomposition.kubescape.io";
 
 /// How the API server names a kind.
 struct ApiResourceName {
@@ -98,7 +124,7 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 51] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
@@ -139,10 +165,21 @@ impl Kind {
         Self::ClusterRole,
         Self::ClusterRoleBinding,
         Self::ReplicationController,
+        Self::CiliumNetworkPolicy,
+        Self::CiliumClusterwideNetworkPolicy,
+        Self::VulnerabilityReport,
+        Self::ConfigAuditReport,
+        Self::ExposedSecretReport,
+        Self::PolicyReport,
+        Self::ClusterPolicyReport,
+        Self::Report,
+        Self::ClusterReport,
+        Self::VulnerabilityManifest,
+        Self::WorkloadConfigurationScan,
     ];
 
     /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
-    pub const FOR_CHECKS: [Self; 26] = [
+    pub const FOR_CHECKS: [Self; 37] = [
         Self::Deployment,
         Self::StatefulSet,
         Self::DaemonSet,
@@ -169,6 +206,17 @@ impl Kind {
         Self::RoleBinding,
         Self::ClusterRole,
         Self::ClusterRoleBinding,
+        Self::CiliumNetworkPolicy,
+        Self::CiliumClusterwideNetworkPolicy,
+        Self::VulnerabilityReport,
+        Self::ConfigAuditReport,
+        Self::ExposedSecretReport,
+        Self::PolicyReport,
+        Self::ClusterPolicyReport,
+        Self::Report,
+        Self::ClusterReport,
+        Self::VulnerabilityManifest,
+        Self::WorkloadConfigurationScan,
     ];
 
     const fn resource(self) -> ApiResourceName {
@@ -254,9 +302,57 @@ impl Kind {
             Self::RoleBinding => ("RoleBinding", "rolebindings", RBAC, "v1"),
             Self::ClusterRole => ("ClusterRole", "clusterroles", RBAC, "v1"),
             Self::ClusterRoleBinding => ("ClusterRoleBinding", "clusterrolebindings", RBAC, "v1"),
+            Self::CiliumNetworkPolicy => (
+                "CiliumNetworkPolicy",
+                "ciliumnetworkpolicies",
+                "cilium.io",
+                "v2",
+            ),
+            Self::CiliumClusterwideNetworkPolicy => (
+                "CiliumClusterwideNetworkPolicy",
+                "ciliumclusterwidenetworkpolicies",
+                "cilium.io",
+                "v2",
+            ),
             Self::ReplicationController => {
                 ("ReplicationController", "replicationcontrollers", "", "v1")
             }
+            Self::VulnerabilityReport => (
+                "VulnerabilityReport",
+                "vulnerabilityreports",
+                TRIVY,
+                "v1alpha1",
+            ),
+            Self::ConfigAuditReport => {
+                ("ConfigAuditReport", "configauditreports", TRIVY, "v1alpha1")
+            }
+            Self::ExposedSecretReport => (
+                "ExposedSecretReport",
+                "exposedsecretreports",
+                TRIVY,
+                "v1alpha1",
+            ),
+            Self::PolicyReport => ("PolicyReport", "policyreports", POLICY_REPORTS, "v1alpha2"),
+            Self::ClusterPolicyReport => (
+                "ClusterPolicyReport",
+                "clusterpolicyreports",
+                POLICY_REPORTS,
+                "v1alpha2",
+            ),
+            Self::Report => ("Report", "reports", OPEN_REPORTS, "v1alpha1"),
+            Self::ClusterReport => ("ClusterReport", "clusterreports", OPEN_REPORTS, "v1alpha1"),
+            Self::VulnerabilityManifest => (
+                "VulnerabilityManifest",
+                "vulnerabilitymanifests",
+                KUBESCAPE,
+                "v1beta1",
+            ),
+            Self::WorkloadConfigurationScan => (
+                "WorkloadConfigurationScan",
+                "workloadconfigurationscans",
+                KUBESCAPE,
+                "v1beta1",
+            ),
         };
         ApiResourceName {
             kind,
@@ -304,6 +400,9 @@ impl Kind {
                 | Self::ClusterIssuer
                 | Self::ClusterRole
                 | Self::ClusterRoleBinding
+                | Self::ClusterPolicyReport
+                | Self::ClusterReport
+                | Self::CiliumClusterwideNetworkPolicy
         )
     }
 
@@ -320,8 +419,37 @@ impl Kind {
                 | Self::CertificateRequest
                 | Self::Order
                 | Self::Challenge
+                | Self::CiliumNetworkPolicy
+                | Self::CiliumClusterwideNetworkPolicy
                 | Self::Issuer
                 | Self::ClusterIssuer
+        ) || self.is_report()
+    }
+
+    /// Returns true if another security tool writes its results into objects of this kind.
+    #[must_use]
+    pub const fn is_report(self) -> bool {
+        matches!(
+            self,
+            Self::VulnerabilityReport
+                | Self::ConfigAuditReport
+                | Self::ExposedSecretReport
+                | Self::PolicyReport
+                | Self::ClusterPolicyReport
+                | Self::Report
+                | Self::ClusterReport
+                | Self::VulnerabilityManifest
+                | Self::WorkloadConfigurationScan
+        )
+    }
+
+    /// Returns true if lists and watches leave out the objects' `spec`, so that each object needs a
+    /// request of its own.
+    #[must_use]
+    pub const fn is_listed_without_spec(self) -> bool {
+        matches!(
+            self,
+            Self::VulnerabilityManifest | Self::WorkloadConfigurationScan
         )
     }
 

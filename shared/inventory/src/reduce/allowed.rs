@@ -1,9 +1,10 @@
 //! The fields that checks may read. To give them another field, add a line.
 //!
 //! Never add a field that can hold a credential: literal environment values, commands, arguments,
-//! headers of probes, options of volume drivers, annotations. Do not add a field that changes on
+//! headers of probes, options of volume drivers, other annotations. Do not add a field that changes on
 //! its own either, such as a version, a heartbeat or a measurement: a quiet cluster sends nothing.
 
+use super::credential;
 use super::heap::heap_size;
 use crate::Kind;
 use crate::fields::array_at;
@@ -26,7 +27,7 @@ pub(super) enum Field {
 
 type Fields = &'static [Field];
 
-/// Returns `None` for a kind that checks may not ask for.
+/// Returns `None` for reports, and for a kind that checks may not ask for.
 pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Option<Fields> {
     Some(match kind {
         Kind::Pod if is_created_from_template => POD_OF_WORKLOAD,
@@ -43,6 +44,15 @@ pub(super) const fn fields_of(kind: Kind, is_created_from_template: bool) -> Opt
         Kind::Node => NODE,
         Kind::Namespace | Kind::ApiService => &[METADATA],
         Kind::Service => SERVICE,
+        Kind::CiliumNetworkPolicy | Kind::CiliumClusterwideNetworkPolicy => &[
+            METADATA,
+            Part("spec", CILIUM_RULE),
+            Part("specs", CILIUM_RULE),
+        ],
+        Kind::ConfigMap => &[
+            METADATA,
+            Derived("credentials", credential::keys_in_config_map),
+        ],
         Kind::PersistentVolumeClaim => CLAIM,
         Kind::HorizontalPodAutoscaler => AUTOSCALER,
         Kind::Ingress
@@ -69,8 +79,38 @@ const METADATA: Field = Part(
         Whole("creationTimestamp"),
         Whole("deletionTimestamp"),
         Part("ownerReferences", OWNER),
+        ANNOTATIONS,
     ],
 );
+
+const ANNOTATIONS: Field = Derived("annotations", known_annotations);
+
+/// The beginnings of the names of annotations with a known meaning, which is not confidential.
+const KNOWN_ANNOTATIONS: [&str; 13] = [
+    "container.apparmor.security.beta.kubernetes.io/",
+    "container.seccomp.security.alpha.kubernetes.io/",
+    "seccomp.security.alpha.kubernetes.io/pod",
+    "picket.dev/except",
+    "picket.dev/skip-",
+    "kubescape.io/skip-",
+    "kubernetes.io/ingress.class",
+    // Whether a load balancer is reachable from the internet.
+    "alb.ingress.kubernetes.io/scheme",
+    "service.beta.kubernetes.io/aws-load-balancer-scheme",
+    "service.beta.kubernetes.io/aws-load-balancer-internal",
+    "service.beta.kubernetes.io/azure-load-balancer-internal",
+    "networking.gke.io/load-balancer-type",
+    "cloud.google.com/load-balancer-type",
+];
+
+fn known_annotations(metadata: &Value) -> Option<Value> {
+    let all = metadata["annotations"].as_object()?.iter();
+    let known: serde_json::Map<_, _> = all
+        .filter(|(name, _)| KNOWN_ANNOTATIONS.iter().any(|own| name.starts_with(own)))
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect();
+    (!known.is_empty()).then(|| known.into())
+}
 
 const OWNER: Fields = &[
     Whole("apiVersion"),
@@ -97,7 +137,10 @@ const WORKLOAD_SPEC: Fields = &[
     Part("volumeClaimTemplates", CLAIM),
     Part(
         "template",
-        &[Part("metadata", &[Whole("labels")]), Part("spec", POD_SPEC)],
+        &[
+            Part("metadata", &[Whole("labels"), ANNOTATIONS]),
+            Part("spec", POD_SPEC),
+        ],
     ),
 ];
 
@@ -213,16 +256,33 @@ const CONTAINER: Fields = &[
     Whole("imagePullPolicy"),
     Whole("ports"),
     Whole("securityContext"),
-    Part("env", &[Whole("name"), Whole("valueFrom")]),
+    Part(
+        "env",
+        &[
+            Whole("name"),
+            Whole("valueFrom"),
+            Derived("credential", credential::in_variable),
+        ],
+    ),
     Whole("envFrom"),
     Derived("heap", heap_size),
     Part(
         "volumeMounts",
         &[Whole("name"), Whole("mountPath"), Whole("readOnly")],
     ),
-    Part("livenessProbe", &[]),
-    Part("readinessProbe", &[]),
-    Part("startupProbe", &[]),
+    Part("livenessProbe", HANDLER),
+    Part("readinessProbe", HANDLER),
+    Part("startupProbe", HANDLER),
+    Part(
+        "lifecycle",
+        &[Part("postStart", HANDLER), Part("preStop", HANDLER)],
+    ),
+];
+
+/// The host that a probe or a hook makes the kubelet connect to.
+const HANDLER: Fields = &[
+    Part("httpGet", &[Whole("host")]),
+    Part("tcpSocket", &[Whole("host")]),
 ];
 
 const VOLUME: Fields = &[
@@ -232,7 +292,26 @@ const VOLUME: Fields = &[
     Whole("persistentVolumeClaim"),
     Part("secret", &[Whole("secretName")]),
     Part("configMap", &[Whole("name")]),
+    Part(
+        "projected",
+        &[Part(
+            "sources",
+            &[
+                Whole("serviceAccountToken"),
+                Part("secret", &[Whole("name")]),
+            ],
+        )],
+    ),
     NamesOfOthers,
+];
+
+/// Which pods and directions a rule covers. Its details can contain HTTP headers.
+const CILIUM_RULE: Fields = &[
+    Whole("endpointSelector"),
+    Part("ingress", &[]),
+    Part("ingressDeny", &[]),
+    Part("egress", &[]),
+    Part("egressDeny", &[]),
 ];
 
 const NODE: Fields = &[
