@@ -4,7 +4,6 @@ use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::finding::Finding;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident};
-use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 /// Maximum number of events of ended incidents that an agent remembers.
@@ -42,7 +41,7 @@ impl EarlierEvents {
         let events: Vec<_> = incident.anomalies.iter().filter(is_own).collect();
         let current = events.iter().map(|event| describe_event("event", event));
         let mut texts: Vec<_> = current.collect();
-        findings.sort_by_key(|finding| Reverse(finding.severity));
+        findings.sort_by_key(|finding| finding.order());
         texts.extend(findings.iter().take(LISTED_MAX).map(|finding| {
             let (id, severity, summary) = (&finding.id, finding.severity, &finding.summary);
             format!("finding {id} of {} ({severity}): {summary}", service.name)

@@ -217,7 +217,7 @@ fn reasoning(diagnosis: &Diagnosis) -> Vec<AnyView> {
     let weights = diagnosis.evidence.iter().map(|evidence| {
         vec![
             span("nowrap", &format!("{:+.1}", evidence.weight)),
-            span("", &evidence.text),
+            span("verbatim", &evidence.text),
             span("quiet", &evidence.source),
             timestamp(evidence.at_ms),
         ]
