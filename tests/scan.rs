@@ -176,6 +176,38 @@ fn prints_patches_and_lists_exceptions_and_system_components_apart() {
 }
 
 #[test]
+fn an_exploited_vulnerability_leads_the_findings() {
+    let folder = folder();
+    let metadata = json!({"namespace": "lab", "name": "web"});
+    let more = json!([
+        {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata,
+            "spec": {"defaultBackend": {"service": {"name": "web"}}}},
+        {"apiVersion": "aquasecurity.github.io/v1alpha1", "kind": "VulnerabilityReport", "metadata": metadata,
+            "report": {"artifact": {"repository": "app", "tag": "2"}, "vulnerabilities": [{"vulnerabilityID": "CVE-1"}]}},
+    ]);
+    let write = |name: &str, text: &[u8]| std::fs::write(folder.path().join(name), text).unwrap();
+    write("more.json", more.to_string().as_bytes());
+    write("kev", br#"{"vulnerabilities": [{"cveID": "CVE-1"}]}"#);
+    let mut epss = Vec::new();
+    let scores = "cve,epss,percentile\nCVE-1,0.5,0.9\n".as_bytes();
+    let mut gzip = flate2::read::GzEncoder::new(scores, flate2::Compression::fast());
+    gzip.read_to_end(&mut epss).unwrap();
+    write("epss", &epss);
+    for (flag, known) in [("--kev kev", "in KEV"), ("--epss epss", "EPSS 50%")] {
+        let report = scan_json(folder.path(), &format!(". --json {flag}"));
+        assert_eq!(
+            report["findings"][0]["summary"],
+            format!("internet → Ingress web → web (CVE-1, {known}) → controls its node")
+        );
+    }
+    let (status, _, errors) = scan(folder.path(), ". --kev epss");
+    assert!(
+        status == 1 && errors.contains("epss: is not the KEV list"),
+        "{errors}"
+    );
+}
+
+#[test]
 fn manifests_cannot_control_the_terminal() {
     let folder = folder();
     let [mut deployment, _] = manifests();
