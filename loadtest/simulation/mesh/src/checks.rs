@@ -186,8 +186,11 @@ fn observation_time(
     state
         .entry(entry)
         .filter(|e| e.state == EntryState::Observing)
-        // A probe shows an isolation at once.
-        .filter(|e| e.work.action().kind() != RemediationKind::QuarantinePod)?;
+        // A probe shows an isolation at once, and the grade of a lifted step says nothing about health.
+        .filter(|e| match e.work.action().kind() {
+            RemediationKind::QuarantinePod => false,
+            kind => !(kind.is_containment() && e.parent.is_some()),
+        })?;
     let is_it = |call: &&Call| matches!(&call.asked, CallRequest::Submit { request_id, .. } if *request_id == attributed.request.request_id);
     let graded_ms = history.calls.iter().find(is_it)?.began_ms;
     let landed_ms = landed.iter().find(|write| write.entry == *entry)?.at_ms;
