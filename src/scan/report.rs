@@ -108,6 +108,14 @@ impl ScanReport {
 /// Escapes the characters with which a manifest could control the terminal, forge a line or
 /// reverse the text.
 pub fn printable(line: &str) -> String {
+    // Most lines are plain ASCII, and a large scan prints hundreds of thousands.
+    let mut rest = line.as_bytes();
+    while let [b' '..=b'~', more @ ..] = rest {
+        rest = more;
+    }
+    if rest.is_empty() {
+        return line.to_owned();
+    }
     let mut text = String::with_capacity(line.len());
     for c in line.chars() {
         if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
