@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 /// A path that replaces a worse one, or returns within this time, is no news.
 const MEMORY_MS: i64 = 2 * 3_600_000;
 const RETRY_INTERVAL_MS: i64 = 60_000;
-/// While nobody takes the notices, the oldest are dropped.
+/// The queue drops its oldest notices when it is full.
 const UNSENT_MAX: usize = 16;
 
 #[derive(Clone)]

@@ -1,4 +1,4 @@
-//! Whoever may read a workload or a ConfigMap, or its repository, has the credentials in it.
+//! A credential in a workload or a ConfigMap is visible to readers of the object or its repository.
 
 use super::in_each_container;
 use crate::edits::Edits;

@@ -9,7 +9,7 @@ use serde_json::Value;
 pub const WORTH_A_PATH: u32 = 50;
 const NODE_VALUE: u32 = 90;
 
-/// Whoever mounts one of these, or a folder above it, has the node's runtime or its credentials.
+/// A pod that mounts one of these, or a folder above it, has the node's runtime or its credentials.
 const NODE_PATHS: [&str; 11] = [
     "/run/docker.sock",
     "/var/run/docker.sock",

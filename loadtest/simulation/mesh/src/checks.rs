@@ -423,7 +423,7 @@ fn expected_target(work: &Work) -> (ObjectKind, String) {
             (ObjectKind::HorizontalPodAutoscaler, autoscaler.clone())
         }
         R::Quarantine => (ObjectKind::NetworkPolicy, policy_name(&action.service.name)),
-        // Nobody here proposes a ClusterNetworkPolicy.
+        // No agent here proposes a ClusterNetworkPolicy.
         R::DenyTraffic { .. } => (
             ObjectKind::NetworkPolicy,
             pod_policy_name(&action.service.name),
