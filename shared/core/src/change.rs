@@ -1,0 +1,96 @@
+//! Changes of a cluster's objects, and those that may explain a failure.
+
+use crate::ids::ServiceId;
+use crate::revert::Revert;
+use crate::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ChangedObject {
+    pub kind: String,
+    /// Empty for cluster-scoped objects.
+    pub namespace: String,
+    pub name: String,
+    pub uid: String,
+}
+
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChangeType {
+    Created,
+    Edited,
+    Deleted,
+}
+
+/// One write to an object, as the observer saw it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObjectChange {
+    pub object: ChangedObject,
+    pub change_type: ChangeType,
+    pub at: Timestamp,
+    /// The field manager, such as `kubectl-edit`. The API names none for a deletion.
+    pub manager: Option<String>,
+    /// For a creation or deletion, the object's top-level fields. Empty for an edit whose content
+    /// Picket may not read.
+    pub fields: Vec<FieldChange>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FieldChange {
+    pub path: FieldPath,
+    pub before: FieldValue,
+    pub after: FieldValue,
+}
+
+/// Displays as `spec.ports[name=http].targetPort`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FieldPath(pub Vec<PathStep>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PathStep {
+    Key(String),
+    /// The only item of a list whose `key` is this string. Other lists change as a whole.
+    Item {
+        key: String,
+        value: String,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FieldValue {
+    Absent,
+    /// The exact value. It is JSON text, because the Raft log cannot hold values of unknown shape.
+    Json(String),
+    /// A value in which a keyed hash stands for something, so it cannot be written back.
+    Redacted(String),
+}
+
+/// A change that may have caused a failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Suspect {
+    pub change: ObjectChange,
+    /// The workload whose object changed: the failing one, or one that it calls.
+    pub workload: ServiceId,
+    /// The path from the object to the failing workload, and why the symptom fits.
+    pub why: String,
+    pub way_back: WayBack,
+    /// The controller or CronJob that made this change again after it was taken back.
+    pub repeated_by: Option<String>,
+}
+
+/// How a change can be taken back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WayBack {
+    Revert(Revert),
+    /// The change is a rollout or a scaling, which have their own remedies.
+    OwnRemedy,
+    /// A command for a person, because Picket does not write this kind.
+    Command(String),
+    /// The manifest of a deleted object.
+    Manifest(String),
+    /// Why Picket knows no way back.
+    Unknown(String),
+}
