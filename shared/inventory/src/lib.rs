@@ -19,6 +19,7 @@ mod reduce;
 mod reports;
 mod schedule;
 mod subject;
+pub mod suspects;
 mod switched_off;
 mod view;
 mod workload;
