@@ -222,6 +222,7 @@ mod tests {
                 entry: None,
                 needs_person_since: Some(Timestamp(5)),
                 was_there_before: false,
+                suspects: Vec::new(),
             };
             bus.put(
                 &IncidentRecord::topic(&id.into()),

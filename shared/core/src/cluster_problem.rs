@@ -1,6 +1,7 @@
-//! Problems that a cluster's API shows without any telemetry.
+//! Problems that a cluster's API shows without any telemetry, and failures that follow a change.
 
 use crate::anomaly::Symptom;
+use crate::change::Suspect;
 use crate::ids::ServiceId;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,7 @@ pub enum Impact {
 }
 
 /// A problem of a workload, or of an object that workloads depend on.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClusterProblem {
     pub workload: ServiceId,
     /// The kind of problem, named as in `kubectl` if possible.
@@ -37,4 +38,29 @@ pub struct ClusterProblem {
     pub since: Timestamp,
     /// True if the problem already existed when Picket first read the cluster.
     pub was_there_before: bool,
+}
+
+/// What the observer knows about a failing workload when it asks the reader for suspects.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FailureSigns {
+    pub workload: ServiceId,
+    /// When the first symptom began.
+    pub since: Timestamp,
+    /// The symptoms that telemetry shows.
+    pub symptoms: Vec<Symptom>,
+    pub callees: Vec<ServiceId>,
+    /// The hosts that it calls.
+    pub hosts: Vec<String>,
+    pub callers: Vec<ServiceId>,
+}
+
+/// A workload's current failure, which at least one change may explain.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SuspectedFailure {
+    /// When the first symptom began.
+    pub since: Timestamp,
+    /// `None` if only telemetry shows the failure.
+    pub problem: Option<ClusterProblem>,
+    /// The most likely first.
+    pub suspects: Vec<Suspect>,
 }

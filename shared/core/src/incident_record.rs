@@ -1,5 +1,6 @@
 //! The incident record that is published on the bus topic `incident.<id>`.
 
+use crate::change::Suspect;
 use crate::diagnosis::Diagnosis;
 use crate::ids::{EntryId, IncidentId};
 use crate::incident::Incident;
@@ -27,6 +28,9 @@ pub struct IncidentRecord {
     /// listed but does not page.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_there_before: bool,
+    /// The changes that may have caused the incident, the most likely first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspects: Vec<Suspect>,
 }
 
 impl IncidentRecord {

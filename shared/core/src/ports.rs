@@ -279,6 +279,14 @@ pub trait ClusterReader: Send + Sync {
     ) -> impl Future<Output = Option<Vec<ClusterProblem>>> + Send {
         std::future::ready(None)
     }
+    /// Returns the changes that may explain a failure, the most likely first; none without a
+    /// history of changes.
+    fn suspects(
+        &self,
+        _signs: &crate::cluster_problem::FailureSigns,
+    ) -> impl Future<Output = Vec<crate::change::Suspect>> + Send {
+        std::future::ready(Vec::new())
+    }
     /// Returns the names that identify each workload in telemetry; `None` if they are not tracked
     /// or not known yet.
     fn names(&self) -> Option<Vec<WorkloadNames>> {

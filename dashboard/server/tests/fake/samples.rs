@@ -115,6 +115,7 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
         entry: None,
         needs_person_since: None,
         was_there_before: false,
+        suspects: Vec::new(),
     }
 }
 

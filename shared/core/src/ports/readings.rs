@@ -43,6 +43,9 @@ pub struct Readings {
     /// What the cluster's API says is wrong with the workload: a summary, then details.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub api_evidence: Vec<String>,
+    /// Set while the workload fails and the observer suspects a change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Box<crate::cluster_problem::SuspectedFailure>>,
     /// Since when its requests have been slow or failing without a break. `None` if they are not
     /// now.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -354,6 +354,7 @@ fn incident_for_problem(
         needs_person_since: (!was_there_before && problem.impact != Impact::AtRisk)
             .then_some(asks_since),
         was_there_before,
+        suspects: Vec::new(),
     }
 }
 
