@@ -131,6 +131,20 @@ pub enum ProblemReason {
     NodePressure,
     /// A Service has no ready pod.
     NoEndpoints,
+    /// The Service of a workload was deleted.
+    ServiceDeleted,
+    /// A Service sends requests to a port that its pods do not have.
+    PortMismatch,
+    /// A Service also selects the pods of another application.
+    ForeignEndpoints,
+    /// An Ingress or a route names a Service or a port that does not exist.
+    MissingBackend,
+    /// An admission webhook that fails closed has no pod to answer it.
+    WebhookUnavailable,
+    /// A PodDisruptionBudget allows no eviction, although all its pods are ready.
+    EvictionBlocked,
+    /// A deleted object waits for a finalizer.
+    StuckOnFinalizer,
     /// An autoscaler cannot read its metrics.
     AutoscalerBlind,
     /// An autoscaler cannot find its pods or change their number.
@@ -169,6 +183,13 @@ impl ProblemReason {
             Self::MissingPods => "MissingPods",
             Self::NodePressure => "NodePressure",
             Self::NoEndpoints => "NoEndpoints",
+            Self::ServiceDeleted => "ServiceDeleted",
+            Self::PortMismatch => "PortMismatch",
+            Self::ForeignEndpoints => "ForeignEndpoints",
+            Self::MissingBackend => "MissingBackend",
+            Self::WebhookUnavailable => "WebhookUnavailable",
+            Self::EvictionBlocked => "EvictionBlocked",
+            Self::StuckOnFinalizer => "StuckOnFinalizer",
             Self::AutoscalerBlind => "FailedGetMetrics",
             Self::AutoscalerAtMaximum => "AutoscalerAtMaximum",
             Self::Certificate => "CertificateNotReady",
@@ -205,6 +226,13 @@ impl ProblemReason {
             | Self::Terminating
             | Self::NodePressure
             | Self::NoEndpoints
+            | Self::ServiceDeleted
+            | Self::PortMismatch
+            | Self::ForeignEndpoints
+            | Self::MissingBackend
+            | Self::WebhookUnavailable
+            | Self::EvictionBlocked
+            | Self::StuckOnFinalizer
             | Self::AutoscalerBlind
             | Self::AutoscalerAtMaximum => None,
         }
