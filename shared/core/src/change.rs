@@ -75,6 +75,10 @@ pub struct Suspect {
     pub workload: ServiceId,
     /// The path from the object to the failing workload, and why the symptom fits.
     pub why: String,
+    /// True if the objects themselves show that the change breaks the workload. Otherwise only the
+    /// path, the time and the symptom fit.
+    #[serde(default)]
+    pub is_certain: bool,
     pub way_back: WayBack,
     /// The controller or CronJob that made this change again after it was taken back.
     pub repeated_by: Option<String>,
