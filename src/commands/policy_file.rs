@@ -28,6 +28,8 @@ struct WrittenPolicy {
     approval_severities: Vec<u8>,
     #[serde(default)]
     two_person_severities: Vec<u8>,
+    #[serde(default)]
+    revert_without_approval: bool,
     caps: Vec<PhaseCap>,
     #[serde(default)]
     freezes: Vec<WrittenFreeze>,
@@ -131,6 +133,7 @@ fn to_policy(written: WrittenPolicy, now: Timestamp, remarks: &mut Remarks) -> P
         limits: written.limits.into_limits(remarks),
         approval_severities: written.approval_severities,
         two_person_severities: written.two_person_severities,
+        revert_without_approval: written.revert_without_approval,
         caps: written.caps,
         rules: written.rules,
         file: written.file,

@@ -1,4 +1,5 @@
-//! The rules for quarantines and hardening. All of them apply from rule level 11 on.
+//! The rules for quarantines and hardening, and the remedies that need approval. None of them
+//! applies below rule level 11.
 
 use crate::entry::Entry;
 use crate::level::RuleLevel;
@@ -28,6 +29,8 @@ fn reason_of_kind(state: &State, entry: &Entry) -> Option<Violation> {
     let (action, wording) = (entry.view.work.action(), state.wording());
     let why = match action.kind() {
         RemediationKind::Harden => wording.hardening_needs_person(),
+        RemediationKind::RevertChange => (action.remediation.revert()?)
+            .approval_reason(state.settings.revert_without_approval)?,
         // Agents that users have written quarantine on other evidence.
         RemediationKind::Quarantine if entry.agent() != AgentKind::SecOps => return None,
         kind if kind.is_containment()

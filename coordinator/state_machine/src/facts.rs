@@ -5,10 +5,11 @@ use crate::level::RuleLevel;
 use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{budget, guard, validation};
+use crate::{budget, claim, guard, validation};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::limits::LimitRule;
+use picket_core::revert::OFFERS_MAX;
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
@@ -32,8 +33,8 @@ pub(crate) fn of_service<'a>(state: &'a State, service: &ServiceId) -> Option<&'
 }
 
 /// Returns the facts as they are stored. Nodes that do not know `rolled_out` drop it, so all nodes
-/// do below rule level 6, and likewise `security_rules` below level 11. An id that no entry can have
-/// is dropped too, which bounds the state.
+/// do below rule level 6, and likewise `security_rules` below level 11 and `reverts` below 12. Ids
+/// and digests that no entry can have are dropped too, which bounds the state.
 fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> ClusterFacts {
     let mut facts = ClusterFacts {
         echo,
@@ -45,6 +46,10 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
             .take_if(|id| level < RuleLevel::SIXTH || id.as_str().len() > validation::ID_BYTES_MAX);
         if level < RuleLevel::ELEVENTH {
             known.security_rules = 0;
+        }
+        let offered = std::mem::take(&mut known.reverts).into_iter();
+        if level >= RuleLevel::TWELFTH {
+            known.reverts = offered.filter(claim::is_sha256).take(OFFERS_MAX).collect();
         }
     }
     guard::strip_facts_unknown_at_rule_level(level, facts)

@@ -56,14 +56,17 @@ impl RuleLevel {
     /// Containment without approval needs two security rules, and a user's undo of it is final for
     /// the incident.
     pub const ELEVENTH: Self = Self(11);
+    /// The remedy `revert_change` exists, and the built-in SRE agent may use it.
+    pub const TWELFTH: Self = Self(12);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::ELEVENTH;
+    pub const NEWEST: Self = Self::TWELFTH;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if names_revert(command) => Self::TWELFTH,
             _ if names_hold_or_containment(command) => Self::ELEVENTH,
             _ if names_set_requests(command) => Self::TENTH,
             _ if confinement::is_needed_for(sender, command) => Self::NINTH,
@@ -115,6 +118,12 @@ pub(crate) fn names_hold_or_containment(command: &Command) -> bool {
     let mut kinds = [R::DenyTraffic, R::QuarantinePod, R::Harden].into_iter();
     matches!(command, Command::Hold { .. } | Command::LiftHold { .. })
         || kinds.any(|kind| names_remedy(command, kind))
+}
+
+/// Returns true if a node below rule level 12 could not parse the command, or would ignore a part.
+pub(crate) fn names_revert(command: &Command) -> bool {
+    matches!(command, Command::SetPolicy { policy } if policy.revert_without_approval)
+        || names_remedy(command, RemediationKind::RevertChange)
 }
 
 fn names_remedy(command: &Command, kind: RemediationKind) -> bool {

@@ -16,6 +16,7 @@ use picket_core::phase::PhaseState;
 use picket_core::proposal::Proposal;
 use picket_core::quarantine::with_containment;
 use picket_core::requests::with_set_requests;
+use picket_core::revert::with_revert_change;
 use std::sync::LazyLock;
 
 /// These are no part of the state, so that a state without registered agents keeps its stored form.
@@ -28,6 +29,11 @@ static BUILT_IN_FROM_ELEVENTH: LazyLock<[Option<AgentManifest>; 3]> = LazyLock::
     BUILT_IN_FROM_TENTH
         .clone()
         .map(|one| one.map(with_containment))
+});
+static BUILT_IN_FROM_TWELFTH: LazyLock<[Option<AgentManifest>; 3]> = LazyLock::new(|| {
+    BUILT_IN_FROM_ELEVENTH
+        .clone()
+        .map(|one| one.map(with_revert_change))
 });
 
 impl State {
@@ -45,8 +51,10 @@ impl State {
             &BUILT_IN
         } else if self.rule_level() < RuleLevel::ELEVENTH {
             &BUILT_IN_FROM_TENTH
-        } else {
+        } else if self.rule_level() < RuleLevel::TWELFTH {
             &BUILT_IN_FROM_ELEVENTH
+        } else {
+            &BUILT_IN_FROM_TWELFTH
         };
         let built_in = || all.iter().flatten().find(|one| one.name == agent);
         self.registered.get(&agent).or_else(built_in)

@@ -52,6 +52,9 @@ pub struct Settings {
     /// at all.
     #[serde(default)]
     pub two_person_severities: Vec<u8>,
+    /// True if `revert_change` does not need approval for being a revert.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub revert_without_approval: bool,
     /// Upper limits on the autonomy phase for matching actions.
     pub caps: Vec<PhaseCap>,
     /// Periods in which Picket changes nothing.
@@ -150,6 +153,7 @@ impl Default for Settings {
             gate: GateRule::default(),
             approval_severities: vec![1, 2],
             two_person_severities: Vec::new(),
+            revert_without_approval: false,
             caps: Vec::new(),
             freezes: Vec::new(),
             rules: BTreeMap::new(),

@@ -51,7 +51,7 @@ pub(crate) fn undo_pod_cost(state: &State, parent: &Entry) -> u32 {
     if state.rule_level() >= RuleLevel::SIXTH && !holds_share(parent) {
         // The undo of a rollout is another rollout. Other undos restore a number of replicas or
         // lift a quarantine.
-        return if parent.view.work.action().kind().replaces_pods() {
+        return if parent.view.work.action().replaces_pods() {
             admission::current_pod_cost(state, parent).max(1)
         } else {
             0

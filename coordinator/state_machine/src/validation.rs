@@ -1,6 +1,6 @@
 //! Checks the sizes and numbers in a command before any other code uses it.
 
-use crate::level::{RuleLevel, names_hold_or_containment, names_set_requests};
+use crate::level::{RuleLevel, names_hold_or_containment, names_revert, names_set_requests};
 use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
 use picket_core::action::{Digest, Remediation};
@@ -17,6 +17,7 @@ use picket_core::policy::POLICY_BYTES_MAX;
 use picket_core::proposal::{Proposal, Work};
 use picket_core::requests::{CHANGES_MAX, are_well_formed};
 use picket_core::restore::JournaledAct;
+use picket_core::revert::REVERT_BYTES_MAX;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -67,6 +68,10 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         }
         _ if level < RuleLevel::ELEVENTH && names_hold_or_containment(command) => {
             let why = Wording::Current.containment_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        _ if level < RuleLevel::TWELFTH && names_revert(command) => {
+            let why = Wording::Current.revert_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
         Command::Hold { duration_ms, .. }
@@ -259,7 +264,17 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
             Wording::Current.too_many_symptoms(proposal.symptoms.len(), SYMPTOMS_MAX),
         ));
     }
-    if size_of_json(&proposal.action) > TEXT_BYTES_MAX {
+    let mut bytes_max = TEXT_BYTES_MAX;
+    if let Some(revert) = proposal.action.remediation.revert() {
+        revert.check().map_err(malformed_request)?;
+        // The lease covers only the workload's namespace.
+        if revert.object.namespace != service.namespace {
+            let why = Wording::Current.revert_in_other_namespace(service);
+            return Err(malformed_request(why));
+        }
+        bytes_max += REVERT_BYTES_MAX;
+    }
+    if size_of_json(&proposal.action) > bytes_max {
         return Err(malformed_request(Wording::Current.action_too_long()));
     }
     // NaN passes comparisons that look for wrong values, and JSON cannot represent it.

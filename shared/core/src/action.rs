@@ -3,6 +3,7 @@
 use crate::hardening::HardeningChange;
 use crate::ids::ServiceId;
 use crate::requests::RequestChange;
+use crate::revert::Revert;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -40,6 +41,8 @@ pub enum RemediationKind {
     QuarantinePod,
     /// Takes privileges away from a workload's pods.
     Harden,
+    /// Restores the earlier values of the fields that a change wrote.
+    RevertChange,
 }
 
 /// Whether an action can be undone.
@@ -56,7 +59,7 @@ pub enum Reversibility {
 }
 
 impl RemediationKind {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::RolloutRestart,
         Self::Rollback,
         Self::Scale,
@@ -70,6 +73,7 @@ impl RemediationKind {
         Self::DenyTraffic,
         Self::QuarantinePod,
         Self::Harden,
+        Self::RevertChange,
     ];
 
     /// Returns the name used in JSON and in the front matter of runbooks.
@@ -89,6 +93,7 @@ impl RemediationKind {
             Self::DenyTraffic => "deny_traffic",
             Self::QuarantinePod => "quarantine_pod",
             Self::Harden => "harden",
+            Self::RevertChange => "revert_change",
         }
     }
 
@@ -109,7 +114,7 @@ impl RemediationKind {
         matches!(self.ruled_as(), Self::Quarantine)
     }
 
-    /// Returns true if the action starts a rollout.
+    /// Returns true if every action of this kind starts a rollout. See [`Action::replaces_pods`].
     #[must_use]
     pub const fn replaces_pods(self) -> bool {
         matches!(
@@ -135,6 +140,7 @@ impl RemediationKind {
             | Self::DenyTraffic
             | Self::QuarantinePod
             | Self::Harden
+            | Self::RevertChange
             | Self::SetReplicaBounds => Reversibility::Exact,
             Self::Rollback => Reversibility::Compensating,
             Self::RolloutRestart | Self::ExpandVolume | Self::RenewCertificate => {
@@ -215,6 +221,9 @@ pub enum Remediation {
     QuarantinePod { pod: String },
     /// Sets fields of security contexts, or turns off the token's mount, in one rollout.
     Harden { changes: Vec<HardeningChange> },
+    /// Takes back a change of a Service, an Ingress, an autoscaler or a ConfigMap in the workload's
+    /// namespace.
+    RevertChange { revert: Revert },
 }
 
 impl Remediation {
@@ -234,6 +243,16 @@ impl Remediation {
             Self::DenyTraffic { .. } => RemediationKind::DenyTraffic,
             Self::QuarantinePod { .. } => RemediationKind::QuarantinePod,
             Self::Harden { .. } => RemediationKind::Harden,
+            Self::RevertChange { .. } => RemediationKind::RevertChange,
+        }
+    }
+
+    /// Returns the revert of [`Self::RevertChange`].
+    #[must_use]
+    pub const fn revert(&self) -> Option<&Revert> {
+        match self {
+            Self::RevertChange { revert } => Some(revert),
+            _ => None,
         }
     }
 
@@ -294,6 +313,15 @@ impl Action {
     #[must_use]
     pub const fn kind(&self) -> RemediationKind {
         self.remediation.kind()
+    }
+
+    /// Returns true if the action starts a rollout.
+    #[must_use]
+    pub const fn replaces_pods(&self) -> bool {
+        match &self.remediation {
+            Remediation::RevertChange { revert } => revert.needs_restart,
+            _ => self.kind().replaces_pods(),
+        }
     }
 
     /// Returns the digest of the canonical JSON. Equal digests mean the same action.
@@ -366,6 +394,15 @@ impl Action {
             Remediation::Harden { changes } => {
                 let changes: Vec<_> = changes.iter().map(ToString::to_string).collect();
                 format!("harden {service}: set {}", changes.join(", "))
+            }
+            Remediation::RevertChange { revert } => {
+                let (kind, name) = (&revert.object.kind, &revert.object.name);
+                let link = if revert.needs_restart {
+                    "and restart"
+                } else {
+                    "for"
+                };
+                format!("revert the change of {kind} {name} {link} {service}")
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The facts that an observer reports about a cluster. Limits are computed from them, never from
 //! what an agent claims.
 
+use crate::action::Digest;
 use crate::guard::Guard;
 use crate::ids::{ClusterName, EntryId, ServiceId};
 use crate::time::Timestamp;
@@ -183,6 +184,10 @@ pub struct ServiceFacts {
     /// service. Containment without approval needs two.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub security_rules: u32,
+    /// The digests of the reverts that the observer offers for this service; at most
+    /// [`crate::revert::OFFERS_MAX`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub reverts: BTreeSet<Digest>,
 }
 
 const fn is_zero(count: &u32) -> bool {

@@ -7,6 +7,7 @@ use crate::action::{Action, Remediation, RemediationKind};
 use crate::facts::ServiceFacts;
 use crate::invariants::Invariant;
 use crate::limits::{LimitRule, Message, Violation, Wording};
+use crate::revert::Revert;
 use crate::workload::WorkloadKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -82,6 +83,10 @@ fn pods_kept_ready(action: &Action, known: &ServiceFacts) -> Option<u32> {
         | Remediation::SetResources { .. }
         | Remediation::SetRequests { .. }
         | Remediation::Harden { .. } => known.kept_ready,
+        Remediation::RevertChange { revert } if revert.needs_restart => known.kept_ready,
+        Remediation::RevertChange { revert } => {
+            (!revert.has_unknown_scale()).then_some(known.ready)
+        }
         // The pod leaves its Services before its replacement is ready.
         Remediation::QuarantinePod { .. } => Some(known.ready.saturating_sub(1)),
         Remediation::Scale { replicas: kept, .. }
@@ -99,9 +104,12 @@ fn workload_kind_risk(action: &Action) -> Option<Message> {
     let scales = matches!(
         action.kind(),
         RemediationKind::Scale | RemediationKind::SetReplicaBounds
-    );
+    ) || action
+        .remediation
+        .revert()
+        .is_some_and(Revert::is_of_autoscaler);
     match WorkloadKind::from_service(&action.service)? {
-        _ if !scales && !action.kind().replaces_pods() => None,
+        _ if !scales && !action.replaces_pods() => None,
         WorkloadKind::Deployment => None,
         WorkloadKind::StatefulSet => Some(Wording::Current.guard_stateful_set()),
         WorkloadKind::DaemonSet => Some(Wording::Current.guard_daemon_set()),

@@ -253,7 +253,7 @@ pub enum RolloutCost {
 #[must_use]
 pub fn cost_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
     let taken = unavailable_pods(counted, action, facts);
-    if action.kind().replaces_pods() {
+    if action.replaces_pods() {
         taken.max(1)
     } else {
         taken
@@ -264,7 +264,7 @@ pub fn cost_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) ->
 /// an unknown strategy, this is a quarter of the pods, rounded up.
 fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> u32 {
     match &action.remediation {
-        _ if action.kind().replaces_pods() => match facts.kept_ready {
+        _ if action.replaces_pods() => match facts.kept_ready {
             // The Deployment controller counts broken pods against `maxUnavailable`, and removes
             // them first. Other controllers may take down a ready pod next to a broken one.
             Some(kept)
@@ -285,6 +285,9 @@ fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts)
         | Remediation::SetReplicaBounds { max: replicas, .. } => {
             facts.total.max(facts.desired).saturating_sub(*replicas)
         }
+        Remediation::RevertChange { revert } => revert
+            .max_replicas()
+            .map_or(0, |max| facts.total.max(facts.desired).saturating_sub(max)),
         Remediation::Quarantine => facts.total,
         Remediation::QuarantinePod { .. } => facts.ready.min(1),
         _ => 0,
@@ -296,7 +299,7 @@ fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts)
 fn leaves_callers_unaffected(action: &Action, facts: &ServiceFacts) -> bool {
     let kept = facts.kept_ready.filter(|kept| *kept > 0);
     match &action.remediation {
-        _ if action.kind().replaces_pods() => kept.is_some() || facts.ready == 0,
+        _ if action.replaces_pods() => kept.is_some() || facts.ready == 0,
         Remediation::QuarantinePod { .. } => facts.ready != 1,
         Remediation::Scale { replicas, .. }
         | Remediation::SetReplicaBounds { min: replicas, .. } => {
@@ -362,6 +365,12 @@ pub fn check_target(
     };
     let mut broken = Vec::new();
     let disrupts = cost_pods(counted, action, known) > 0;
+    if let Some(revert) = action.remediation.revert()
+        && !known.reverts.contains(&revert.digest())
+    {
+        let why = wording.revert_not_offered(service);
+        broken.push(Violation::new(LimitRule::NotPossible, None, why));
+    }
     if known.protected {
         broken.push(Violation::new(
             LimitRule::Protected,
@@ -369,7 +378,10 @@ pub fn check_target(
             wording.not_managed(service),
         ));
     }
-    if known.foreign_rollout && action.kind() != RemediationKind::Rollback && disrupts {
+    // These are the remedies for a rollout whose new pods do not start.
+    let ends_rollout = action.kind() == RemediationKind::Rollback
+        || (action.kind() == RemediationKind::RevertChange && action.replaces_pods());
+    if known.foreign_rollout && !ends_rollout && disrupts {
         broken.push(Violation::new(
             LimitRule::ForeignRollout,
             None,

@@ -76,6 +76,9 @@ pub fn reversal_reason(
                 to_revision: before,
             },
         ) => (to_revision != before).then(|| wording.rollback_reversed(before, to_revision)),
+        (R::RevertChange { revert }, R::RevertChange { revert: before }) => revert
+            .shares_object(before)
+            .then(|| wording.reverted_before(&revert.object.kind, &revert.object.name)),
         _ => None,
     }
 }

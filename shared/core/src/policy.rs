@@ -42,6 +42,10 @@ pub struct Policy {
     /// Severities for which an approval needs two different people.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub two_person_severities: Vec<u8>,
+    /// True if `revert_change` needs approval only when other remedies do, or when it widens what
+    /// is exposed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub revert_without_approval: bool,
     /// Upper limits on the autonomy phase for matching actions; at most 64.
     pub caps: Vec<PhaseCap>,
     /// Periods in which Picket makes no changes; at most 64.
@@ -68,6 +72,7 @@ impl Default for Policy {
             limits: LimitRules::default(),
             approval_severities: vec![1, 2],
             two_person_severities: Vec::new(),
+            revert_without_approval: false,
             caps: Vec::new(),
             freezes: Vec::new(),
             rules: BTreeMap::new(),

@@ -82,6 +82,8 @@ impl RemediationKind {
             Self::Rollback => &[Precondition::NotPaused, Precondition::WithinQuota],
             // A quarantine has no preconditions, because it must not be delayed.
             Self::Quarantine | Self::DenyTraffic | Self::QuarantinePod => &[],
+            // The object must be as the change left it, which is part of the action itself.
+            Self::RevertChange => &[],
         }
     }
 }

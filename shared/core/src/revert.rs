@@ -1,16 +1,223 @@
-//! The remedy `revert_change`.
+//! The remedy `revert_change`. The state machine calls these functions, so changing an answer needs
+//! a new rule level.
 
-use crate::change::{ChangedObject, FieldChange};
+use crate::action::{Digest, RemediationKind};
+use crate::cause::Cause;
+use crate::change::{ChangedObject, FieldChange, FieldValue, PathStep};
+use crate::ids::AgentKind;
+use crate::limits::{Message, Wording};
+use crate::manifest::AgentManifest;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// A change of an object broke a workload that depends on it.
+pub const BAD_CHANGE: Cause = Cause::named("bad_change");
+/// Maximum size of a revert as JSON. Every coordinator node keeps it in memory.
+pub const REVERT_BYTES_MAX: usize = 16 * 1024;
+/// Maximum number of reverts on offer for one workload.
+pub const OFFERS_MAX: usize = 8;
+
+const AUTOSCALER: &str = "HorizontalPodAutoscaler";
+/// The fields of a Service's spec that the API server assigns.
+const ASSIGNED: [&str; 3] = ["clusterIP", "clusterIPs", "healthCheckNodePort"];
 
 /// Sets each field from `after` back to `before`. The coordinator accepts it only if the observer
 /// reports its digest, so an agent cannot choose the values.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Revert {
     pub object: ChangedObject,
-    /// Identifies the object's content after the change. Any later change alters it.
+    /// The [`state_of`] the object after the change.
     pub state: String,
     pub fields: Vec<FieldChange>,
     /// True if the workload's pods read the object only when they start.
     pub needs_restart: bool,
+}
+
+impl Revert {
+    /// Returns the digest that the observer reports in the facts of the workload.
+    ///
+    /// # Panics
+    /// Never: the type has no map.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        Digest::of(&serde_json::to_vec(self).expect("serialization cannot fail"))
+    }
+
+    /// Returns the revert that makes the change again. `state` is the object's state after `self`.
+    #[must_use]
+    pub fn inverse(&self, state: String) -> Self {
+        let mut inverse = Self {
+            state,
+            ..self.clone()
+        };
+        for field in &mut inverse.fields {
+            std::mem::swap(&mut field.before, &mut field.after);
+        }
+        inverse
+    }
+
+    /// Checks that Picket may write these fields: those under `spec` of a Service, an Ingress or an
+    /// autoscaler, or under `data` of a ConfigMap, all with exact values.
+    ///
+    /// # Errors
+    /// Returns the first reason why it may not.
+    pub fn check(&self) -> Result<(), Message> {
+        let (object, wording) = (&self.object, Wording::Current);
+        let kind = object.kind.as_str();
+        let root = match kind {
+            "ConfigMap" => "data",
+            "Service" | "Ingress" | AUTOSCALER if !self.needs_restart => "spec",
+            _ => return Err(wording.kind_not_revertible()),
+        };
+        // The names become part of a request's path.
+        let is_name = |name: &str| {
+            name.starts_with(|c: char| c.is_ascii_alphanumeric())
+                && (name.chars()).all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-' | '.'))
+        };
+        if !is_name(&object.namespace) || !is_name(&object.name) {
+            return Err(wording.invalid_object_name());
+        }
+        let size = serde_json::to_vec(self).map_or(usize::MAX, |bytes| bytes.len());
+        if self.fields.is_empty() || size > REVERT_BYTES_MAX {
+            return Err(wording.invalid_revert_size(REVERT_BYTES_MAX));
+        }
+        for field in &self.fields {
+            let is_allowed = match keys(field)[..] {
+                ["data"] => root == "data",
+                [first, second, ..] => {
+                    first == root && !(kind == "Service" && ASSIGNED.contains(&second))
+                }
+                _ => false,
+            };
+            if !is_allowed || !matches!(field.path.0.first(), Some(PathStep::Key(_))) {
+                return Err(wording.field_not_revertible(root));
+            }
+            let is_exact = |value| value == &FieldValue::Absent || exact(value).is_some();
+            if !is_exact(&field.before) || !is_exact(&field.after) {
+                return Err(wording.value_not_revertible());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns why a person must approve it. `is_trusted` is the policy's `revert_without_approval`.
+    #[must_use]
+    pub fn approval_reason(&self, is_trusted: bool) -> Option<Message> {
+        let (object, wording) = (&self.object, Wording::Current);
+        if self.widens_exposure() {
+            return Some(wording.revert_widens_exposure(&object.kind, &object.name));
+        }
+        (!is_trusted).then(|| wording.revert_needs_person())
+    }
+
+    /// Returns false only if it is certain that no client, host, path or outer port is added, and
+    /// that no selector loses a label.
+    #[must_use]
+    pub fn widens_exposure(&self) -> bool {
+        // These say how a request gets to its backend, and not who may send it.
+        let inner: &[&str] = match self.object.kind.as_str() {
+            "Service" => &["targetPort", "appProtocol", "sessionAffinity"],
+            "Ingress" => &["port"],
+            _ => return false,
+        };
+        let outer = |value| exact(value).map(|value| without(value, inner));
+        !self.fields.iter().all(|field| match keys(field)[..] {
+            ["spec", "selector", _] => field.before != FieldValue::Absent,
+            ["spec", "selector"] => false,
+            ["spec", "type"] => exact(&field.before) == Some(json!("ClusterIP")),
+            ref keys => {
+                keys.iter().any(|key| inner.contains(key))
+                    || outer(&field.before) == outer(&field.after)
+            }
+        })
+    }
+
+    #[must_use]
+    pub fn is_of_autoscaler(&self) -> bool {
+        self.object.kind == AUTOSCALER
+    }
+
+    /// Returns true if both write to the same object.
+    #[must_use]
+    pub fn shares_object(&self, other: &Self) -> bool {
+        let (one, other) = (&self.object, &other.object);
+        (&one.kind, &one.namespace, &one.name) == (&other.kind, &other.namespace, &other.name)
+    }
+
+    /// Returns the number of replicas above which the autoscaler removes pods afterwards, if the
+    /// revert sets it.
+    #[must_use]
+    pub fn max_replicas(&self) -> Option<u32> {
+        let is_max = |field: &&FieldChange| keys(field) == ["spec", "maxReplicas"];
+        let max = exact(&self.fields.iter().find(is_max)?.before)?;
+        u32::try_from(max.as_u64()?).ok()
+    }
+
+    /// Returns true if the revert can let an autoscaler remove any number of pods: it gives it
+    /// another target, or a minimum of zero.
+    #[must_use]
+    pub fn has_unknown_scale(&self) -> bool {
+        self.fields.iter().any(|field| match keys(field)[..] {
+            ["spec", "scaleTargetRef", ..] => true,
+            ["spec", "minReplicas"] => exact(&field.before) == Some(json!(0)),
+            _ => false,
+        })
+    }
+}
+
+fn keys(field: &FieldChange) -> Vec<&str> {
+    let steps = field.path.0.iter();
+    let keys = steps.filter_map(|step| match step {
+        PathStep::Key(key) => Some(key.as_str()),
+        PathStep::Item { .. } => None,
+    });
+    keys.collect()
+}
+
+fn exact(value: &FieldValue) -> Option<Value> {
+    match value {
+        FieldValue::Json(text) => serde_json::from_str(text).ok(),
+        FieldValue::Absent | FieldValue::Redacted(_) => None,
+    }
+}
+
+fn without(value: Value, keys: &[&str]) -> Value {
+    match value {
+        Value::Array(items) => items.into_iter().map(|one| without(one, keys)).collect(),
+        Value::Object(fields) => fields
+            .into_iter()
+            .filter(|(key, _)| !keys.contains(&key.as_str()))
+            .map(|(key, one)| (key, without(one, keys)))
+            .collect(),
+        other => other,
+    }
+}
+
+/// Identifies the content of an object as the API returns it. Metadata and status do not count.
+///
+/// For a ConfigMap it is a checksum of 16 bits, because a full digest would let anyone test guesses
+/// of a password in it. So the writer also compares each field that it reverts.
+#[must_use]
+pub fn state_of(object: &Value) -> String {
+    let (mut content, digits) = match object.get("spec") {
+        Some(spec) => (spec.clone(), 32),
+        None => {
+            let part = |key| object[key].as_object().filter(|all| !all.is_empty());
+            (json!([part("data"), part("binaryData")]), 4)
+        }
+    };
+    content.sort_all_objects();
+    Digest::of(content.to_string().as_bytes()).0[..digits].to_owned()
+}
+
+/// Returns a built-in manifest as it is from rule level 12 on. A revert needs approval until an
+/// operator changes the policy, and the agent could roll back before, so it keeps its phase.
+#[must_use]
+pub fn with_revert_change(mut manifest: AgentManifest) -> AgentManifest {
+    if manifest.name == AgentKind::Sre {
+        let remedies = vec![RemediationKind::RevertChange, RemediationKind::Rollback];
+        manifest.causes.insert(BAD_CHANGE, remedies);
+    }
+    manifest
 }

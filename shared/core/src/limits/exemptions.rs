@@ -10,8 +10,8 @@ use crate::proposal::Proposal;
 /// the last hour. If three steps were not enough, the diagnosis is probably wrong.
 pub const STEPS_PER_HOUR_MAX: usize = 3;
 
-/// Returns true if `later` gives a service more of what `earlier` gave it, or widens its
-/// containment (I5).
+/// Returns true if `later` gives a service more of what `earlier` gave it, widens its
+/// containment, or reverts a change of another object (I5).
 #[must_use]
 pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
     use Remediation as R;
@@ -55,6 +55,9 @@ pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
         ) => container == same && limit_bytes > before,
         (R::DenyTraffic { .. }, R::DenyTraffic { .. })
         | (R::QuarantinePod { .. }, R::QuarantinePod { .. }) => later != earlier,
+        (R::RevertChange { revert }, R::RevertChange { revert: before }) => {
+            !revert.shares_object(before)
+        }
         _ => false,
     }
 }

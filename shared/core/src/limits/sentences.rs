@@ -77,6 +77,29 @@ messages! {
     too_many_holds(max) {
         current: "{max} workloads are on hold, which is the limit: end one with `picket hold lift`",
     }
+    revert_not_in_force() {
+        current: "revert_change can be used once all coordinator nodes are upgraded",
+    }
+    kind_not_revertible() {
+        current: "Picket reverts only Services, Ingresses, autoscalers and ConfigMaps, and restarts \
+            pods only for a ConfigMap",
+    }
+    invalid_object_name() { current: "the object's name is not a valid name in Kubernetes" }
+    invalid_revert_size(max) { current: "a revert needs at least one field, and at most {max} bytes" }
+    field_not_revertible(root) {
+        current: "Picket reverts only fields under `{root}` that the API server does not assign",
+    }
+    value_not_revertible() { current: "a value is redacted or is not JSON, so it cannot be written" }
+    revert_in_other_namespace(service) { current: "the object is not in the namespace of {service}" }
+    revert_not_offered(service) {
+        current: "the observer does not offer this revert for {service}: the object has changed \
+            again, the failure has ended, or the values are not those that it recorded",
+    }
+    revert_needs_person() {
+        current: "it takes back someone else's change (policy key `revert_without_approval`)",
+    }
+    revert_widens_exposure(kind, name) { current: "{kind} {name} may expose more afterwards" }
+    reverted_before(kind, name) { current: "Picket has just reverted a change of {kind} {name}" }
     registry_not_in_force() {
         current: "agents can be registered once all coordinator nodes are upgraded",
     }

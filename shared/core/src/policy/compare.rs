@@ -97,6 +97,7 @@ impl Policy {
                 .two_person_severities
                 .iter()
                 .any(|n| !two.contains(n))
+            || (self.revert_without_approval && !before.revert_without_approval)
             || !before.caps.iter().all(keeps_cap)
             || !before.freezes.iter().all(keeps_freeze)
             || named.iter().any(|agent| self.is_looser_for(*agent, before))
@@ -140,6 +141,9 @@ impl Policy {
         ] {
             let sorted: BTreeSet<_> = severities.iter().collect();
             add(None, key.into(), format!("{:?}", Vec::from_iter(sorted)));
+        }
+        if self.revert_without_approval {
+            add(None, "revert_without_approval".into(), "true".into());
         }
         for cap in &self.caps {
             let kind = cap.kind.map_or("all actions", RemediationKind::as_str);
@@ -290,6 +294,7 @@ mod tests {
             ("limits.warmup_ms", json!(2), json!(1)),
             ("approval_severities", json!([3]), json!([1, 2])),
             ("two_person_severities", json!([1]), json!([])),
+            ("revert_without_approval", json!(false), json!(true)),
             (
                 "caps",
                 json!([{ "at_most": "assist" }]),

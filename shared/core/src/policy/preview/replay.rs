@@ -224,6 +224,10 @@ impl<'a> Replay<'a> {
         {
             why.push(format!("severity {severity} needs approval"));
         }
+        if let Some(revert) = past.proposal.action.remediation.revert() {
+            let reason = revert.approval_reason(policy.revert_without_approval);
+            why.extend(reason.map(String::from));
+        }
         if phase == Phase::Assist {
             why.push("its phase is Assist".to_owned());
         }
