@@ -10,6 +10,7 @@ use crate::{
     history_limits, phase, restore_gate,
 };
 use picket_core::invariants::Invariant;
+use picket_core::ledger::EntryState;
 use picket_core::limits::{
     LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown, check_target,
     cost_pods, is_left_to_approver,
@@ -140,6 +141,19 @@ fn named_violations(state: &State, entry: &Entry) -> Vec<Violation> {
     named
 }
 
+/// Refuses a revert whose digest the newest facts do not list, so that no agent chooses its values.
+fn missing_offer_violation(state: &State, entry: &Entry) -> Option<Violation> {
+    let action = entry.view.work.action();
+    let digest = action.remediation.revert()?.digest();
+    let known = facts::of_service(state, &action.service)?;
+    let forgotten =
+        is_planted(Fault::OfferOnlyAtProposal) && entry.view.state == EntryState::Permitted;
+    (!forgotten && !known.reverts.contains(&digest)).then(|| {
+        let why = state.wording().revert_not_offered(&action.service);
+        Violation::new(LimitRule::NotPossible, None, why)
+    })
+}
+
 fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
     let now = state.now();
     let rules = &state.settings.limits;
@@ -218,6 +232,7 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
         disrupted_pods_counting_method(state),
         state.wording(),
     ));
+    broken.extend(missing_offer_violation(state, entry));
     // Leave the entry's own reserved pods out of the total, so that they are not counted twice.
     let reserved = if is_planted(Fault::BudgetOutsideCommand) {
         budget::stale_reservations(state, cluster, Some(entry.id()))

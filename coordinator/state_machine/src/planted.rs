@@ -92,11 +92,13 @@ pub enum Fault {
     AssistSurvivesStop,
     /// A hold is checked when an action is proposed, but not when it is claimed.
     HoldOnlyAtProposal,
+    /// The observer must offer a revert when it is proposed, but not when it is claimed.
+    OfferOnlyAtProposal,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -128,6 +130,7 @@ impl Fault {
         Self::SecondAdminSkipped,
         Self::AssistSurvivesStop,
         Self::HoldOnlyAtProposal,
+        Self::OfferOnlyAtProposal,
     ];
 }
 

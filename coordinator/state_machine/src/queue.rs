@@ -9,7 +9,7 @@ use crate::waiting::{Waiter, WaiterId, WaiterRank};
 use crate::{
     admission, facts, first_cluster, guard, lease, ledger, obstacles, permitted, phase, undo_budget,
 };
-use picket_core::action::RemediationKind;
+use picket_core::action::{Action, RemediationKind};
 use picket_core::coordination::LeasePriority;
 use picket_core::ids::EntryId;
 use picket_core::ledger::{EntryState, LedgerEvent};
@@ -113,14 +113,21 @@ pub(crate) fn can_start(state: &State, entry: &Entry) -> bool {
 /// Returns true if another action on the same target is in progress, is under observation, or may
 /// still have a write in flight (docs/internals/protocol.md, "Succession").
 fn target_is_busy(state: &State, entry: &Entry) -> bool {
-    let service = &entry.view.work.action().service;
+    let action = entry.view.work.action();
+    // Several workloads can depend on the object of a revert.
+    let is_same_target = |other: &Action| {
+        let reverts = action.remediation.revert().zip(other.remediation.revert());
+        other.service == action.service
+            || (other.service.cluster == action.service.cluster
+                && reverts.is_some_and(|(one, two)| one.shares_object(two)))
+    };
     state
         .open
         .iter()
         .filter_map(|id| state.entries.get(id))
         .any(|e| {
             e.id() != entry.id()
-                && e.view.work.action().service == *service
+                && is_same_target(e.view.work.action())
                 && (e.view.state.is_unresolved_claim()
                     || e.view.state == EntryState::Observing
                     || e.waits_for_fence())

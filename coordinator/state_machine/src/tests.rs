@@ -32,6 +32,8 @@ mod protocol;
 mod registry;
 mod requests;
 mod restoring;
+mod revert_samples;
+mod reverts;
 mod roles;
 mod shares;
 mod site;

@@ -365,12 +365,6 @@ pub fn check_target(
     };
     let mut broken = Vec::new();
     let disrupts = cost_pods(counted, action, known) > 0;
-    if let Some(revert) = action.remediation.revert()
-        && !known.reverts.contains(&revert.digest())
-    {
-        let why = wording.revert_not_offered(service);
-        broken.push(Violation::new(LimitRule::NotPossible, None, why));
-    }
     if known.protected {
         broken.push(Violation::new(
             LimitRule::Protected,

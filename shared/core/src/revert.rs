@@ -19,8 +19,13 @@ pub const REVERT_BYTES_MAX: usize = 16 * 1024;
 pub const OFFERS_MAX: usize = 8;
 
 const AUTOSCALER: &str = "HorizontalPodAutoscaler";
-/// The fields of a Service's spec that the API server assigns.
-const ASSIGNED: [&str; 3] = ["clusterIP", "clusterIPs", "healthCheckNodePort"];
+/// The fields of a Service's spec that the API server assigns, or that can capture any address.
+const ADDRESSES: [&str; 4] = [
+    "clusterIP",
+    "clusterIPs",
+    "externalIPs",
+    "healthCheckNodePort",
+];
 
 /// Sets each field from `after` back to `before`. The coordinator accepts it only if the observer
 /// reports its digest, so an agent cannot choose the values.
@@ -86,7 +91,7 @@ impl Revert {
             let is_allowed = match keys(field)[..] {
                 ["data"] => root == "data",
                 [first, second, ..] => {
-                    first == root && !(kind == "Service" && ASSIGNED.contains(&second))
+                    first == root && !(kind == "Service" && ADDRESSES.contains(&second))
                 }
                 _ => false,
             };
@@ -212,12 +217,115 @@ pub fn state_of(object: &Value) -> String {
 }
 
 /// Returns a built-in manifest as it is from rule level 12 on. A revert needs approval until an
-/// operator changes the policy, and the agent could roll back before, so it keeps its phase.
+/// operator changes the policy, so the agent keeps its phase.
 #[must_use]
 pub fn with_revert_change(mut manifest: AgentManifest) -> AgentManifest {
     if manifest.name == AgentKind::Sre {
-        let remedies = vec![RemediationKind::RevertChange, RemediationKind::Rollback];
+        let remedies = vec![RemediationKind::RevertChange];
         manifest.causes.insert(BAD_CHANGE, remedies);
     }
     manifest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::change::FieldPath;
+
+    /// An empty `before` stands for an absent field.
+    fn revert(kind: &str, path: &str, before: &str, after: &str) -> Revert {
+        let value = |text: &str| match text {
+            "" => FieldValue::Absent,
+            _ => FieldValue::Json(text.into()),
+        };
+        let steps = path.split('.').map(|key| PathStep::Key(key.into()));
+        Revert {
+            object: ChangedObject {
+                kind: kind.into(),
+                namespace: "shop".into(),
+                name: "api".into(),
+                uid: "1".into(),
+            },
+            state: String::new(),
+            fields: vec![FieldChange {
+                path: FieldPath(steps.collect()),
+                before: value(before),
+                after: value(after),
+            }],
+            needs_restart: false,
+        }
+    }
+
+    #[test]
+    fn only_exact_values_of_allowed_fields_can_be_reverted() {
+        for (kind, path, is_allowed) in [
+            ("Service", "spec.ports", true),
+            ("ConfigMap", "data.url", true),
+            ("ConfigMap", "spec.ports", false),
+            ("Service", "spec", false),
+            ("Service", "spec.clusterIP", false),
+            ("Ingress", "metadata.annotations.auth", false),
+            ("NetworkPolicy", "spec.ingress", false),
+        ] {
+            let checked = revert(kind, path, "1", "").check();
+            assert_eq!(checked.is_ok(), is_allowed, "{kind} {path}");
+        }
+        let spoilers: [fn(&mut Revert); 6] = [
+            |one| one.fields[0].before = FieldValue::Redacted("1".into()),
+            |one| one.fields[0].after = FieldValue::Json("{".into()),
+            |one| one.fields.clear(),
+            |one| one.object.name = "../secrets".into(),
+            |one| one.state = "0".repeat(REVERT_BYTES_MAX),
+            |one| one.needs_restart = true,
+        ];
+        for (index, spoil) in spoilers.into_iter().enumerate() {
+            let mut one = revert("Service", "spec.ports", "1", "2");
+            spoil(&mut one);
+            assert!(one.check().is_err(), "{index}");
+        }
+    }
+
+    #[test]
+    fn exposure_widens_unless_only_the_way_to_the_backend_changes() {
+        let port =
+            |outer: u16, inner: u16| json!([{"port": outer, "targetPort": inner}]).to_string();
+        for (kind, path, before, after, widens) in [
+            ("Service", "spec.ports", &*port(80, 1), &*port(80, 2), false),
+            ("Service", "spec.ports", &*port(22, 1), &*port(80, 1), true),
+            ("Service", "spec.selector.app", "1", "2", false),
+            ("Service", "spec.selector.app", "", "2", true),
+            ("Service", "spec.type", r#""ClusterIP""#, "2", false),
+            ("Service", "spec.type", r#""NodePort""#, "2", true),
+            ("Service", "spec.loadBalancerSourceRanges", "", "[1]", true),
+            (
+                "Ingress",
+                "spec.defaultBackend.service.port",
+                "1",
+                "2",
+                false,
+            ),
+            (
+                "Ingress",
+                "spec.defaultBackend.service.name",
+                "1",
+                "2",
+                true,
+            ),
+            ("Ingress", "spec.tls", "", "[1]", true),
+            ("ConfigMap", "data.url", "1", "2", false),
+        ] {
+            let found = revert(kind, path, before, after).widens_exposure();
+            assert_eq!(found, widens, "{kind} {path} {before}");
+        }
+    }
+
+    #[test]
+    fn state_depends_on_content_alone() {
+        for root in ["spec", "data"] {
+            let state = state_of(&json!({root: {"a": "1", "b": "2"}}));
+            let same = json!({"metadata": {"name": "x"}, root: {"b": "2", "a": "1"}});
+            assert_eq!(state_of(&same), state);
+            assert_ne!(state_of(&json!({root: {"a": "1", "b": "3"}})), state);
+        }
+    }
 }

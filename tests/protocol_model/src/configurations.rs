@@ -212,6 +212,33 @@ pub const UNDO: Setup = Setup {
     ..Setup::DEFAULTS
 };
 
+/// Two workloads share an object. Its change is reverted for each, while another writer changes it
+/// again.
+pub const REVERT: Setup = Setup {
+    name: "revert",
+    acts: &[
+        ActionSpec {
+            reverts: true,
+            ..ActionSpec::SINGLE_WRITE
+        },
+        ActionSpec {
+            reverts: true,
+            group: 1,
+            ..ActionSpec::SINGLE_WRITE
+        },
+    ],
+    bounds: Bounds {
+        foreign_writes: 1,
+        grades: true,
+        regressions: true,
+        expiry: true,
+        ..ZERO_BOUNDS
+    },
+    witnesses: &[Witness::Settled, Witness::RolledBack, Witness::TwoClaims],
+    states_min: 1_000,
+    ..Setup::DEFAULTS
+};
+
 /// Agents and actuators withdraw approved actions on one target, while claims are on their way and
 /// a second actuator takes over.
 pub const WITHDRAWAL: Setup = Setup {
@@ -386,6 +413,7 @@ pub const ALL: &[Setup] = &[
     OLD_JOURNAL,
     LEASES,
     UNDO,
+    REVERT,
     WITHDRAWAL,
     UNDO_AFTER_GOOD_GRADE,
     UNDO_AFTER_GOOD_GRADE_WITH_BUDGET,

@@ -1,5 +1,5 @@
 //! The invariants: I1-I11 and I13 with the numbers of `picket_core::invariants`,
-//! and three without a number.
+//! and four without a number.
 
 /// An invariant of the protocol.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Hash)]
@@ -20,12 +20,13 @@ pub enum Invariant {
     Stop,
     Undo,
     Withdrawn,
+    Revert,
 }
 
 impl Invariant {
     /// All invariants in the model. I12 (output of a language model is validated before use) is
     /// missing, because it is about content, not about the order of steps.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::I1,
         Self::I2,
         Self::I3,
@@ -41,6 +42,7 @@ impl Invariant {
         Self::Stop,
         Self::Undo,
         Self::Withdrawn,
+        Self::Revert,
     ];
 
     /// Returns the name used in the code, such as `I1`.
@@ -62,6 +64,7 @@ impl Invariant {
             "STOP",
             "UNDO",
             "WITHDRAWN",
+            "REVERT",
         ][self as usize]
     }
 
@@ -117,6 +120,7 @@ impl Invariant {
                 "an undo overwrites only what its parent wrote; after a good grade, a repair is \
                  undone only at an operator's request"
             }
+            Self::Revert => "a revert overwrites only the change that it takes back",
             Self::Withdrawn => {
                 "a withdrawn action has no effect; only the current actuator can withdraw a permit"
             }

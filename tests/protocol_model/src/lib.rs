@@ -43,8 +43,8 @@
 //!
 //! # Invariants
 //!
-//! I1-I11 and I13 have the numbers of `picket_core::invariants`; STOP, UNDO and WITHDRAWN have
-//! none. [`invariant::Invariant::description`] describes what is checked for each. They are checked
+//! I1-I11 and I13 have the numbers of `picket_core::invariants`; STOP, UNDO, WITHDRAWN and REVERT
+//! have none. [`invariant::Invariant::description`] describes what is checked for each. They are checked
 //! against the ground truth ([`truth`]), not against what a process believes. I12 (LLM output is
 //! validated before use) is left out, because it is about content, not about the order of steps. Of
 //! I8, the order "record, then claim" is modelled, but not the hash chain.
@@ -56,6 +56,7 @@
 //! - signatures and identities: no process lies
 //! - digests of actions: an entry is its action
 //! - an actuator's own memory of the highest token
+//! - the observer's offer of a revert, which is about content
 //! - the early policy and Cedar
 //! - episodes and the statistical gate
 //! - the order of the queue within a priority
@@ -125,6 +126,7 @@
 //! | LateUndoAsksAgain | - | late undo, budget | I4 | 24 |
 //! | RetryUnchanged | - | retry | I6 | 9 |
 //! | RetryCurrentEpoch | - | retry | I6 | 14 |
+//! | RevertUnchanged | - | revert | REVERT | 6 |
 //!
 //! Why some rules are masked:
 //! - *M3* by the target's own token check, which refuses the writes that reading again would allow.

@@ -109,10 +109,13 @@ pub enum Rule {
     ReturnWhenRolledOut,
     /// The undo of an action that has returned its share waits until the budget has room.
     UndoWaitsForShare,
+    /// A revert requires that its target is as the change left it. The read that checks this also
+    /// supplies the version for the write.
+    RevertUnchanged,
 }
 
 impl Rule {
-    pub const ALL: [Self; 43] = [
+    pub const ALL: [Self; 44] = [
         Self::M1,
         Self::M2,
         Self::M3,
@@ -156,6 +159,7 @@ impl Rule {
         Self::RetryCurrentEpoch,
         Self::ReturnWhenRolledOut,
         Self::UndoWaitsForShare,
+        Self::RevertUnchanged,
     ];
 }
 

@@ -51,6 +51,8 @@ pub struct ActionSpec {
     pub reversible: bool,
     /// True if the action only saves costs and does not fix a fault.
     pub saving: bool,
+    /// True if the action takes back the change that left the target's initial content.
+    pub reverts: bool,
     /// The restore epochs in which it can be proposed, as bits.
     pub restore_epochs: u8,
 }
@@ -68,6 +70,7 @@ impl ActionSpec {
         group: 0,
         reversible: true,
         saving: false,
+        reverts: false,
         restore_epochs: 3,
     };
 }

@@ -194,6 +194,7 @@ pub const ALL: &[RuleOffCase] = &[
         Invariant::I4,
         22,
     ),
+    rule_off_case(Rule::RevertUnchanged, &[], c::REVERT, Invariant::Revert, 6),
 ];
 
 impl RuleOffCase {

@@ -5,6 +5,8 @@ mod moves;
 #[cfg(feature = "planted-faults")]
 mod planted;
 mod recorded;
+#[path = "../../src/tests/revert_samples.rs"]
+mod revert_samples;
 mod sequences;
 mod snapshots;
 #[path = "../../src/tests/world.rs"]

@@ -134,6 +134,12 @@ pub enum Move {
     LiftHold {
         service: u8,
     },
+    Revert {
+        sample: usize,
+        service: u8,
+        is_trusted: bool,
+        is_outdated: bool,
+    },
 }
 
 /// A step that concerns roles.
@@ -225,8 +231,8 @@ pub fn arbitrary_move() -> impl Strategy<Value = Move> {
     prop_oneof![40 => ledger, 8 => people, 9 => leases, 16 => world, 2 => disaster]
 }
 
-/// Like [`arbitrary_move`], but one step in four concerns roles or holds. The rarest faults are
-/// found without these steps, which would only dilute their runs.
+/// Like [`arbitrary_move`], but one step in four concerns roles, holds or reverts. The rarest
+/// faults are found without these steps, which would only dilute their runs.
 pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
     let approver = || (0u8..3, 0u8..5);
     let roles = prop_oneof![
@@ -245,7 +251,15 @@ pub fn arbitrary_move_with_roles() -> impl Strategy<Value = Move> {
         1 => (any::<u8>(), 1_000i64..200_000).prop_map(|(entry, ms)| Move::Hold { entry, ms }),
         1 => (0u8..5).prop_map(|service| Move::LiftHold { service }),
     ];
-    prop_oneof![12 => arbitrary_move(), 3 => roles.prop_map(Move::Role), 1 => holds]
+    let reverts = (0usize..4, 0u8..5, any::<bool>(), any::<bool>()).prop_map(
+        |(sample, service, is_trusted, is_outdated)| Move::Revert {
+            sample,
+            service,
+            is_trusted,
+            is_outdated,
+        },
+    );
+    prop_oneof![24 => arbitrary_move(), 6 => roles.prop_map(Move::Role), 2 => holds, 1 => reverts]
 }
 
 /// Inserts a 100 ms pause before each step that posts cluster facts. Otherwise the checks would

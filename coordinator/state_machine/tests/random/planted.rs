@@ -38,14 +38,15 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
     Fault::CooldownFromClaim,
 ];
 
-/// Faults that only the steps for roles and holds find.
-const FAULTS_OF_ROLES: [Fault; 6] = [
+/// Faults that only the steps for roles, holds and reverts find.
+const FAULTS_OF_ROLES: [Fault; 7] = [
     Fault::RoleScopeIgnored,
     Fault::SecondPersonUnconfirmed,
     Fault::BothApproversInChat,
     Fault::SecondAdminSkipped,
     Fault::AssistSurvivesStop,
     Fault::HoldOnlyAtProposal,
+    Fault::OfferOnlyAtProposal,
 ];
 
 /// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.

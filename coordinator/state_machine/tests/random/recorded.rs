@@ -361,6 +361,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::NINTH, 38),
         (RuleLevel::TENTH, 38),
         (RuleLevel::ELEVENTH, 40),
+        (RuleLevel::TWELFTH, 40),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

@@ -240,7 +240,7 @@ fn check_writes(
             continue;
         };
         let (kind, name) = expected_target(&entry.work);
-        let named = write.object.kind == kind.as_str() && write.object.name == name;
+        let named = write.object.kind == kind && write.object.name == name;
         if !named || write.object.namespace != entry.work.action().service.namespace {
             found.push(violation(
                 Invariant::I9,
@@ -409,10 +409,11 @@ fn check_deadline(entry: &LedgerEntry, now: Timestamp, settings: &Settings) -> O
 
 /// Returns the kind and name of the object that an action must change, according to the
 /// design, not to the executor.
-fn expected_target(work: &Work) -> (ObjectKind, String) {
+fn expected_target(work: &Work) -> (&str, String) {
     use picket_core::action::Remediation as R;
     let action = work.action();
-    match &action.remediation {
+    let (kind, name) = match &action.remediation {
+        R::RevertChange { revert } => return (&revert.object.kind, revert.object.name.clone()),
         R::ExpandVolume { claim, .. } => (ObjectKind::PersistentVolumeClaim, claim.clone()),
         // The simulated Certificate `NAME` writes the Secret `NAME-tls`.
         R::RenewCertificate { secret } => (
@@ -429,6 +430,10 @@ fn expected_target(work: &Work) -> (ObjectKind, String) {
             pod_policy_name(&action.service.name),
         ),
         R::QuarantinePod { pod } => (ObjectKind::Pod, pod.clone()),
+        R::RevertChange { revert } => (
+            ObjectKind::from_name(&revert.object.kind).unwrap_or(ObjectKind::Service),
+            revert.object.name.clone(),
+        ),
         R::RolloutRestart
         | R::Harden { .. }
         | R::Rollback { .. }
@@ -436,5 +441,6 @@ fn expected_target(work: &Work) -> (ObjectKind, String) {
         | R::SetMemoryLimit { .. }
         | R::SetResources { .. }
         | R::SetRequests { .. } => (ObjectKind::Deployment, action.service.name.clone()),
-    }
+    };
+    (kind.as_str(), name)
 }

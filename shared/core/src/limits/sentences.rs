@@ -87,7 +87,7 @@ messages! {
     invalid_object_name() { current: "the object's name is not a valid name in Kubernetes" }
     invalid_revert_size(max) { current: "a revert needs at least one field, and at most {max} bytes" }
     field_not_revertible(root) {
-        current: "Picket reverts only fields under `{root}` that the API server does not assign",
+        current: "Picket reverts only fields under `{root}`, and no address of a Service",
     }
     value_not_revertible() { current: "a value is redacted or is not JSON, so it cannot be written" }
     revert_in_other_namespace(service) { current: "the object is not in the namespace of {service}" }

@@ -57,6 +57,9 @@ pub fn record_and_send_claim(setup: &Setup, s: &mut State, actuator: usize, slot
 fn is_applicable(setup: &Setup, s: &State, slot: u8) -> bool {
     let mut writes = writes_of(setup, s, slot);
     if !is_undo(slot) {
+        if setup.action_spec(slot).reverts && setup.rules.has(Rule::RevertUnchanged) {
+            return writes.all(|w| s.sinks[w.sink as usize].content == 0);
+        }
         return writes.any(|w| s.sinks[w.sink as usize].content != w.content);
     }
     let parent = s.coordinator.entries[parent_of(slot) as usize].map(|p| p.id);

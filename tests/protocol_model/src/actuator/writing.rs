@@ -152,6 +152,9 @@ fn check_invariants(setup: &Setup, s: &mut State, write: &InFlightWrite) {
                 || content_after_parent_writes(setup, s, parent, write.sink)
                     != Some(target.content),
         );
+    } else if setup.action_spec(write.id.slot).reverts {
+        let has_changed_again = s.sinks[write.sink as usize].content != 0;
+        s.broken.record_if(Invariant::Revert, has_changed_again);
     }
 }
 

@@ -28,6 +28,7 @@ holds! {
     old_journal: c::OLD_JOURNAL;
     leases: c::LEASES;
     undo: c::UNDO;
+    revert: c::REVERT;
     withdrawal: c::WITHDRAWAL;
     late_undo: c::UNDO_AFTER_GOOD_GRADE;
     late_undo_and_budget: c::UNDO_AFTER_GOOD_GRADE_WITH_BUDGET;

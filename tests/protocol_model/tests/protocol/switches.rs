@@ -79,6 +79,7 @@ necessary! {
     m3_nothing_read_after_the_claim: M3;
     m4_resume_by_proving: M4;
     m5_undo_requires_unchanged_target: M5;
+    revert_requires_unchanged_target: RevertUnchanged;
     m6_claim_uses_current_severity: M6;
     m7_old_consents_are_void: M7;
     m8_stop_is_a_latch: M8;

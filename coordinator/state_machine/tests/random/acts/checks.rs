@@ -97,7 +97,7 @@ impl CheckedWorld {
     }
 
     /// I13: if the newest facts mark a workload as protected, no action on it is claimed without an
-    /// approval. All actions in these tests replace or isolate pods, so the rule applies to each.
+    /// approval.
     pub(super) fn check_protected_workload_approvals(
         &self,
         before: &BTreeMap<EntryId, LedgerEntry>,
@@ -116,7 +116,7 @@ impl CheckedWorld {
             };
             let action = is.work.action();
             let known = &self.w.facts.services[&action.service];
-            let last = known.kept_ready == Some(0) && !action.kind().is_containment();
+            let last = known.kept_ready == Some(0) && action.replaces_pods();
             assert!(
                 is.approved_by.is_some() || (known.guard == Guard::Free && !last),
                 "{} was claimed without approval (I13)",

@@ -6,6 +6,7 @@ mod holds;
 mod leases;
 mod operator;
 mod restore;
+mod reverts;
 mod roles;
 
 use super::moves::{Move, RoleMove};
@@ -122,6 +123,7 @@ impl CheckedWorld {
             self.held.clear();
         } else {
             self.check_holds(&before);
+            self.check_reverts(&before);
             self.check_budget(&before);
             self.check_undo_uses_fresh_facts(&before);
         }
@@ -244,6 +246,7 @@ impl CheckedWorld {
             Move::Secure { .. } | Move::Hold { .. } | Move::LiftHold { .. } => {
                 self.run_hold_step(act)
             }
+            Move::Revert { .. } => self.run_revert_step(act),
             Move::Role(act) => self.run_role_step(act),
             _ => self.run_operator_step(act),
         }

@@ -482,6 +482,13 @@ fn fault_occurs(fault: Fault) -> bool {
         Fault::BothApproversInChat => role_faults::two_users_approve(UserKind::Chat),
         Fault::SecondAdminSkipped => role_faults::one_admin_grants_a_role(),
         Fault::AssistSurvivesStop => role_faults::assist_outlasts_stop(),
+        Fault::OfferOnlyAtProposal => {
+            w.trust_reverts(true);
+            let proposal = w.offer(service("shop", 1), crate::revert_samples::SELECTOR);
+            let id = w.expect_permitted(proposal);
+            w.end_offer(&service("shop", 1));
+            w.try_claim(w.claim_request(&id)).is_ok()
+        }
         Fault::HoldOnlyAtProposal => {
             let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             w.send(&human(), hold_command(service("shop", 1), 60_000));

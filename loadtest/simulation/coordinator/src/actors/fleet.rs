@@ -5,11 +5,13 @@ use crate::executor;
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
+use picket_core::change::{ChangedObject, FieldChange, FieldPath, FieldValue, PathStep};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::Guard;
 use picket_core::hardening::{HardeningChange, MISSING_HARDENING};
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
 use picket_core::proposal::Proposal;
+use picket_core::revert::{BAD_CHANGE, Revert};
 use picket_core::scope::FencingToken;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
@@ -64,6 +66,8 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
         Some("it changes what the cluster depends on")
     } else if matches!(action.remediation, Remediation::Harden { .. }) {
         Some("it may take away a privilege that the workload needs")
+    } else if action.remediation.revert().is_some() {
+        Some("it takes back someone else's change")
     } else if action.kind().is_containment()
         && action.service == nth_service(BARELY_SUSPECT_SERVICE)
     {
@@ -74,6 +78,26 @@ pub fn approval_reason(action: &Action) -> Option<&'static str> {
         Some("it leaves no ready pod")
     } else {
         None
+    }
+}
+
+/// Returns the revert of a change of the Service in front of a workload.
+fn revert_for(service: &ServiceId) -> Revert {
+    let path = ["spec", "selector", "app"].map(|key| PathStep::Key(key.into()));
+    Revert {
+        object: ChangedObject {
+            kind: "Service".into(),
+            namespace: service.namespace.clone(),
+            name: service.name.clone(),
+            uid: service.to_string(),
+        },
+        state: "changed".into(),
+        fields: vec![FieldChange {
+            path: FieldPath(path.into()),
+            before: FieldValue::Json(format!("{:?}", service.name)),
+            after: FieldValue::Absent,
+        }],
+        needs_restart: false,
     }
 }
 
@@ -102,6 +126,7 @@ pub fn build_cluster_facts(others: u32, tier_of_first: u8) -> ClusterFacts {
                 _ => 3,
             }),
             security_rules: if n == BARELY_SUSPECT_SERVICE { 1 } else { 2 },
+            reverts: [revert_for(&id).digest()].into(),
             ..ServiceFacts::default()
         };
         (id, facts)
@@ -124,6 +149,10 @@ pub fn build_proposal(
 ) -> Proposal {
     let container = service.name.clone();
     let (cause, remediation) = match (agent, reversible) {
+        (AgentKind::Sre, true) if number % 8 == 7 => {
+            let revert = revert_for(&service);
+            (BAD_CHANGE, Remediation::RevertChange { revert })
+        }
         (AgentKind::Sre, true) => (
             Cause::MemoryLimitTooLow,
             Remediation::SetMemoryLimit {
