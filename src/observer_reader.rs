@@ -5,7 +5,8 @@ use crate::side_files;
 use crate::wiring::{Wiring, build_cluster_reader, read_only_api_client};
 use picket_built_in_agents::problem_finders;
 use picket_clouds::CloudReader;
-use picket_core::cluster_problem::ClusterProblem;
+use picket_core::change::Suspect;
+use picket_core::cluster_problem::{ClusterProblem, FailureSigns};
 use picket_core::config::Cluster;
 use picket_core::facts::ServiceFacts;
 use picket_core::ids::{ClusterName, EntryId, ServiceId};
@@ -146,6 +147,13 @@ impl ClusterReader for ClusterApiReader {
         }
     }
 
+    async fn suspects(&self, signs: &FailureSigns) -> Vec<Suspect> {
+        match self {
+            Self::Followed(reader) => reader.suspects(signs).await,
+            Self::Listed(_) => Vec::new(),
+        }
+    }
+
     fn names(&self) -> Option<Vec<WorkloadNames>> {
         match self {
             Self::Followed(reader) => reader.names(),
@@ -193,6 +201,10 @@ impl ClusterReader for ObserverReader {
 
     async fn problems(&self, now: Timestamp) -> Option<Vec<ClusterProblem>> {
         self.cluster.problems(now).await
+    }
+
+    async fn suspects(&self, signs: &FailureSigns) -> Vec<Suspect> {
+        self.cluster.suspects(signs).await
     }
 
     fn names(&self) -> Option<Vec<WorkloadNames>> {

@@ -130,7 +130,11 @@ fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool 
             own(&one.service) && one.connections.iter().all(|call| own(&call.peer))
         }),
         "service" => holds(value, |one: PublishedService| {
-            own(&one.service) && one.facts.iter().all(own_facts)
+            let is_own_failure = one.readings.failure.iter().all(|failure| {
+                failure.problem.iter().all(|problem| own(&problem.workload))
+                    && failure.suspects.iter().all(|one| own(&one.workload))
+            });
+            own(&one.service) && one.facts.iter().all(own_facts) && is_own_failure
         }),
         "names" => holds(value, |names: WorkloadNames| own(&names.workload)),
         "page" => holds(value, |page: ProblemPage| own(&page.workload)),

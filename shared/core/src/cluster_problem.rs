@@ -38,6 +38,8 @@ pub struct ClusterProblem {
     pub since: Timestamp,
     /// True if the problem already existed when Picket first read the cluster.
     pub was_there_before: bool,
+    /// True if the last scan did not find it. It stays listed for a minute, in case it returns.
+    pub has_ended: bool,
 }
 
 /// What the observer knows about a failing workload when it asks the reader for suspects.
@@ -46,10 +48,12 @@ pub struct FailureSigns {
     pub workload: ServiceId,
     /// When the first symptom began.
     pub since: Timestamp,
+    /// The reason of its [`ClusterProblem`].
+    pub reason: Option<String>,
     /// The symptoms that telemetry shows.
     pub symptoms: Vec<Symptom>,
     pub callees: Vec<ServiceId>,
-    /// The hosts that it calls.
+    /// The hosts, with their ports, to which its calls have failed lately.
     pub hosts: Vec<String>,
     pub callers: Vec<ServiceId>,
 }

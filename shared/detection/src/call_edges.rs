@@ -72,6 +72,27 @@ impl Detector {
         }
     }
 
+    /// Returns the caller and the host, with its port if known, if the signal shows failed calls.
+    pub(crate) fn caller_and_failed_host(&self, signal: &Signal) -> Option<(ServiceId, String)> {
+        let peer = match signal {
+            Signal::Span(span) => span_call(span).filter(|call| call.failed)?.peer?,
+            Signal::Metric(point) => match interpret_metric(point) {
+                MetricMeaning::Calls(calls) if calls.failed && calls.side == CallSide::Sent => {
+                    calls.peer?
+                }
+                _ => return None,
+            },
+            _ => return None,
+        };
+        let name = peer.callee_name()?;
+        let host = match peer {
+            Peer::Host(_, port) if !port.is_empty() => format!("{name}:{port}"),
+            _ => name.to_owned(),
+        };
+        let caller = self.resolve_workload(&described_resource(signal)).ok()?;
+        Some((caller, host))
+    }
+
     /// Identifies a callee, unless it is ambiguous. A configured service name may belong to any
     /// namespace, so the callee's own spans must identify it. Pod addresses are reused.
     fn unambiguous_callee(

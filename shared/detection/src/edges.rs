@@ -4,7 +4,8 @@ use crate::Detector;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{NetworkFlow, Signal, Span, SpanKind};
-use std::collections::{HashMap, VecDeque};
+use picket_core::time::Timestamp;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 /// Finds the edges of the call graph. Matches the client span and the server span of a call, which
 /// may arrive in either order.
@@ -16,8 +17,12 @@ pub struct CallEdgeFinder {
     callees: PendingSpans,
     /// The last values of cumulative flow counters.
     totals: HashMap<(ServiceId, ServiceId), f64>,
+    /// For each caller, when its calls to each host last failed.
+    failed: HashMap<ServiceId, BTreeMap<String, Timestamp>>,
 }
 
+/// Maximum number of failed hosts of one caller. The oldest is dropped first.
+const FAILED_HOSTS_MAX: usize = 16;
 /// Maximum number of client spans, and of server spans, that wait for their counterpart. The oldest
 /// are dropped first.
 const PENDING_SPANS_MAX: usize = 50_000;
@@ -60,6 +65,38 @@ impl CallEdgeFinder {
             && self.shows_new_call(signal, &caller, &callee)
         {
             graph.observe_call(&caller, &callee, signal.at(), 1);
+        }
+        if self.failed.len() < ServiceGraph::SERVICES_MAX
+            && let Some((caller, host)) = detector.caller_and_failed_host(signal)
+        {
+            self.record_failure(caller, host, signal.at());
+        }
+    }
+
+    /// Returns the hosts to which calls of a service have failed. They need not be workloads: a
+    /// host may be an Ingress, or a Service that no longer exists.
+    #[must_use]
+    pub fn failed_hosts(&self, caller: &ServiceId) -> Vec<String> {
+        let hosts = self.failed.get(caller).into_iter().flat_map(BTreeMap::keys);
+        hosts.cloned().collect()
+    }
+
+    pub fn forget_failures_before(&mut self, before: Timestamp) {
+        self.failed.retain(|_, hosts| {
+            hosts.retain(|_, at| *at >= before);
+            !hosts.is_empty()
+        });
+    }
+
+    fn record_failure(&mut self, caller: ServiceId, host: String, at: Timestamp) {
+        let hosts = self.failed.entry(caller).or_default();
+        let last = hosts.entry(host).or_insert(at);
+        *last = at.max(*last);
+        if hosts.len() > FAILED_HOSTS_MAX
+            && let Some((oldest, _)) = hosts.iter().min_by_key(|(_, at)| **at)
+        {
+            let oldest = oldest.clone();
+            hosts.remove(&oldest);
         }
     }
 
@@ -104,7 +141,6 @@ mod tests {
     use super::*;
     use crate::DetectionSettings;
     use picket_core::signal::Resource;
-    use picket_core::time::Timestamp;
 
     fn span(service: &str, kind: SpanKind, id: &str, parent: &str) -> Signal {
         Signal::Span(Span {
@@ -145,6 +181,24 @@ mod tests {
                 [ServiceId::new("c", "n", "cart")]
             );
         }
+    }
+
+    #[test]
+    fn remembers_hosts_of_failed_calls() {
+        let detector = Detector::new(DetectionSettings::default());
+        let (mut finder, mut graph) = (CallEdgeFinder::default(), ServiceGraph::default());
+        for (url, error) in [("http://gone:8080/a", true), ("http://cart/", false)] {
+            let mut signal = span("web", SpanKind::Client, "1", "0");
+            if let Signal::Span(span) = &mut signal {
+                span.error = error;
+                span.attributes.insert("url.full".into(), url.into());
+            }
+            finder.observe(&signal, &mut graph, &detector);
+        }
+        let web = ServiceId::new("c", "n", "web");
+        assert_eq!(finder.failed_hosts(&web), ["gone:8080"]);
+        finder.forget_failures_before(Timestamp(2));
+        assert!(finder.failed_hosts(&web).is_empty());
     }
 
     #[test]

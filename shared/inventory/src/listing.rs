@@ -58,6 +58,13 @@ impl ProblemTracker {
         self.is_initialized = true;
     }
 
+    /// Returns the reason with this name, if a listed problem has it.
+    #[must_use]
+    pub fn reason_named(&self, name: &str) -> Option<ProblemReason> {
+        let mut reasons = self.problems.values().map(|listed| listed.problem.reason);
+        reasons.find(|reason| reason.as_str() == name)
+    }
+
     /// Returns the problems that have not ended, worst first.
     #[must_use]
     pub fn current_problems(&self) -> Vec<&ListedProblem> {

@@ -55,6 +55,8 @@ const UNREDACTED_KEYS: &[&str] = &[
     "blast_radius",
     "document",
     "namespace",
+    "workload",
+    "uid",
 ];
 
 /// Returns the record without secrets. Returns `None` if the redacted record cannot be

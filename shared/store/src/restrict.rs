@@ -113,6 +113,7 @@ pub fn services_named_in(record: &IncidentRecord) -> Vec<&ServiceId> {
     let incident = &record.incident;
     let mut services = vec![&incident.service];
     services.extend(&incident.services);
+    services.extend(record.suspects.iter().map(|suspect| &suspect.workload));
     services.extend(incident.subgraph.iter().flat_map(|(a, b)| [a, b]));
     for anomaly in &incident.anomalies {
         services.push(&anomaly.service);
@@ -156,6 +157,14 @@ pub fn restrict_incident(record: &IncidentRecord, access: &Access) -> Option<Inc
         anomaly.peer.take_if(|peer| !mask.shows(peer));
         anomaly.series = mask.apply(&anomaly.series);
         anomaly.object = anomaly.object.as_deref().map(|text| mask.apply(text));
+    }
+    shown.suspects.retain(|suspect| {
+        let (cluster, namespace) = (&suspect.workload.cluster, &suspect.change.object.namespace);
+        let place = ServiceId::new(cluster.clone(), namespace.as_str(), "");
+        mask.shows(&suspect.workload) && (namespace.is_empty() || mask.shows(&place))
+    });
+    for suspect in &mut shown.suspects {
+        suspect.why = mask.apply(&suspect.why);
     }
     shown.decision = record.decision.as_deref().map(|text| mask.apply(text));
     if let Some(diagnosis) = &mut shown.diagnosis {

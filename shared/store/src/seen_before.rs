@@ -157,6 +157,7 @@ const fn describe_remedy(kind: RemediationKind) -> &'static str {
         RemediationKind::SetMemoryLimit => "a higher memory limit",
         RemediationKind::ExpandVolume => "a larger volume",
         RemediationKind::RenewCertificate => "a new certificate",
+        RemediationKind::RevertChange => "a revert of a change",
         other => other.as_str(),
     }
 }

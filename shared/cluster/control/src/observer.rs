@@ -4,6 +4,7 @@
 mod containment;
 mod evidence;
 mod facts;
+mod failures;
 mod first_scan;
 mod foreign_changes;
 mod grading;
@@ -20,11 +21,13 @@ pub use objects::ObjectPublisher;
 
 use crate::monitor::WatchedAction;
 use containment::SuspectPod;
+use failures::{Observations, SuspectedFailures};
 use foreign_changes::ExternalChangeTracker;
 use names::PublishedNames;
 use outbox::CONCURRENT_PUTS;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::cluster_problem::ClusterProblem;
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::ServiceGraph;
@@ -33,6 +36,7 @@ use picket_core::incident_record::Freshness;
 use picket_core::outcome::Outcome;
 use picket_core::pods::WorkloadPods;
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult};
+use picket_core::severity::has_impact;
 use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
 use picket_detection::edges::CallEdgeFinder;
@@ -72,6 +76,8 @@ const MISSED_REPORTS_BEFORE_TAKEOVER: i64 = 4;
 const IDLE_REFRESHES_BEFORE_EDGE_EXPIRY: i64 = 20;
 /// The time between two checks for problems in the cluster's API.
 const PROBLEM_SCAN_INTERVAL_MS: i64 = 5_000;
+/// A host counts as failing for this long after a failed call.
+const FAILED_HOST_AGE_MS_MAX: i64 = 5 * 60_000;
 /// The time between two updates of the names of workloads.
 const WORKLOAD_NAMES_INTERVAL_MS: i64 = 10_000;
 /// Agents cannot detect current problems from telemetry that is older than this.
@@ -132,6 +138,9 @@ pub struct Observer<B, C, R> {
     blind_sample_at: Option<Timestamp>,
     problems: ProblemIncidents,
     problems_at: Option<Timestamp>,
+    /// The result of the last scan; `None` if the problems are unknown.
+    listed_problems: Option<Vec<ClusterProblem>>,
+    failures: SuspectedFailures,
     names: PublishedNames,
     names_at: Option<Timestamp>,
     usage_at: Option<Timestamp>,
@@ -185,6 +194,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             blind_sample_at: None,
             problems: ProblemIncidents::default(),
             problems_at: None,
+            listed_problems: None,
+            failures: SuspectedFailures::default(),
             names: PublishedNames::default(),
             names_at: None,
             usage_at: None,
@@ -283,9 +294,12 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     /// Publishes the incidents, names and metrics that come from the cluster's API.
     async fn publish_cluster_state(&mut self, now: Timestamp) -> PortResult<()> {
-        if mark_if_due(&mut self.problems_at, now, PROBLEM_SCAN_INTERVAL_MS)
-            && let Some(found) = self.reader.problems(now).await
-        {
+        let is_scan_due = mark_if_due(&mut self.problems_at, now, PROBLEM_SCAN_INTERVAL_MS);
+        if is_scan_due {
+            self.listed_problems = self.reader.problems(now).await;
+            self.search_suspects(now).await;
+        }
+        if is_scan_due && let Some(found) = &self.listed_problems {
             let facts = self.posted.as_ref().map(|facts| &facts.services);
             let is_seen_by_agents = self
                 .others_at
@@ -295,7 +309,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .update(
                     &self.bus,
                     &self.settings.cluster,
-                    &found,
+                    found,
                     facts,
                     is_seen_by_agents,
                     now,
@@ -332,6 +346,26 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             }
         }
         Ok(())
+    }
+
+    async fn search_suspects(&mut self, now: Timestamp) {
+        self.edges
+            .forget_failures_before(now.plus_ms(-FAILED_HOST_AGE_MS_MAX));
+        // While the cluster is unknown, so is the end of a failure.
+        let (Some(problems), Some(posted)) = (&self.listed_problems, &self.posted) else {
+            return;
+        };
+        // The observer's own anomalies make the suspects known by the time an agent diagnoses.
+        let own = self.active.iter().filter(|a| has_impact(a.symptom));
+        let seen = Observations {
+            problems,
+            anomalies: own.chain(self.problems.anomalies_of_agents()).collect(),
+            graph: &self.graph,
+            edges: &self.edges,
+            facts: &posted.services,
+        };
+        self.failures.search(&self.reader, &seen, now).await;
+        self.problems.note_suspects(self.failures.found());
     }
 
     async fn register(&mut self, now: Timestamp) -> PortResult<u64> {

@@ -11,7 +11,8 @@ use super::objects::Kind;
 use super::reader::ServiceState;
 use super::{ApiObjects, ClusterWatcher, KubernetesReader, usage};
 use mirror::{ClusterMirror, SyncState};
-use picket_core::cluster_problem::ClusterProblem;
+use picket_core::change::Suspect;
+use picket_core::cluster_problem::{ClusterProblem, FailureSigns};
 use picket_core::ids::{EntryId, ServiceId};
 use picket_core::outcome::Receipt;
 use picket_core::pod_inspection::PodInspection;
@@ -20,6 +21,7 @@ use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
 use picket_inventory::published::ObjectSource;
+use picket_inventory::suspects::FailingWorkload;
 use picket_inventory::{Inventory, InventoryUpdate, ListedProblem, ProblemTracker};
 use reduced::{ReducedObjects, WatchedObjects};
 use std::collections::{BTreeMap, BTreeSet};
@@ -246,6 +248,7 @@ impl WatchingReader {
         &self,
         listed: &ListedProblem,
         last_lines: &LastLogLines,
+        now: Timestamp,
     ) -> ClusterProblem {
         let problem = &listed.problem;
         let lines = last_lines
@@ -262,6 +265,7 @@ impl WatchingReader {
             next_step: problem.next_step.clone(),
             since: problem.since,
             was_there_before: listed.was_there_before,
+            has_ended: listed.last_seen < now,
         }
     }
 }
@@ -321,9 +325,24 @@ impl ClusterReader for WatchingReader {
                 .listing
                 .current_problems()
                 .into_iter()
-                .map(|listed| self.to_cluster_problem(listed, &problem_state.last_lines))
+                .map(|listed| self.to_cluster_problem(listed, &problem_state.last_lines, now))
                 .collect(),
         )
+    }
+
+    async fn suspects(&self, signs: &FailureSigns) -> Vec<Suspect> {
+        let problem_state = self.problem_state.lock().await;
+        let reason = signs.reason.as_deref();
+        let failing = FailingWorkload {
+            workload: signs.workload.clone(),
+            since: signs.since,
+            reason: reason.and_then(|name| problem_state.listing.reason_named(name)),
+            symptoms: signs.symptoms.clone(),
+            callees: signs.callees.clone(),
+            hosts: signs.hosts.clone(),
+            callers: signs.callers.clone(),
+        };
+        lock_mirror(&self.mirror).suspects(&failing)
     }
 
     fn names(&self) -> Option<Vec<WorkloadNames>> {

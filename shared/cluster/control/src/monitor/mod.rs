@@ -5,6 +5,7 @@
 //! gives a yes or a no, and a sequential test decides when there are enough samples.
 
 mod isolation;
+mod revert;
 mod rollout;
 mod sample;
 mod sequential;
@@ -12,20 +13,26 @@ mod sequential;
 mod tests;
 
 pub use isolation::IsolationCheck;
+pub use revert::ApiHealth;
 pub use sample::{HealthSample, ServiceHealth};
 
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
+use picket_core::ids::ServiceId;
 use picket_core::outcome::Outcome;
 use picket_core::time::Timestamp;
 use rollout::Rollout;
 use sample::{HARMFUL_ERROR_RATIO_INCREASE, SampleVerdict};
 use sequential::CusumTest;
+use std::collections::BTreeSet;
 
 /// An applied action under observation, with health samples from before and after it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WatchedAction {
+    /// For a revert that changes pods, the kind of action that has the same effect on them.
     pub kind: RemediationKind,
+    /// For a revert: its target, and those whose failures it should end.
+    pub revert_for: Option<BTreeSet<ServiceId>>,
     /// Whether the watched action undoes an earlier action.
     pub undo: bool,
     /// The symptoms that led to the action.
@@ -127,7 +134,13 @@ impl WatchedAction {
             });
         }
         let targets: Vec<_> = samples.iter().map(|l| &l.target).collect();
-        if !self.undo && !self.is_preventive() && is_stagnant(&targets, &verdicts) {
+        if self.revert_for.is_some() {
+            let useless =
+                |last: &&HealthSample| self.grade_useless_revert(rollout, last, &verdicts);
+            if let Some(grade) = samples.last().and_then(useless) {
+                return Some(grade);
+            }
+        } else if !self.undo && !self.is_preventive() && is_stagnant(&targets, &verdicts) {
             // Report `NoEffect` before the window ends, so that another remediation can start
             // sooner.
             let before = self.state_without_action().target;
@@ -290,6 +303,9 @@ impl WatchedAction {
     /// Returns whether the action only saves costs or hardens. Nothing was broken before it, so
     /// "healthy" means "no harm". The same is assumed if the observer cannot measure any of the symptoms.
     fn is_preventive(&self) -> bool {
+        if self.revert_for.is_some() {
+            return false;
+        }
         let mut symptoms = self.symptoms.iter();
         self.kind == RemediationKind::Harden
             || symptoms.any(|s| matches!(s, Symptom::OverRequested | Symptom::Idle))

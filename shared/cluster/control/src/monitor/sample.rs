@@ -1,7 +1,7 @@
 //! Samples of service health, and the verdict that one sample gives on an action.
 
-use super::WatchedAction;
 use super::rollout::Rollout;
+use super::{ApiHealth, WatchedAction};
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
 use picket_core::pods::WorkloadPods;
@@ -46,6 +46,8 @@ pub struct HealthSample {
     pub is_blind: bool,
     /// Before the action: how long pods must run to outlast the target's last crash.
     pub quiet_needed_ms: Option<i64>,
+    /// Known only for a revert.
+    pub api: ApiHealth,
 }
 
 /// Latency is normal up to this multiple of its baseline.
@@ -150,6 +152,11 @@ impl WatchedAction {
         before: &HealthSample,
         now: &HealthSample,
     ) -> SampleVerdict {
+        let common = is_harm_cluster_wide(before, now);
+        if self.revert_for.is_some() {
+            let verdict = self.evaluate_revert_sample(rollout, before, now);
+            return SampleVerdict { common, ..verdict };
+        }
         let counts =
             |s: &Symptom| has_impact(*s) || (is_early_warning(*s) && self.symptoms.contains(s));
         let healthy = !now.target.active.iter().any(counts)
@@ -166,7 +173,7 @@ impl WatchedAction {
         SampleVerdict {
             healthy,
             harm,
-            common: is_harm_cluster_wide(before, now),
+            common,
             report: report.filter(|_| before.target.is_reporting()),
         }
     }
@@ -234,7 +241,7 @@ fn has_fewer_ready_pods(rollout: Rollout, now: &HealthSample) -> bool {
         if read_at >= at && pods.ready() < ready.min(pods.desired))
 }
 
-fn are_pods_well(rollout: Rollout, now: &HealthSample) -> bool {
+pub(super) fn are_pods_well(rollout: Rollout, now: &HealthSample) -> bool {
     match (rollout, now.pods) {
         (Rollout::InProgress { .. }, _) => false,
         (Rollout::Complete { at, .. }, Some((read_at, pods))) => {

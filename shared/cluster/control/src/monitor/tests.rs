@@ -1,5 +1,6 @@
 //! Tests the grades of actions with given samples.
 
+mod reverts;
 mod rollouts;
 
 use super::*;
@@ -27,6 +28,7 @@ fn sample_of_target(target: ServiceHealth) -> HealthSample {
 fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
     WatchedAction {
         kind: RemediationKind::Rollback,
+        revert_for: None,
         undo: false,
         symptoms: vec![Symptom::LatencyHigh, Symptom::ErrorRateHigh],
         applied_at: Timestamp(0),

@@ -61,6 +61,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let mut services = BTreeMap::new();
         for (id, mut facts, mut sizes) in read {
             sizes.api_evidence = self.problems.evidence_of(&id);
+            sizes.failure = self.failures.of(&id).cloned().map(Box::new);
+            facts.reverts = self.failures.reverts_of(&id);
             if sizes.pods.is_some_and(is_rollout_complete) {
                 facts.rolled_out = rolling_out.get(&id).cloned();
             }
@@ -121,7 +123,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .to_cluster_object()
                 .is_none_or(|at| at.kind == "Deployment");
             if action.service.cluster == self.settings.cluster
-                && (action.kind().replaces_pods() || action.kind() == RemediationKind::Scale)
+                && (action.replaces_pods() || action.kind() == RemediationKind::Scale)
                 && is_traceable
                 && self.reader.shows(receipt).await.unwrap_or(false)
             {

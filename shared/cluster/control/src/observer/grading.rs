@@ -2,7 +2,8 @@
 
 use super::foreign_changes::PROPOSALS_MAX;
 use super::{Observer, latency_and_error_ratio};
-use crate::monitor::{HealthSample, ServiceHealth, WatchedAction};
+use crate::monitor::{ApiHealth, HealthSample, ServiceHealth, WatchedAction};
+use picket_core::action::RemediationKind;
 use picket_core::anomaly::Anomaly;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::graph::ServiceGraph;
@@ -52,6 +53,18 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         Some((self.pods_read_at, pods))
     }
 
+    /// Returns what the cluster's API shows about the workloads that a revert is for. The state
+    /// before it includes problems that have just ended, because the write precedes the watch.
+    fn api_health(&self, of: Option<&BTreeSet<ServiceId>>, is_before: bool) -> ApiHealth {
+        let (Some(of), Some(problems)) = (of, &self.listed_problems) else {
+            return ApiHealth::Unknown;
+        };
+        let own = problems.iter().filter(|one| of.contains(&one.workload));
+        let current = own.filter(|problem| is_before || !problem.has_ended);
+        let worst = current.map(|problem| problem.impact).min();
+        worst.map_or(ApiHealth::Well, ApiHealth::Problem)
+    }
+
     /// Records the current health of each watched target, its callers and its peers.
     pub(super) fn record_samples(&mut self, at: Timestamp) {
         let acted_on: BTreeSet<_> = self
@@ -70,7 +83,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .filter(|caller| {
                     let own = self.active.iter().filter(|a| &a.service == *caller);
                     let blamed: Vec<_> = own.filter_map(|a| a.peer.as_ref()).collect();
-                    !blames_only_unrelated_services(&self.graph, service, &blamed)
+                    watch.revert_for.iter().any(|all| all.contains(*caller))
+                        || !blames_only_unrelated_services(&self.graph, service, &blamed)
                 })
                 .map(|of| (of.clone(), health(of)))
                 .collect();
@@ -91,6 +105,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
                 quiet_needed_ms: None,
+                api: self.api_health(watch.revert_for.as_ref(), false),
             });
         }
         self.watches = watches;
@@ -194,10 +209,15 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .map(|(service, _)| service.clone())
                 .collect();
             let measured = self.detector.readings(service, at);
+            let revert = entry.work.action().remediation.revert();
+            let revert_for = revert.map(|one| self.failures.explained_by(service, &one.digest()));
+            // The graph may lack a caller whose calls have never arrived.
+            let failing = revert_for.iter().flatten().filter(|of| *of != service);
             let before = HealthSample {
                 target: health(service),
                 callers: watched_callers(&self.graph, service)
                     .into_iter()
+                    .chain(failing.take(CALLERS_MAX).cloned())
                     .map(|of| (of.clone(), health(&of)))
                     .collect(),
                 peers: unrelated_services(&self.graph, service, &acted_on)
@@ -208,9 +228,16 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
                 quiet_needed_ms: self.published.quiet_needed_ms(service),
+                api: self.api_health(revert_for.as_ref(), true),
+            };
+            let kind = match revert {
+                Some(revert) if revert.needs_restart => RemediationKind::RolloutRestart,
+                Some(revert) if revert.is_of_autoscaler() => RemediationKind::SetReplicaBounds,
+                _ => entry.work.action().kind(),
             };
             let watch = WatchedAction {
-                kind: entry.work.action().kind(),
+                kind,
+                revert_for,
                 undo: matches!(entry.work, Work::Undo { .. }),
                 symptoms: entry.proposal.symptoms.clone(),
                 applied_at: now,

@@ -2,6 +2,7 @@
 //! workload is healthy again.
 
 mod agents;
+mod same_change;
 
 use super::first_scan::FirstScan;
 use super::outbox::Outbox;
@@ -10,7 +11,8 @@ use super::to_json_bytes;
 use agents::AgentIncidents;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
-use picket_core::cluster_problem::{ClusterProblem, Impact};
+use picket_core::change::{Suspect, WayBack};
+use picket_core::cluster_problem::{ClusterProblem, Impact, SuspectedFailure};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::facts::ServiceFacts;
@@ -27,6 +29,9 @@ use std::collections::{BTreeMap, BTreeSet};
 const DIAGNOSIS_GRACE_MS: i64 = 60_000;
 /// If agents can see a problem, nobody is paged before this time, because an agent may still take over.
 const PAGE_GRACE_MS: i64 = 2 * 60_000;
+/// The SRE agent learns of a change that it can take back from the observer. It gets this share of
+/// each grace period from then on, however old the problem is.
+const SUSPECT_GRACE_DIVISOR: i64 = 2;
 /// A person is paged for a problem that lasts this long in the hands of an agent, which may have
 /// stopped. A repair and its grading take less.
 const REPAIR_MS_MAX: i64 = 15 * 60_000;
@@ -50,6 +55,8 @@ pub(super) struct ProblemIncidents {
     seen_at: BTreeMap<ServiceId, Timestamp>,
     /// The summary and details of each current problem, for the agents' incidents.
     evidence: BTreeMap<ServiceId, Vec<String>>,
+    /// The last suspects of each current problem. They stay after the change was taken back.
+    suspects: BTreeMap<ServiceId, Vec<Suspect>>,
     /// The opening time of the oldest incident from the cluster's API on the bus.
     oldest: Option<Timestamp>,
     first_scan: FirstScan,
@@ -62,6 +69,29 @@ pub(super) struct ProblemIncidents {
 impl ProblemIncidents {
     pub fn evidence_of(&self, workload: &ServiceId) -> Vec<String> {
         self.evidence.get(workload).cloned().unwrap_or_default()
+    }
+
+    pub fn anomalies_of_agents(&self) -> impl Iterator<Item = &Anomaly> {
+        self.agents.measured_anomalies()
+    }
+
+    /// Takes the suspects for the next update.
+    pub fn note_suspects(&mut self, failures: &BTreeMap<ServiceId, SuspectedFailure>) {
+        for (workload, failure) in failures.iter().filter(|(_, one)| one.problem.is_some()) {
+            self.suspects
+                .insert(workload.clone(), failure.suspects.clone());
+        }
+    }
+
+    fn suspects_of(&self, workload: &ServiceId) -> &[Suspect] {
+        let known = || Some(&self.open.get(workload)?.suspects);
+        let suspects = self.suspects.get(workload).or_else(known);
+        suspects.map_or(&[], Vec::as_slice)
+    }
+
+    fn covering(&self, problem: &ClusterProblem) -> Option<&IncidentRecord> {
+        let best = self.suspects_of(&problem.workload).first();
+        self.agents.covering(problem, best)
     }
 
     /// Makes the next update publish the open incidents and pages again.
@@ -92,13 +122,15 @@ impl ProblemIncidents {
         // Only an incident needs it, and each change of it is a message on the bus.
         let in_incidents = problems
             .iter()
-            .filter(|problem| is_crash(problem) || self.agents.covering(problem).is_some());
+            .filter(|problem| is_crash(problem) || self.covering(problem).is_some());
         self.evidence = in_incidents.take(INCIDENTS_MAX).map(evidence_of).collect();
         let broken: BTreeSet<&ServiceId> =
             problems.iter().map(|problem| &problem.workload).collect();
         self.agents
             .forget_resolved(|workload| broken.contains(workload), now);
         self.seen_at.retain(|workload, _| broken.contains(workload));
+        self.suspects
+            .retain(|workload, _| broken.contains(workload));
         for workload in &broken {
             self.seen_at.entry((*workload).clone()).or_insert(now);
         }
@@ -116,19 +148,34 @@ impl ProblemIncidents {
             !broken.contains(workload)
                 && facts_of(workload).is_none_or(|facts| facts.ready >= facts.desired)
         };
+        let leads = self.leads(problems, now);
         let mut room = INCIDENTS_MAX.saturating_sub(self.open.len());
         let (mut changed, mut due) = (Vec::new(), Vec::new());
         for problem in problems {
             let workload = &problem.workload;
-            let (known, covering) = (self.open.get(workload), self.agents.covering(problem));
+            let (known, covering) = (self.open.get(workload), self.covering(problem));
             let was_there_before = self.first_scan.predates_first_scan(workload);
-            let is_agents_turn = |grace_ms| {
-                (is_seen_by_agents || is_crash(problem))
-                    && !was_there_before
-                    && now.since_ms(problem.since) < grace_ms
+            let suspects = self.suspects_of(workload);
+            let has_remedy = suspects.first().is_some_and(|best| {
+                matches!(best.way_back, WayBack::Revert(_) | WayBack::OwnRemedy)
+            });
+            let is_agents_turn = |grace_ms: i64| {
+                let is_visible = is_seen_by_agents || is_crash(problem) || has_remedy;
+                let is_handed_over = has_remedy
+                    && now.since_ms(self.seen_at[workload]) < grace_ms / SUSPECT_GRACE_DIVISOR;
+                !was_there_before
+                    && (is_handed_over || (is_visible && now.since_ms(problem.since) < grace_ms))
             };
             let mut record =
                 incident_for_problem(problem, was_there_before, known, facts_of(workload), now);
+            record.suspects = suspects.to_vec();
+            let led = leads.iter().filter(|(_, lead)| *lead == workload);
+            let services = &mut record.incident.services;
+            services.extend(led.map(|(other, _)| other.clone()));
+            let lead = leads.get(workload).and_then(|lead| self.open.get(lead));
+            if let Some(lead) = lead {
+                record.incident.id = lead.incident.id.clone();
+            }
             let is_handled = covering.is_some() || self.agents.is_acting_on(workload);
             let is_overdue = now.since_ms(self.seen_at[workload]) >= REPAIR_MS_MAX;
             let has_asked = known.is_some_and(|known| known.needs_person_since.is_some());
@@ -139,14 +186,15 @@ impl ProblemIncidents {
             let has_incident = known.is_some()
                 || (room > 0
                     && covering.is_none()
+                    && !leads.contains_key(workload)
                     && !is_agents_turn(DIAGNOSIS_GRACE_MS)
                     && !self.agents.has_resolved(problem, now));
             let is_escalated = covering.is_some_and(|agents| agents.needs_person_since.is_some());
             if record.needs_person_since.is_some()
-                && (has_incident || covering.is_some())
+                && (has_incident || covering.or(lead).is_some())
                 && (is_left_to_person || is_escalated)
             {
-                due.extend(page_for_problem(problem, &record.incident, covering));
+                due.extend(page_for_problem(problem, &record, covering));
             }
             if let Some(agents) = covering {
                 record.decision = Some(format!("Continued in incident {}", agents.incident.id));
@@ -238,17 +286,25 @@ fn is_crash(problem: &ClusterProblem) -> bool {
 /// it has severity 1 or 2.
 fn page_for_problem(
     problem: &ClusterProblem,
-    own: &Incident,
+    own: &IncidentRecord,
     covering: Option<&IncidentRecord>,
 ) -> Option<ProblemPage> {
-    let incident = covering.map_or(own, |record| &record.incident);
-    let severity = incident.severity.more_severe(own.severity);
+    let incident = &covering.unwrap_or(own).incident;
+    let severity = incident.severity.more_severe(own.incident.severity);
+    let next_step = own.suspects.first().map(|suspect| {
+        let what = suspect.sentence(problem.since);
+        match (&suspect.repeated_by, &suspect.way_back) {
+            (Some(actor), _) => format!("stop {actor}, which repeats this change: {what}"),
+            (None, WayBack::Command(command)) => format!("{what}. To take it back: {command}"),
+            (None, _) => format!("{what}. Take it back as the incident shows"),
+        }
+    });
     (severity.number() <= PAGING_SEVERITY_THRESHOLD).then(|| ProblemPage {
         workload: problem.workload.clone(),
         incident: incident.id.clone(),
         severity,
         summary: problem.summary.clone(),
-        next_step: problem.next_step.clone(),
+        next_step: next_step.unwrap_or_else(|| problem.next_step.clone()),
         since: problem.since,
         over_at: None,
         sent_by_agent: covering.is_some_and(|record| record.needs_person_since.is_some()),
@@ -283,6 +339,11 @@ fn incident_for_problem(
         desired: 1,
         ..ServiceFacts::default()
     };
+    let mut facts = facts.cloned().unwrap_or(unknown);
+    // Pods that no request reaches are ready, and of no use.
+    if problem.impact == Impact::Down && problem.symptom.is_none() {
+        facts.ready = 0;
+    }
     let symptoms: Vec<_> = problem.symptom.into_iter().collect();
     let anomaly = |symptom| Anomaly {
         service: workload.clone(),
@@ -338,7 +399,7 @@ fn incident_for_problem(
             agent: AgentKind::Sre,
             fingerprint: format!("{workload}|{}", problem.reason),
             services: vec![workload.clone()],
-            severity: assess_severity(&symptoms, 1, Some(facts.unwrap_or(&unknown))),
+            severity: assess_severity(&symptoms, 1, Some(&facts)),
             opened_at,
             onset: problem.since,
             updated_at: known.map_or(now, |known| known.incident.updated_at),

@@ -7,9 +7,11 @@ use crate::namespace::NamespaceObjects;
 use crate::objects::Kind;
 use crate::reader::{ServiceState, text_at};
 use crate::usage::PodInfo;
+use picket_core::change::Suspect;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
+use picket_inventory::suspects::{FailingWorkload, find_suspects};
 use picket_inventory::{
     FindProblems, Inventory, InventoryUpdate, KindAccess, LiveInventory, NamespacedName, Problem,
 };
@@ -225,6 +227,10 @@ impl ClusterMirror {
             && self.view.connection_error().is_none()
             && !self.problem_finders.is_empty();
         is_known.then(|| self.view.inventory.problems(&self.problem_finders, now))
+    }
+
+    pub fn suspects(&self, failing: &FailingWorkload) -> Vec<Suspect> {
+        find_suspects(&self.view.inventory, failing)
     }
 
     /// Returns the names of the workloads, or `None` until the cluster was read completely.

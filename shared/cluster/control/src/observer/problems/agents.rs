@@ -1,8 +1,10 @@
 //! What the agents' incidents mean for a problem in the cluster's API. One fault is one incident,
 //! and nobody is paged while an agent is dealing with it.
 
+use picket_core::anomaly::{Anomaly, DetectorKind};
+use picket_core::change::Suspect;
 use picket_core::cluster_problem::{ClusterProblem, Impact};
-use picket_core::ids::{IncidentId, ServiceId};
+use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::severity::has_impact;
@@ -30,7 +32,7 @@ impl AgentIncidents {
         }
         let earlier = self.open.remove(&incident.id);
         if is_about_failure(&record) || earlier.as_ref().is_some_and(is_about_failure) {
-            for workload in &incident.services {
+            for workload in workloads_in(&record) {
                 let at = self.resolved_at.entry(workload.clone()).or_default();
                 *at = incident.updated_at.max(*at);
             }
@@ -44,15 +46,34 @@ impl AgentIncidents {
     }
 
     /// Returns the open incident that covers a problem, preferring one that needs a person. An
-    /// incident about cost or security covers no failure of the same workload.
-    pub fn covering(&self, problem: &ClusterProblem) -> Option<&IncidentRecord> {
+    /// incident about cost or security covers no failure of the same workload. An incident of
+    /// another workload covers it if both suspect the same change most.
+    pub fn covering(
+        &self,
+        problem: &ClusterProblem,
+        best: Option<&Suspect>,
+    ) -> Option<&IncidentRecord> {
         let has_symptom = |record: &IncidentRecord| {
             let mut anomalies = record.incident.anomalies.iter();
-            anomalies.any(|anomaly| Some(anomaly.symptom) == problem.symptom)
+            anomalies.any(|a| Some(a.symptom) == problem.symptom || a.series == problem.reason)
+        };
+        let has_same_cause = |record: &&IncidentRecord| {
+            let both = best.zip(record.suspects.first());
+            both.is_some_and(|(own, theirs)| own.change.object == theirs.change.object)
         };
         self.about(&problem.workload)
             .filter(|record| is_about_failure(record) || has_symptom(record))
+            .chain(self.open.values().filter(has_same_cause))
             .max_by_key(|record| record.needs_person_since.is_some())
+    }
+
+    /// Returns the anomalies of the SRE agent's incidents, without those that it takes from the
+    /// observer. Otherwise each would keep the other's failure open.
+    pub fn measured_anomalies(&self) -> impl Iterator<Item = &Anomaly> {
+        let incidents = self.open.values().map(|record| &record.incident);
+        let of_sre = incidents.filter(|incident| incident.agent == AgentKind::Sre);
+        let anomalies = of_sre.flat_map(|incident| &incident.anomalies);
+        anomalies.filter(|anomaly| anomaly.detector != DetectorKind::Direct)
     }
 
     /// Returns true if an agent has proposed an action for the workload and needs no help with it.
@@ -72,8 +93,14 @@ impl AgentIncidents {
 
     fn about(&self, workload: &ServiceId) -> impl Iterator<Item = &IncidentRecord> {
         let records = self.open.values();
-        records.filter(move |record| record.incident.services.contains(workload))
+        records.filter(move |record| workloads_in(record).any(|one| one == workload))
     }
+}
+
+/// A workload that no request reaches has no anomaly, so only the suspect names it.
+fn workloads_in(record: &IncidentRecord) -> impl Iterator<Item = &ServiceId> {
+    let changed = record.suspects.first().map(|suspect| &suspect.workload);
+    record.incident.services.iter().chain(changed)
 }
 
 fn is_about_failure(record: &IncidentRecord) -> bool {

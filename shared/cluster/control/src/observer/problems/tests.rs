@@ -1,4 +1,5 @@
 use super::*;
+use crate::observer::failures::tests::edited_service;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
@@ -17,6 +18,7 @@ fn sample_problem(workload: &str, was_there_before: bool) -> ClusterProblem {
         next_step: "read its log".into(),
         since: NOW,
         was_there_before,
+        has_ended: false,
     }
 }
 
@@ -442,4 +444,59 @@ async fn open_incidents_and_pages_return_to_a_bus_that_lost_them() {
         published_pages(&new).await,
         [("cart".to_owned(), false, false)]
     );
+}
+
+/// Returns a problem of ready pods, and notes that a change of the Service `cart` explains it.
+fn explained_problem(
+    incidents: &mut ProblemIncidents,
+    workload: &str,
+    way_back: Option<WayBack>,
+) -> ClusterProblem {
+    let problem = pull_problem(workload, false);
+    let mut suspect = edited_service("cart");
+    suspect.way_back = way_back.unwrap_or(suspect.way_back);
+    let failure = SuspectedFailure {
+        since: NOW,
+        problem: Some(problem.clone()),
+        suspects: vec![suspect],
+    };
+    incidents.note_suspects(&[(problem.workload.clone(), failure)].into());
+    problem
+}
+
+#[tokio::test]
+async fn one_change_is_one_incident_and_its_page_has_the_command() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let command = || Some(WayBack::Command("kubectl patch".into()));
+    let both = ["cart", "new"].map(|name| explained_problem(&mut incidents, name, command()));
+    for later_ms in [0, 5_000] {
+        update_incidents(&mut incidents, &bus, &both, false, later_ms).await;
+    }
+    assert_eq!(open_incidents(&bus).await, [("cart".to_owned(), true)]);
+    let record = &incidents.open[&both[0].workload];
+    assert_eq!(record.incident.services.len(), 2);
+    assert_eq!(record.suspects.len(), 1);
+    let pages = ProblemPage::list_for_cluster(&bus, &"east".into()).await;
+    let pages = pages.unwrap();
+    assert_eq!(pages.len(), 2);
+    for page in pages {
+        assert_eq!(page.incident, record.incident.id);
+        assert!(page.next_step.ends_with("kubectl patch"), "{page:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_callers_incident_covers_the_problem_of_the_same_change() {
+    let (bus, mut incidents) = (InMemoryBus::default(), ProblemIncidents::default());
+    let both = ["cart", "new"].map(|name| explained_problem(&mut incidents, name, None));
+    // The agent learns of these old problems only now.
+    update_incidents(&mut incidents, &bus, &both, false, 200_000).await;
+    let mut record = incident_for_problem(&sample_problem("front", false), false, None, None, NOW);
+    (record.incident.id, record.needs_person_since) = ("inc-1".into(), None);
+    record.suspects = vec![edited_service("cart")];
+    let value = to_json_bytes(&record);
+    bus.put("incident.inc-1", value).await.unwrap();
+    update_incidents(&mut incidents, &bus, &both, false, 400_000).await;
+    assert_eq!(open_incidents(&bus).await, []);
+    assert_eq!(published_pages(&bus).await, []);
 }

@@ -1,0 +1,89 @@
+//! Tests the grades of reverts, whose target is silent while the fault lasts.
+
+use super::*;
+use picket_core::cluster_problem::Impact;
+
+const DOWN: ApiHealth = ApiHealth::Problem(Impact::Down);
+
+/// Returns a sample whose caller last reported at `reported_s`.
+fn with_caller(at_s: i64, reported_s: i64, error_ratio: f64) -> HealthSample {
+    let caller = ServiceHealth {
+        reported: Some((Timestamp(reported_s * 1000), 5_000)),
+        // Served requests take longer than refused ones.
+        ..health(at_s, 1.0 - error_ratio, error_ratio, &[])
+    };
+    HealthSample {
+        callers: [(ServiceId::new("east", "shop", "front"), caller)].into(),
+        ..with_api(at_s, ApiHealth::Well)
+    }
+}
+
+fn with_api(at_s: i64, api: ApiHealth) -> HealthSample {
+    let target = ServiceHealth {
+        at: Timestamp(at_s * 1000),
+        ..ServiceHealth::default()
+    };
+    HealthSample {
+        api,
+        ..sample_of_target(target)
+    }
+}
+
+/// Returns the second of the first grade and the grade.
+fn first_grade(before: HealthSample, after: impl Fn(i64) -> HealthSample) -> (i64, &'static str) {
+    let mut watch = WatchedAction {
+        kind: RemediationKind::RevertChange,
+        revert_for: Some(BTreeSet::new()),
+        symptoms: Vec::new(),
+        before,
+        ..watched_rollback(Vec::new())
+    };
+    let grade = (5..=600).step_by(5).find_map(|at_s| {
+        watch.after.push(after(at_s));
+        Some((at_s, watch.grade(Timestamp(at_s * 1000), 600_000)?.as_str()))
+    });
+    grade.unwrap()
+}
+
+#[test]
+fn the_callers_requests_decide() {
+    for (before, after, expected) in [
+        (1.0, 0.0, (25, "recovered")),
+        (1.0, 1.0, (180, "no_effect")),
+        (0.3, 1.0, (55, "regressed")),
+    ] {
+        let grade = first_grade(with_caller(0, 0, before), |at| with_caller(at, at, after));
+        assert_eq!(grade, expected);
+    }
+}
+
+#[test]
+fn late_failures_of_the_fault_are_no_regression() {
+    let before = HealthSample {
+        api: DOWN,
+        ..with_caller(0, 0, 0.0)
+    };
+    let after = |at| with_caller(at, at, if at < 40 { 0.6 } else { 0.0 });
+    assert_eq!(first_grade(before, after), (55, "recovered"));
+}
+
+#[test]
+fn without_telemetry_the_api_decides() {
+    let risk = ApiHealth::Problem(Impact::AtRisk);
+    for (before, after, expected) in [
+        (DOWN, ApiHealth::Well, "recovered"),
+        (DOWN, DOWN, "no_effect"),
+        (risk, DOWN, "regressed"),
+        (DOWN, ApiHealth::Unknown, "inconclusive"),
+        (ApiHealth::Well, ApiHealth::Well, "inconclusive"),
+    ] {
+        let (_, grade) = first_grade(with_api(0, before), |at| with_api(at, after));
+        assert_eq!(grade, expected, "{before:?} {after:?}");
+    }
+}
+
+#[test]
+fn a_caller_that_falls_silent_has_not_recovered() {
+    let grade = first_grade(with_caller(0, 0, 1.0), |at| with_caller(at, 0, 1.0));
+    assert_eq!(grade, (600, "inconclusive"));
+}

@@ -1,0 +1,218 @@
+//! Finds the changes that may explain each current failure, and keeps the reverts that are on
+//! offer.
+
+use picket_core::action::Digest;
+use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::change::WayBack;
+use picket_core::cluster_problem::{ClusterProblem, FailureSigns, Impact, SuspectedFailure};
+use picket_core::facts::ServiceFacts;
+use picket_core::graph::ServiceGraph;
+use picket_core::ids::ServiceId;
+use picket_core::ports::ClusterReader;
+use picket_core::revert::OFFERS_MAX;
+use picket_core::time::Timestamp;
+use picket_detection::edges::CallEdgeFinder;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The maximum number of workloads in one search. Failures that telemetry shows come first, then
+/// the worst problems.
+const FAILURES_MAX: usize = 500;
+/// Keeps the record of a workload or an incident far below the bus's limit.
+const SUSPECTS_MAX: usize = 5;
+/// An offer outlasts its failure by this long, so that a symptom that comes and goes does not make
+/// an approved revert fail.
+const OFFER_LINGERS_MS: i64 = 2 * 60_000;
+
+/// What the observer knows about a cluster when it searches.
+pub(super) struct Observations<'a> {
+    /// Worst first.
+    pub problems: &'a [ClusterProblem],
+    pub anomalies: Vec<&'a Anomaly>,
+    pub graph: &'a ServiceGraph,
+    pub edges: &'a CallEdgeFinder,
+    pub facts: &'a BTreeMap<ServiceId, ServiceFacts>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SuspectedFailures {
+    /// By the workload, or other object, that fails.
+    found: BTreeMap<ServiceId, SuspectedFailure>,
+    /// The workloads that stand in for an object with a problem, which has no readings.
+    stand_ins: BTreeMap<ServiceId, ServiceId>,
+    /// The callees of each failing workload. The graph forgets calls that no longer arrive.
+    callees: BTreeMap<ServiceId, BTreeSet<ServiceId>>,
+    /// By the target of the revert.
+    offers: BTreeMap<ServiceId, BTreeMap<Digest, Offer>>,
+}
+
+#[derive(Debug, Default)]
+struct Offer {
+    at: Timestamp,
+    /// Whose failures the revert should end.
+    failing: BTreeSet<ServiceId>,
+}
+
+impl SuspectedFailures {
+    pub const fn found(&self) -> &BTreeMap<ServiceId, SuspectedFailure> {
+        &self.found
+    }
+
+    /// Returns the failure to publish with a workload's readings.
+    pub fn of(&self, workload: &ServiceId) -> Option<&SuspectedFailure> {
+        let of_object = || self.found.get(self.stand_ins.get(workload)?);
+        self.found.get(workload).or_else(of_object)
+    }
+
+    /// Returns the digests of the newest offers for a workload.
+    pub fn reverts_of(&self, workload: &ServiceId) -> BTreeSet<Digest> {
+        let mut offers: Vec<_> = self.offers.get(workload).into_iter().flatten().collect();
+        offers.sort_by_key(|(_, offer)| std::cmp::Reverse(offer.at));
+        let newest = offers.into_iter().take(OFFERS_MAX);
+        newest.map(|(digest, _)| digest.clone()).collect()
+    }
+
+    /// Returns the target of a revert and those whose failures it should end.
+    pub fn explained_by(&self, target: &ServiceId, revert: &Digest) -> BTreeSet<ServiceId> {
+        let offer = self.offers.get(target).and_then(|all| all.get(revert));
+        let failing = offer.into_iter().flat_map(|offer| &offer.failing);
+        failing.chain([target]).cloned().collect()
+    }
+
+    pub async fn search<R: ClusterReader>(
+        &mut self,
+        reader: &R,
+        seen: &Observations<'_>,
+        now: Timestamp,
+    ) {
+        let mut failing: BTreeMap<&ServiceId, Signs<'_>> = BTreeMap::new();
+        for anomaly in &seen.anomalies {
+            let signs = failing.entry(&anomaly.service).or_default();
+            signs.anomalies.push(anomaly);
+        }
+        for problem in seen.problems {
+            if failing.len() < FAILURES_MAX || failing.contains_key(&problem.workload) {
+                failing.entry(&problem.workload).or_default().problem = Some(problem);
+            }
+        }
+        self.callees.retain(|id, _| failing.contains_key(id));
+        self.found.clear();
+        self.stand_ins.clear();
+        for (workload, signs) in failing.into_iter().take(FAILURES_MAX) {
+            let callees = self.callees.entry(workload.clone()).or_default();
+            callees.extend(seen.graph.callees(workload));
+            let calls = FailureSigns {
+                workload: workload.clone(),
+                callees: signs.failing_callees(callees, seen.facts),
+                hosts: seen.edges.failed_hosts(workload),
+                callers: seen.graph.callers(workload),
+                ..FailureSigns::default()
+            };
+            for question in signs.by_onset(&calls) {
+                let mut suspects = reader.suspects(&question).await;
+                suspects.truncate(SUSPECTS_MAX);
+                let Some(best) = suspects.first() else {
+                    continue;
+                };
+                if !seen.facts.contains_key(workload) {
+                    self.stand_ins
+                        .insert(best.workload.clone(), workload.clone());
+                }
+                let problem = signs.problem.filter(|_| question.reason.is_some());
+                let failure = SuspectedFailure {
+                    since: question.since,
+                    problem: problem.cloned(),
+                    suspects,
+                };
+                self.found.insert(workload.clone(), failure);
+                break;
+            }
+        }
+        self.update_offers(now);
+    }
+
+    fn update_offers(&mut self, now: Timestamp) {
+        for (workload, failure) in &self.found {
+            for suspect in &failure.suspects {
+                let WayBack::Revert(revert) = &suspect.way_back else {
+                    continue;
+                };
+                let offers = self.offers.entry(suspect.workload.clone()).or_default();
+                // A change that is made again can have the same digest as before.
+                if suspect.repeated_by.is_some() {
+                    offers.remove(&revert.digest());
+                    continue;
+                }
+                let offer = offers.entry(revert.digest()).or_default();
+                offer.at = now;
+                offer.failing.insert(workload.clone());
+            }
+        }
+        self.offers.retain(|_, offers| {
+            offers.retain(|_, offer| now.since_ms(offer.at) <= OFFER_LINGERS_MS);
+            !offers.is_empty()
+        });
+    }
+}
+
+/// What shows that one workload fails.
+#[derive(Default)]
+struct Signs<'a> {
+    problem: Option<&'a ClusterProblem>,
+    anomalies: Vec<&'a Anomaly>,
+}
+
+impl Signs<'_> {
+    /// Returns the callees that the anomalies name. A name that is no workload may be a Service
+    /// that has lost its pods, so then every callee counts.
+    fn failing_callees(
+        &self,
+        all: &BTreeSet<ServiceId>,
+        facts: &BTreeMap<ServiceId, ServiceFacts>,
+    ) -> Vec<ServiceId> {
+        let peers = self.anomalies.iter().filter_map(|a| a.peer.as_ref());
+        let mut callees: BTreeSet<_> = peers.collect();
+        if callees.is_empty() || !callees.iter().all(|peer| facts.contains_key(*peer)) {
+            callees.extend(all);
+        }
+        callees.into_iter().cloned().collect()
+    }
+
+    /// Returns one question for each sign, with that sign and those after it. A suspect must be
+    /// older than the symptom, so an old symptom would otherwise hide the cause of a new one. Clear
+    /// signs come first, and the oldest of them first.
+    fn by_onset(&self, calls: &FailureSigns) -> Vec<FailureSigns> {
+        let of_anomaly = |a: &&Anomaly| (!is_clear(a.symptom), a.onset, Some(a.symptom));
+        let of_problem = |p: &ClusterProblem| (p.impact == Impact::AtRisk, p.since, None);
+        let anomalies = self.anomalies.iter().map(of_anomaly);
+        let mut signs: Vec<_> = anomalies.chain(self.problem.map(of_problem)).collect();
+        signs.sort_unstable();
+        let mut known = BTreeSet::new();
+        signs.retain(|(.., symptom)| known.insert(*symptom));
+        let question = |first: usize| {
+            let rest = signs[first..].iter().map(|(.., symptom)| *symptom);
+            let problem = self.problem.filter(|_| rest.clone().any(|s| s.is_none()));
+            FailureSigns {
+                since: signs[first].1,
+                reason: problem.map(|problem| problem.reason.clone()),
+                symptoms: rest.flatten().collect(),
+                ..calls.clone()
+            }
+        };
+        (0..signs.len()).map(question).collect()
+    }
+}
+
+/// Returns true for the symptoms that load alone seldom causes.
+const fn is_clear(symptom: Symptom) -> bool {
+    matches!(
+        symptom,
+        Symptom::ErrorRateHigh
+            | Symptom::DependencyErrorsHigh
+            | Symptom::CrashLoop
+            | Symptom::OomKilled
+            | Symptom::ReplicasUnavailable
+    )
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,169 @@
+use super::*;
+use picket_core::anomaly::{DetectorKind, Direction};
+use picket_core::change::{ChangeType, ChangedObject, ObjectChange, Suspect};
+use picket_core::ids::EntryId;
+use picket_core::outcome::Receipt;
+use picket_core::ports::{PortResult, Readings};
+use picket_core::revert::Revert;
+
+const CHANGED_AT: Timestamp = Timestamp(1_000_000);
+
+fn id(name: &str) -> ServiceId {
+    ServiceId::new("east", "shop", name)
+}
+
+/// Returns an edit of the Service of `workload`, which Picket can revert.
+pub fn edited_service(workload: &str) -> Suspect {
+    let object = ChangedObject {
+        kind: "Service".into(),
+        namespace: "shop".into(),
+        name: workload.into(),
+        uid: "1".into(),
+    };
+    Suspect {
+        way_back: WayBack::Revert(Revert {
+            object: object.clone(),
+            state: "after".into(),
+            fields: Vec::new(),
+            needs_restart: false,
+        }),
+        change: ObjectChange {
+            object,
+            change_type: ChangeType::Edited,
+            at: CHANGED_AT,
+            manager: None,
+            fields: Vec::new(),
+        },
+        workload: id(workload),
+        why: String::new(),
+        is_certain: true,
+        repeated_by: None,
+    }
+}
+
+/// Suspects its change for each later failure of a caller of the changed workload, and for each
+/// later problem.
+struct OneChange(Suspect);
+
+impl ClusterReader for OneChange {
+    async fn read(
+        &self,
+        _: &BTreeMap<EntryId, u32>,
+        _: &BTreeSet<ServiceId>,
+    ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
+        Ok(Vec::new())
+    }
+
+    async fn shows(&self, _: &Receipt) -> PortResult<bool> {
+        Ok(true)
+    }
+
+    async fn suspects(&self, signs: &FailureSigns) -> Vec<Suspect> {
+        let has_path = signs.callees.contains(&self.0.workload) || signs.reason.is_some();
+        Vec::from_iter((has_path && signs.since >= CHANGED_AT).then(|| self.0.clone()))
+    }
+}
+
+fn anomaly_of_front(symptom: Symptom, later_ms: i64, peer: Option<&str>) -> Anomaly {
+    Anomaly {
+        service: id("front"),
+        pod: None,
+        symptom,
+        detector: DetectorKind::Baseline,
+        series: String::new(),
+        score: 9.0,
+        direction: Direction::Up,
+        value: 1.0,
+        expected: 0.0,
+        onset: CHANGED_AT.plus_ms(later_ms),
+        last_seen: CHANGED_AT.plus_ms(later_ms),
+        peer: peer.map(id),
+        object: None,
+        alert: None,
+    }
+}
+
+async fn search(
+    failures: &mut SuspectedFailures,
+    suspect: Suspect,
+    (anomalies, problems): (&[Anomaly], &[ClusterProblem]),
+    later_ms: i64,
+) {
+    let mut graph = ServiceGraph::default();
+    if later_ms == 0 {
+        graph.observe_call(&id("front"), &id("api"), CHANGED_AT, 1);
+    }
+    let facts = ["front", "api", "db"].map(|name| (id(name), ServiceFacts::default()));
+    let seen = Observations {
+        problems,
+        anomalies: anomalies.iter().collect(),
+        graph: &graph,
+        edges: &CallEdgeFinder::default(),
+        facts: &facts.into(),
+    };
+    let now = CHANGED_AT.plus_ms(later_ms);
+    failures.search(&OneChange(suspect), &seen, now).await;
+}
+
+#[tokio::test]
+async fn offers_the_revert_of_a_callee_while_its_caller_fails() {
+    let (mut failures, suspect) = (SuspectedFailures::default(), || edited_service("api"));
+    // The older symptom must not hide the change.
+    let signs = [
+        anomaly_of_front(Symptom::ErrorRateHigh, -60_000, None),
+        anomaly_of_front(Symptom::DependencyErrorsHigh, 5_000, Some("lost-service")),
+    ];
+    // The second search no longer finds the call in the graph.
+    for later_ms in [0, 600_000] {
+        search(&mut failures, suspect(), (&signs, &[]), later_ms).await;
+        let failure = failures.of(&id("front")).unwrap();
+        assert_eq!(failure.since, signs[1].onset);
+    }
+    let digest = failures.reverts_of(&id("api")).pop_first().unwrap();
+    let explained = failures.explained_by(&id("api"), &digest);
+    assert_eq!(explained, [id("api"), id("front")].into());
+    for (later_ms, offers) in [(605_000, 1), (605_000 + OFFER_LINGERS_MS, 0)] {
+        search(&mut failures, suspect(), (&[], &[]), later_ms).await;
+        assert_eq!(failures.of(&id("front")), None);
+        assert_eq!(failures.reverts_of(&id("api")).len(), offers);
+    }
+}
+
+#[tokio::test]
+async fn ignores_the_callees_that_work() {
+    let mut failures = SuspectedFailures::default();
+    let signs = [anomaly_of_front(
+        Symptom::DependencyErrorsHigh,
+        0,
+        Some("db"),
+    )];
+    search(&mut failures, edited_service("api"), (&signs, &[]), 0).await;
+    assert!(failures.found().is_empty());
+}
+
+#[tokio::test]
+async fn publishes_an_objects_problem_with_its_workload_and_offers_no_repeated_revert() {
+    let mut failures = SuspectedFailures::default();
+    let problems = [ClusterProblem {
+        workload: id("Ingress/shop"),
+        reason: "MissingBackend".into(),
+        symptom: None,
+        impact: Impact::Down,
+        summary: String::new(),
+        evidence: Vec::new(),
+        next_step: String::new(),
+        since: CHANGED_AT,
+        was_there_before: false,
+        has_ended: false,
+    }];
+    for (repeated_by, offers) in [(None, 1), (Some("CronJob sync".to_owned()), 0)] {
+        let suspect = Suspect {
+            repeated_by,
+            ..edited_service("api")
+        };
+        search(&mut failures, suspect, (&[], &problems), 0).await;
+        let failure = failures.of(&id("api")).unwrap();
+        assert_eq!(failure.problem.as_ref(), problems.first());
+        assert_eq!(failures.reverts_of(&id("api")).len(), offers);
+    }
+}

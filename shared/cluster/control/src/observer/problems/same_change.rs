@@ -1,0 +1,36 @@
+//! One change can break several workloads, as a quota does. They share one incident.
+
+use super::ProblemIncidents;
+use picket_core::cluster_problem::ClusterProblem;
+use picket_core::ids::ServiceId;
+use picket_core::time::Timestamp;
+use std::collections::BTreeMap;
+
+impl ProblemIncidents {
+    /// Returns the workloads that need no incident of their own, each with the workload whose
+    /// incident includes it. `problems` are sorted by impact, so the worst one leads.
+    pub(super) fn leads(
+        &self,
+        problems: &[ClusterProblem],
+        now: Timestamp,
+    ) -> BTreeMap<ServiceId, ServiceId> {
+        let mut candidates: Vec<_> = problems.iter().collect();
+        let has_incident = |problem: &ClusterProblem| self.open.contains_key(&problem.workload);
+        candidates.sort_by_key(|problem| (problem.impact, !has_incident(problem)));
+        let (mut first, mut leads) = (BTreeMap::new(), BTreeMap::new());
+        for problem in candidates {
+            let workload = &problem.workload;
+            if let Some(best) = self.suspects_of(workload).first()
+                && self.covering(problem).is_none()
+                && !self.agents.has_resolved(problem, now)
+                && !self.first_scan.predates_first_scan(workload)
+            {
+                let lead = *first.entry(&best.change.object).or_insert(workload);
+                if lead != workload && !has_incident(problem) {
+                    leads.insert(workload.clone(), lead.clone());
+                }
+            }
+        }
+        leads
+    }
+}
