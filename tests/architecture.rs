@@ -109,7 +109,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-otlp",
         ],
     ),
-    ("picket-inventory", &["picket-core"]),
+    ("picket-inventory", &["picket-core", "picket-knowledge"]),
     (
         "picket-kubernetes",
         &["picket-core", "picket-inventory", "picket-files"],

@@ -1,5 +1,8 @@
 //! Changes of a cluster's objects, and those that may explain a failure.
 
+mod path;
+mod wording;
+
 use crate::ids::ServiceId;
 use crate::revert::Revert;
 use crate::time::Timestamp;

@@ -1,11 +1,11 @@
 //! Stores the objects that were read from one cluster.
 
-use crate::Kind;
 use crate::fields::str_at;
 use crate::record::{
     Autoscaler, Certificate, ConfigMap, Controller, CronJob, EndpointSlice, Event, IssuanceStep,
     Job, Node, Pod, Quota, Record, ReplicaSet, Service, VolumeClaim,
 };
+use crate::{History, Kind};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,6 +39,7 @@ pub struct Inventory {
     pub challenges: Objects<IssuanceStep>,
     pub events: Objects<Event>,
     pub config_maps: Objects<ConfigMap>,
+    pub history: History,
     read: BTreeSet<Kind>,
 }
 
@@ -102,6 +103,14 @@ impl Inventory {
         Kind::ConfigMap,
     ];
 
+    /// Returns [`Self::KINDS`], followed by the kinds that only the history stores.
+    #[must_use]
+    pub fn watched_kinds() -> Vec<Kind> {
+        let others = History::KINDS.into_iter();
+        let others = others.filter(|kind| !Self::KINDS.contains(kind));
+        Self::KINDS.into_iter().chain(others).collect()
+    }
+
     fn table_for_kind(&mut self, kind: Kind) -> Option<&mut dyn RecordTable> {
         Some(match kind {
             Kind::Pod => &mut self.pods,
@@ -128,9 +137,10 @@ impl Inventory {
         })
     }
 
-    /// Stores an object that is new or has changed. Kinds that are not in [`Self::KINDS`] are
-    /// ignored.
+    /// Stores an object that is new or has changed. Kinds that are not in
+    /// [`Self::watched_kinds`] are ignored.
     pub fn put(&mut self, kind: Kind, object: &Value) {
+        self.history.put(kind, object);
         if let (Some(table), Some(key)) = (self.table_for_kind(kind), key_of(object)) {
             table.put(key, object);
         }
@@ -138,6 +148,7 @@ impl Inventory {
 
     /// Removes an object that was deleted.
     pub fn remove(&mut self, kind: Kind, key: &NamespacedName) {
+        self.history.remove(kind, key);
         if let Some(table) = self.table_for_kind(kind) {
             table.remove(key);
         }
@@ -156,6 +167,7 @@ impl Inventory {
                 namespace.is_some_and(|namespace| key.0 != namespace) || listed.contains(key)
             });
         }
+        self.history.finish_list(kind, namespace, listed);
         self.read.insert(kind);
     }
 

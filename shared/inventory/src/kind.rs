@@ -107,6 +107,8 @@ pub enum Kind {
     VulnerabilityManifest,
     /// `spdx.softwarecomposition.kubescape.io/v1beta1`. Read only.
     WorkloadConfigurationScan,
+    /// `gateway.networking.k8s.io/v1`, where the Gateway API is installed. Read only.
+    HttpRoute,
 }
 
 const RBAC: &str = "rbac.authorization.k8s.io";
@@ -124,7 +126,7 @@ struct ApiResourceName {
 }
 
 impl Kind {
-    pub const ALL: [Self; 51] = [
+    pub const ALL: [Self; 52] = [
         Self::Deployment,
         Self::ReplicaSet,
         Self::Pod,
@@ -176,6 +178,7 @@ impl Kind {
         Self::ClusterReport,
         Self::VulnerabilityManifest,
         Self::WorkloadConfigurationScan,
+        Self::HttpRoute,
     ];
 
     /// The kinds that checks may ask for. [`crate::reduce`] decides which of their fields they see.
@@ -297,6 +300,7 @@ impl Kind {
             Self::Issuer => ("Issuer", "issuers", "cert-manager.io", "v1"),
             Self::ClusterIssuer => ("ClusterIssuer", "clusterissuers", "cert-manager.io", "v1"),
             Self::Ingress => ("Ingress", "ingresses", "networking.k8s.io", "v1"),
+            Self::HttpRoute => ("HTTPRoute", "httproutes", "gateway.networking.k8s.io", "v1"),
             Self::ServiceAccount => ("ServiceAccount", "serviceaccounts", "", "v1"),
             Self::Role => ("Role", "roles", RBAC, "v1"),
             Self::RoleBinding => ("RoleBinding", "rolebindings", RBAC, "v1"),
@@ -421,6 +425,7 @@ impl Kind {
                 | Self::Challenge
                 | Self::CiliumNetworkPolicy
                 | Self::CiliumClusterwideNetworkPolicy
+                | Self::HttpRoute
                 | Self::Issuer
                 | Self::ClusterIssuer
         ) || self.is_report()

@@ -5,6 +5,7 @@
 //! read counts as unknown, never as absent.
 
 pub mod fields;
+mod history;
 mod inventory;
 mod kind;
 mod listing;
@@ -24,6 +25,7 @@ mod switched_off;
 mod view;
 mod workload;
 
+pub use history::History;
 pub use inventory::{Inventory, NamespacedName, Objects, key_of};
 pub use kind::Kind;
 pub use listing::{ListedProblem, ProblemTracker};

@@ -1,7 +1,7 @@
 //! Reduces an object of the Kubernetes API to the fields that checks may read.
 
 mod allowed;
-mod credential;
+pub(crate) mod credential;
 mod heap;
 #[cfg(test)]
 mod tests;

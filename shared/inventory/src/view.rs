@@ -85,7 +85,11 @@ impl LiveInventory {
                 kind,
                 namespace,
                 access,
-            } => drop(self.access.insert((kind, namespace), access)),
+            } => {
+                let history = &mut self.inventory.history;
+                history.set_access(kind, namespace.as_deref(), &access);
+                self.access.insert((kind, namespace), access);
+            }
             // `LiveInventory` tracks which kinds are readable, but not how recent their objects
             // are.
             InventoryUpdate::Current { .. } => {}

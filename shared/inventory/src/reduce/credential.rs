@@ -92,7 +92,7 @@ fn likelihood(name: &str, value: &Value) -> Option<Value> {
     is_possible.then(|| "possible".into())
 }
 
-fn is_credential(name: &str, value: &Value) -> bool {
+pub(crate) fn is_credential(name: &str, value: &Value) -> bool {
     let Some(text) = value.as_str().map(str::trim) else {
         return value.is_number() && names_credential(name);
     };

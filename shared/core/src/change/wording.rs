@@ -1,0 +1,118 @@
+//! Describes a change in one line.
+
+use super::{ChangeType, FieldChange, ObjectChange, PathStep, Suspect};
+use crate::time::Timestamp;
+use serde_json::Value;
+use std::fmt;
+
+const DIFFERENCES_SHOWN: usize = 4;
+const VALUE_CHARS_MAX: usize = 80;
+
+impl Suspect {
+    /// Describes the change and how long before `since`, the start of the symptom, it was made.
+    #[must_use]
+    pub fn sentence(&self, since: Timestamp) -> String {
+        let before = match since.since_ms(self.change.at) / 1000 {
+            ..1 => "Just".to_owned(),
+            seconds @ ..60 => format!("{seconds} s"),
+            seconds @ ..7200 => format!("{} min", seconds / 60),
+            seconds @ ..172_800 => format!("{} h", seconds / 3600),
+            seconds => format!("{} days", seconds / 86_400),
+        };
+        format!("{before} before, {}", self.change)
+    }
+}
+
+impl fmt::Display for ObjectChange {
+    /// Writes, for example, `kubectl-edit changed Service api: targetPort 8080 → 8081`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = match self.change_type {
+            ChangeType::Created => "created",
+            ChangeType::Edited => "changed",
+            ChangeType::Deleted => "deleted",
+        };
+        let who = self.manager.as_deref().unwrap_or("someone");
+        let mut line = format!("{who} {verb} {} {}", self.object.kind, self.object.name);
+        if self.change_type == ChangeType::Edited && !self.fields.is_empty() {
+            let mut all: Vec<_> = self.fields.iter().flat_map(differences).collect();
+            if all.len() > DIFFERENCES_SHOWN {
+                let more = all.split_off(DIFFERENCES_SHOWN).len();
+                all.push(format!("and {more} more"));
+            }
+            line = format!("{line}: {}", all.join(", "));
+        }
+        // Anyone who may write the object chooses these texts, and terminals print them.
+        f.write_str(&line.replace(char::is_control, " "))
+    }
+}
+
+fn differences(field: &FieldChange) -> Vec<String> {
+    let (mut name, mut found) = (String::new(), Vec::new());
+    for step in &field.path.0 {
+        name = match step {
+            PathStep::Key(key) => inner_name(&name, key),
+            PathStep::Item { value, .. } => format!("{name}[{value}]"),
+        };
+    }
+    let (before, after) = (field.before.parsed(), field.after.parsed());
+    describe(&name, before.as_ref(), after.as_ref(), &mut found);
+    found
+}
+
+/// Shortens a path to the part that tells a reader which field it is.
+fn inner_name(outer: &str, key: &str) -> String {
+    let is_plain_level = ["", "metadata", "spec", "template", "jobTemplate"].contains(&outer);
+    let list = outer.split('[').next().unwrap_or_default();
+    if is_plain_level || ["containers", "ports"].contains(&list) {
+        key.to_owned()
+    } else {
+        format!("{outer}.{key}")
+    }
+}
+
+/// Looks into lists that changed as a whole, and into texts of several lines.
+fn describe(name: &str, before: Option<&Value>, after: Option<&Value>, found: &mut Vec<String>) {
+    match (before, after) {
+        _ if before == after => {}
+        (Some(Value::Object(old)), Some(Value::Object(new))) => {
+            let added = new.keys().filter(|key| !old.contains_key(*key));
+            for key in old.keys().chain(added) {
+                describe(&inner_name(name, key), old.get(key), new.get(key), found);
+            }
+        }
+        (Some(Value::Array(old)), Some(Value::Array(new))) => {
+            let (old, new) = without_common_ends(old, new);
+            for at in 0..old.len().max(new.len()) {
+                describe(name, old.get(at), new.get(at), found);
+            }
+        }
+        (Some(Value::String(old)), Some(Value::String(new)))
+            if old.contains('\n') && old.lines().ne(new.lines()) =>
+        {
+            let lines = |text: &str| Some(text.lines().collect::<Value>());
+            describe(name, lines(old).as_ref(), lines(new).as_ref(), found);
+        }
+        _ => found.push(format!("{name} {} → {}", shown(before), shown(after))),
+    }
+}
+
+fn without_common_ends<'a>(old: &'a [Value], new: &'a [Value]) -> (&'a [Value], &'a [Value]) {
+    let is_same = |(old, new): &(&Value, &Value)| old == new;
+    let start = old.iter().zip(new).take_while(is_same).count();
+    let (old, new) = (&old[start..], &new[start..]);
+    let from_end = old.iter().rev().zip(new.iter().rev());
+    let end = from_end.take_while(is_same).count();
+    (&old[..old.len() - end], &new[..new.len() - end])
+}
+
+fn shown(value: Option<&Value>) -> String {
+    let text = match value {
+        None => return "(none)".to_owned(),
+        Some(Value::String(text)) if !text.trim().is_empty() => text.trim().to_owned(),
+        Some(other) => other.to_string(),
+    };
+    match text.char_indices().nth(VALUE_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}

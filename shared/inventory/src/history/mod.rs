@@ -1,0 +1,343 @@
+//! Records how the objects of a cluster change.
+
+mod difference;
+mod log;
+mod saved;
+#[cfg(test)]
+mod tests;
+mod tracked;
+mod writer;
+
+use crate::fields::{str_at, string_at, timestamp_at};
+use crate::{ClusterObjects, Kind, KindAccess, NamespacedName, Object, key_of};
+use log::ChangeLog;
+use picket_core::change::{
+    ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange,
+};
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use tracked::HashKey;
+use writer::Writer;
+
+/// The current copy of each tracked object, and the changes that led to it. The first list of a
+/// kind is the starting point, so its objects do not count as created.
+#[derive(Debug, Default)]
+pub struct History {
+    /// The namespaces whose ConfigMaps are kept with their content.
+    pub config_map_namespaces: BTreeSet<String>,
+    key: HashKey,
+    objects: ClusterObjects,
+    /// By `version_key`.
+    versions: BTreeMap<String, Version>,
+    /// The lists that were read completely, by namespace; `None` means all.
+    lists: BTreeMap<Kind, BTreeMap<Option<String>, ListState>>,
+    /// Why a watch does not work.
+    failures: BTreeMap<(Kind, Option<String>), String>,
+    log: ChangeLog,
+    now: Option<Timestamp>,
+}
+
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+enum ListState {
+    /// The objects are those of an earlier process, which saved them at this time.
+    Restored(Timestamp),
+    Current,
+}
+
+/// What is known about an object besides its tracked fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Version {
+    /// The time of the latest write in `managedFields`.
+    written: Option<Timestamp>,
+    /// See [`History::state_of`].
+    state: Option<String>,
+    /// Changes with the content of a ConfigMap that Picket may not read.
+    content: Option<String>,
+}
+
+impl History {
+    pub const KINDS: [Kind; 25] = [
+        Kind::Deployment,
+        Kind::StatefulSet,
+        Kind::DaemonSet,
+        Kind::Rollout,
+        Kind::CronJob,
+        Kind::Service,
+        Kind::Ingress,
+        Kind::HttpRoute,
+        Kind::NetworkPolicy,
+        Kind::HorizontalPodAutoscaler,
+        Kind::ResourceQuota,
+        Kind::LimitRange,
+        Kind::PodDisruptionBudget,
+        Kind::PersistentVolumeClaim,
+        Kind::ConfigMap,
+        Kind::Namespace,
+        Kind::Node,
+        Kind::ValidatingWebhookConfiguration,
+        Kind::MutatingWebhookConfiguration,
+        Kind::ApiService,
+        Kind::ServiceAccount,
+        Kind::Role,
+        Kind::RoleBinding,
+        Kind::ClusterRole,
+        Kind::ClusterRoleBinding,
+    ];
+
+    /// `key` must be random and secret, or values could be guessed from their hashes.
+    #[must_use]
+    pub fn new(key: [u8; 32], config_map_namespaces: BTreeSet<String>) -> Self {
+        Self {
+            config_map_namespaces,
+            key: HashKey(key),
+            ..Self::default()
+        }
+    }
+
+    /// Sets the time of the next updates. It dates the changes for which the API has no time, such
+    /// as deletions.
+    pub fn set_time(&mut self, now: Timestamp) {
+        self.now = Some(now);
+        self.log.expire(now);
+    }
+
+    /// Returns the tracked objects without their status. Keyed hashes stand for confidential values.
+    #[must_use]
+    pub const fn objects(&self) -> &ClusterObjects {
+        &self.objects
+    }
+
+    /// Returns true if an object that is missing from this namespace does not exist. The observer
+    /// may read only some namespaces.
+    #[must_use]
+    pub fn covers(&self, kind: Kind, namespace: &str) -> bool {
+        self.objects.why_unknown(kind).is_none()
+            && self.list_state(kind, namespace) == Some(ListState::Current)
+    }
+
+    /// Returns the changes in a namespace, oldest first. The empty name is the cluster's scope.
+    #[must_use]
+    pub fn changes_in(&self, namespace: &str) -> &[ObjectChange] {
+        self.log.in_namespace(namespace)
+    }
+
+    /// Returns [`picket_core::revert::state_of`] the object as it is now; `None` if it is gone or
+    /// Picket cannot revert it.
+    #[must_use]
+    pub fn state_of(&self, object: &ChangedObject) -> Option<String> {
+        self.versions.get(&version_key(object))?.state.clone()
+    }
+
+    fn list_state(&self, kind: Kind, namespace: &str) -> Option<ListState> {
+        let lists = self.lists.get(&kind)?;
+        let own = lists.get(&Some(namespace.to_owned()));
+        own.or_else(|| lists.get(&None)).copied()
+    }
+
+    /// Returns the earliest time at which a change that is seen now can have been made.
+    fn time_of_undated(&self, kind: Kind, namespace: &str) -> Timestamp {
+        match self.list_state(kind, namespace) {
+            Some(ListState::Restored(saved)) => saved,
+            _ => self.now.unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn put(&mut self, kind: Kind, raw: &Value) {
+        let Some((namespace, name)) = key_of(raw).filter(|_| Self::KINDS.contains(&kind)) else {
+            return;
+        };
+        let is_unread = kind == Kind::ConfigMap && !self.config_map_namespaces.contains(&namespace);
+        let is_revertible = matches!(
+            kind,
+            Kind::Service | Kind::Ingress | Kind::HorizontalPodAutoscaler | Kind::ConfigMap
+        );
+        let version = Version {
+            written: writer::latest_write(raw),
+            state: (is_revertible && !is_unread).then(|| picket_core::revert::state_of(raw)),
+            content: is_unread.then(|| self.key.hash(&writer::writes_of_content(raw))),
+        };
+        let new = Object {
+            kind,
+            fields: tracked::copy(kind, raw, !is_unread, &self.key),
+            namespace,
+            name,
+        };
+        let object = identity(&new);
+        let known = self.objects.get(kind, &new.namespace, &new.name);
+        if known.is_some_and(|known| identity(known) != object) {
+            self.remove(kind, &(new.namespace.clone(), new.name.clone()));
+        }
+        let earlier = self.versions.insert(version_key(&object), version.clone());
+        let change = match self.objects.get(kind, &new.namespace, &new.name) {
+            Some(old) => self.edit(old, &new, raw, [&earlier.unwrap_or_default(), &version]),
+            None => self.creation(&new, raw),
+        };
+        if let Some(mut change) = change {
+            // The API server's clock may be ahead.
+            change.at = self.now.map_or(change.at, |now| now.min(change.at));
+            self.log.record(change);
+        }
+        self.objects.put(new);
+    }
+
+    fn creation(&self, new: &Object, raw: &Value) -> Option<ObjectChange> {
+        self.list_state(new.kind, &new.namespace)?;
+        (new.kind != Kind::Node).then(|| ObjectChange {
+            object: identity(new),
+            change_type: ChangeType::Created,
+            at: timestamp_at(raw, "/metadata/creationTimestamp")
+                .unwrap_or_else(|| self.time_of_undated(new.kind, &new.namespace)),
+            manager: Writer::first(raw).map(|writer| writer.manager),
+            fields: difference::whole(None, Some(&new.fields)),
+        })
+    }
+
+    fn edit(
+        &self,
+        old: &Object,
+        new: &Object,
+        raw: &Value,
+        [earlier, version]: [&Version; 2],
+    ) -> Option<ObjectChange> {
+        let mut fields = difference::between(&old.fields, &new.fields);
+        let is_unread_edit = earlier.content != version.content;
+        if fields.is_empty() && !is_unread_edit {
+            return None;
+        }
+        let writer = Writer::of(raw, &fields, earlier.written);
+        if is_unread_edit {
+            fields.clear();
+        }
+        let is_default = |field: &FieldChange| {
+            // Nobody wrote it, so an upgraded API server filled it in.
+            let is_unowned = writer.is_none() && version.written.is_some();
+            let is_in_spec = field.path.0.starts_with(&FieldPath::of_keys(&["spec"]).0);
+            is_unowned && is_in_spec && field.before == FieldValue::Absent
+        };
+        let replicas = FieldPath::of_keys(&["spec", "replicas"]);
+        let is_routine = |field: &FieldChange| {
+            field.path == replicas
+                && writer.as_ref().is_none_or(Writer::may_be_autoscaler)
+                && self.has_autoscaler(new)
+        };
+        if !is_unread_edit && fields.iter().all(|it| is_default(it) || is_routine(it)) {
+            return None;
+        }
+        let at = writer.as_ref().and_then(|writer| writer.at);
+        Some(ObjectChange {
+            object: identity(new),
+            change_type: ChangeType::Edited,
+            at: at.unwrap_or_else(|| self.time_of_undated(new.kind, &new.namespace)),
+            manager: writer.map(|writer| writer.manager),
+            fields,
+        })
+    }
+
+    fn has_autoscaler(&self, workload: &Object) -> bool {
+        let kind = Kind::HorizontalPodAutoscaler;
+        let mut autoscalers = self.objects.in_namespace(kind, &workload.namespace);
+        autoscalers.any(|autoscaler| {
+            let target = &autoscaler.fields["spec"]["scaleTargetRef"];
+            target["kind"] == workload.kind.as_str()
+                && str_at(target, "/name") == Some(&workload.name)
+        })
+    }
+
+    pub(crate) fn remove(&mut self, kind: Kind, key: &NamespacedName) {
+        let Some(old) = self.objects.get(kind, &key.0, &key.1) else {
+            return;
+        };
+        let object = identity(old);
+        self.versions.remove(&version_key(&object));
+        // Nodes come and go all day.
+        if kind != Kind::Node {
+            let change = ObjectChange {
+                object,
+                change_type: ChangeType::Deleted,
+                at: self.time_of_undated(kind, &key.0),
+                manager: None,
+                fields: difference::whole(Some(&old.fields), None),
+            };
+            self.log.record(change);
+        }
+        self.objects.remove(kind, key);
+    }
+
+    pub(crate) fn finish_list(
+        &mut self,
+        kind: Kind,
+        namespace: Option<&str>,
+        listed: &BTreeSet<NamespacedName>,
+    ) {
+        if !Self::KINDS.contains(&kind) {
+            return;
+        }
+        let lists = self.lists.entry(kind).or_default();
+        let is_gone = |key: &NamespacedName| {
+            let is_in_list = match namespace {
+                Some(namespace) => key.0 == namespace,
+                // A namespace with its own watch may be ahead of this list.
+                None => lists.get(&Some(key.0.clone())) != Some(&ListState::Current),
+            };
+            is_in_list && !listed.contains(key)
+        };
+        let known = self.objects.of_kind(kind);
+        let keys = known.map(|object| (object.namespace.clone(), object.name.clone()));
+        let gone: Vec<_> = keys.filter(is_gone).collect();
+        for key in gone {
+            self.remove(kind, &key);
+        }
+        let lists = self.lists.entry(kind).or_default();
+        if namespace.is_none() {
+            lists.retain(|_, state| *state == ListState::Current);
+        }
+        lists.insert(namespace.map(Into::into), ListState::Current);
+        self.update_coverage(kind);
+    }
+
+    pub(crate) fn set_access(&mut self, kind: Kind, namespace: Option<&str>, access: &KindAccess) {
+        let watch = (kind, namespace.map(Into::into));
+        let plural = kind.plural();
+        match access {
+            KindAccess::Refused => self
+                .failures
+                .insert(watch, format!("may not list {plural}")),
+            KindAccess::Lost { why } => self.failures.insert(watch, why.clone()),
+            KindAccess::NotServed if !kind.is_optional() => self
+                .failures
+                .insert(watch, format!("{plural} are not served")),
+            _ => self.failures.remove(&watch),
+        };
+        self.update_coverage(kind);
+    }
+
+    fn update_coverage(&mut self, kind: Kind) {
+        let mut lists = self.lists.get(&kind).into_iter().flat_map(BTreeMap::values);
+        if lists.any(|state| *state == ListState::Current) {
+            let failure = self.failures.iter().find(|((of, _), _)| *of == kind);
+            let coverage = failure.map_or(Ok(()), |(_, why)| Err(why.clone()));
+            self.objects.set_coverage(kind, coverage);
+        }
+    }
+}
+
+fn identity(object: &Object) -> ChangedObject {
+    ChangedObject {
+        kind: object.kind.as_str().to_owned(),
+        namespace: object.namespace.clone(),
+        name: object.name.clone(),
+        uid: string_at(&object.fields, "/metadata/uid"),
+    }
+}
+
+fn version_key(object: &ChangedObject) -> String {
+    let ChangedObject {
+        kind,
+        namespace,
+        name,
+        uid,
+    } = object;
+    format!("{kind}/{namespace}/{name}/{uid}")
+}

@@ -1,0 +1,1 @@
+//! Saves a history, and restores it.

@@ -1,0 +1,88 @@
+//! Reads from `managedFields` who made a change, and when.
+
+use crate::fields::{array_at, string_at, timestamp_at};
+use picket_core::change::{FieldChange, FieldValue, PathStep};
+use picket_core::time::Timestamp;
+use serde_json::{Value, json};
+
+pub(super) struct Writer {
+    pub manager: String,
+    /// `None` if the API server did not record the time of this write.
+    pub at: Option<Timestamp>,
+    is_scaling: bool,
+}
+
+impl Writer {
+    /// Returns the writer of `fields`, given the time of the latest write before them. The API
+    /// server keeps no trace of an update that only removes fields.
+    pub fn of(object: &Value, fields: &[FieldChange], earlier: Option<Timestamp>) -> Option<Self> {
+        let owns_change = |entry: &Value| fields.iter().any(|field| owns(entry, field));
+        let newer = entries(object).filter(|entry| time(entry) > earlier);
+        if let Some(entry) = newer.max_by_key(|entry| (owns_change(entry), time(entry))) {
+            return Some(Self::read(entry, time(entry)));
+        }
+        // Scaling has no time, and two writes in one second have the same.
+        let undated = entries(object).filter(|entry| {
+            owns_change(entry) && (entry["subresource"] == "scale" || time(entry) == earlier)
+        });
+        undated.last().map(|entry| Self::read(entry, None))
+    }
+
+    pub fn first(object: &Value) -> Option<Self> {
+        let entry = entries(object).min_by_key(|entry| time(entry).unwrap_or(Timestamp(i64::MAX)));
+        entry.map(|entry| Self::read(entry, time(entry)))
+    }
+
+    fn read(entry: &Value, at: Option<Timestamp>) -> Self {
+        Self {
+            manager: string_at(entry, "/manager"),
+            at,
+            is_scaling: entry["subresource"] == "scale",
+        }
+    }
+
+    pub fn may_be_autoscaler(&self) -> bool {
+        self.is_scaling && !self.manager.starts_with("kubectl")
+    }
+}
+
+fn entries(object: &Value) -> impl Iterator<Item = &Value> {
+    let all = array_at(object, "/metadata/managedFields").iter();
+    all.filter(|entry| entry["subresource"] != "status")
+}
+
+fn time(entry: &Value) -> Option<Timestamp> {
+    timestamp_at(entry, "/time")
+}
+
+/// Follows the path as far as the first list, whose items the API server identifies in its own way.
+fn owns(entry: &Value, field: &FieldChange) -> bool {
+    let keys = field.path.0.iter().map_while(|step| match step {
+        PathStep::Key(key) => Some(format!("f:{key}")),
+        PathStep::Item { .. } => None,
+    });
+    let mut owned = &entry["fieldsV1"];
+    for key in keys {
+        match owned.get(key) {
+            // A value that is replaced as a whole, such as a selector, has no inner entries.
+            Some(inner) if *inner == json!({}) => return true,
+            Some(inner) => owned = inner,
+            None => return false,
+        }
+    }
+    field.after != FieldValue::Absent
+}
+
+pub(super) fn latest_write(object: &Value) -> Option<Timestamp> {
+    entries(object).filter_map(time).max()
+}
+
+/// Returns the records of the writes to a ConfigMap's content, which its metadata shows.
+pub(super) fn writes_of_content(object: &Value) -> Value {
+    let write = |entry: &Value| {
+        let keys = ["f:data", "f:binaryData"].map(|name| &entry["fieldsV1"][name]);
+        let has_content = keys.iter().any(|keys| !keys.is_null());
+        has_content.then(|| json!([entry["manager"], entry["time"], keys]))
+    };
+    entries(object).filter_map(write).collect()
+}
