@@ -134,7 +134,7 @@ fn roles_grant_the_requests_of_picket_and_writing_is_explicit() {
     let user = format!("system:serviceaccount:tools:{}", account.as_str().unwrap());
     assert_eq!(
         conditions(&writing),
-        ["==", "!="].map(|is| format!("request.userInfo.username {is} '{user}'"))
+        ["==", "!=", "=="].map(|is| format!("request.userInfo.username {is} '{user}'"))
     );
     assert!(conditions(&reading).is_empty() && !pods(&reading).contains_key("actuator"));
 
@@ -144,7 +144,15 @@ fn roles_grant_the_requests_of_picket_and_writing_is_explicit() {
     let containing = render(&[JOINED[0], JOINED[1], "--set=quarantine.enabled=true"]);
     assert_eq!(permissions(&containing), joined);
     let own = format!("request.userInfo.username == '{user}'");
-    assert_eq!(conditions(&containing)[2..], [own.as_str(); 2]);
+    assert_eq!(conditions(&containing)[3..], [own.as_str(); 2]);
+
+    let opt_in = "--set=config.history.config_map_namespaces={shop}";
+    let reverting = render(&["--set=writes.enabled=true", opt_in]);
+    let role = |one: &&Value| one["roleRef"]["name"].to_string().contains("config-maps");
+    let bindings = reverting.iter().filter(role);
+    let bound: Vec<_> = bindings.map(|one| &one["metadata"]["namespace"]).collect();
+    assert_eq!(bound, ["shop"]);
+    assert!(permissions(&reverting).contains("actuator patch configmaps."));
 }
 
 #[test]

@@ -94,11 +94,11 @@ spec:
       - apiGroups: [""]
         apiVersions: ["v1"]
         operations: ["UPDATE"]
-        resources: ["namespaces", "persistentvolumeclaims"]
+        resources: ["namespaces", "persistentvolumeclaims", "services", "configmaps"]
       - apiGroups: ["networking.k8s.io"]
         apiVersions: ["v1"]
         operations: ["UPDATE"]
-        resources: ["networkpolicies"]
+        resources: ["networkpolicies", "ingresses"]
       - apiGroups: ["autoscaling"]
         apiVersions: ["v1", "v2"]
         operations: ["UPDATE"]
@@ -117,7 +117,8 @@ spec:
         ? oldObject.metadata.annotations['picket.dev/fencing-token'] : ''
     - name: lowered
       expression: >-
-        request.resource.group in ['apps', 'argoproj.io', 'cert-manager.io'] && (variables.given == ''
+        (request.resource.group in ['apps', 'argoproj.io', 'cert-manager.io']
+        || request.resource.resource in ['services', 'configmaps', 'ingresses']) && (variables.given == ''
         || variables.given.matches('^[0-9]{1,18}$') && variables.accepted.matches('^[0-9]{1,18}$') && int(variables.given) < int(variables.accepted))
   validations:
     - expression: "variables.given == variables.accepted || variables.lowered"
@@ -129,4 +130,51 @@ metadata:
   name: picket-fence-of-others
 spec:
   policyName: picket-fence-of-others
+  validationActions: ["Deny"]
+---
+# Limits the actuator's writes to Services, Ingresses and ConfigMaps to what a revert needs. Labels and annotations steer load
+# balancers and ingress controllers, and an external IP can capture the traffic to any address.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: picket-revert
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: ["", "networking.k8s.io"]
+        apiVersions: ["v1"]
+        operations: ["UPDATE"]
+        resources: ["services", "configmaps", "ingresses"]
+  matchConditions:
+    - name: by-pickets-actuator
+      expression: "request.userInfo.username == 'system:serviceaccount:picket:actuator'"
+  variables:
+    - name: annotations
+      expression: "has(object.metadata.annotations) ? object.metadata.annotations : {}"
+    - name: oldAnnotations
+      expression: "has(oldObject.metadata.annotations) ? oldObject.metadata.annotations : {}"
+    - name: kept
+      expression: >-
+        [dyn(object), dyn(oldObject)].map(o, [
+        dyn(has(o.metadata.labels) ? o.metadata.labels : {}),
+        dyn(has(o.metadata.finalizers) ? o.metadata.finalizers : []),
+        dyn(has(o.metadata.ownerReferences) ? o.metadata.ownerReferences : []),
+        dyn(has(o.spec) && has(o.spec.externalIPs) ? o.spec.externalIPs : []),
+        dyn(has(o.binaryData) ? o.binaryData : {}),
+        dyn(has(o.immutable) && o.immutable)])
+  validations:
+    - expression: "variables.kept[0] == variables.kept[1]"
+      message: picket changes no labels, finalizers, owners, external IPs or binary data, and makes nothing immutable
+    - expression: >-
+        [variables.annotations, variables.oldAnnotations].all(each, each.all(k, k.startsWith('picket.dev/')
+        || k in variables.annotations && k in variables.oldAnnotations && variables.annotations[k] == variables.oldAnnotations[k]))
+      message: picket changes only its own annotations
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: picket-revert
+spec:
+  policyName: picket-revert
   validationActions: ["Deny"]

@@ -145,6 +145,13 @@ rules:
   - apiGroups: ["networking.k8s.io"]
     resources: ["networkpolicies"]
     verbs: ["get", "create", "patch"]
+  # Reverts changes. The policy picket-revert in admission.yaml limits these writes.
+  - apiGroups: [""]
+    resources: ["services"]
+    verbs: ["get", "patch"]
+  - apiGroups: ["networking.k8s.io"]
+    resources: ["ingresses"]
+    verbs: ["get", "patch"]
   # A namespace's fence is stored in an annotation.
   - apiGroups: [""]
     resources: ["namespaces"]

@@ -7,6 +7,11 @@
 {{- $optional = .Files.Get "manifests/quarantine.yaml" | splitList "\n---\n" }}
 {{- end }}
 {{- if .Values.rbac.create }}
+{{- $config := get (include "picket.configFiles" . | fromYaml) "picket.yaml" | fromYaml }}
+{{- $configMaps := ($config.history).config_map_namespaces | default list | uniq }}
+{{- if $configMaps }}
+{{- $optional = .Files.Get "manifests/config-maps.yaml" | splitList "\n---\n" | concat $optional }}
+{{- end }}
 {{- /* `picket up` and the simulated clusters use the same file. */}}
 {{- range .Files.Get "manifests/rbac.yaml" | splitList "\n---\n" | concat $optional }}
 {{- $role := fromYaml . }}
@@ -20,7 +25,7 @@ metadata:
   name: {{ $name }}
   labels: {{- include "picket.labels" (list $ $account) | nindent 4 }}
 rules: {{- toYaml $role.rules | nindent 2 }}
-{{- range $.Values.cluster.namespaces | default (list "") }}
+{{- range hasSuffix "config-maps" $name | ternary $configMaps ($.Values.cluster.namespaces | default (list "")) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ if not . }}Cluster{{ end }}RoleBinding

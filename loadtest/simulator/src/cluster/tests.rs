@@ -124,6 +124,7 @@ fn apply_remediation(cluster: &mut SimCluster, service: &str, kind: RemediationK
             c["status"]["conditions"] = json!([{"type": "Issuing", "status": "True"}]);
         }),
         RemediationKind::SetReplicaBounds => unreachable!("no simulated fault is about an autoscaler"),
+        RemediationKind::RevertChange => unreachable!("no simulated fault edits such an object"),
         RemediationKind::Quarantine => unreachable!("no built-in agent proposes it"),
         RemediationKind::DenyTraffic => store.create(network_policy(spec.namespace, "deny", json!({
             "podSelector": {"matchLabels": {QUARANTINE_LABEL: service}}, "policyTypes": ["Ingress", "Egress"],

@@ -1,5 +1,5 @@
 //! Authenticates requests and authorizes them with the roles in `deploy/kubernetes`, including the
-//! optional one for quarantines.
+//! optional ones. A RoleBinding counts in every namespace.
 
 use super::status::Status;
 use axum::http::HeaderMap;
@@ -12,6 +12,8 @@ const RBAC_YAML: &str = concat!(
     include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml"),
     "\n---\n",
     include_str!("../../../../deploy/helm/picket/manifests/quarantine.yaml"),
+    "\n---\n",
+    include_str!("../../../../deploy/helm/picket/manifests/config-maps.yaml"),
 );
 
 /// Panics if the embedded file is invalid, which every test would reveal.
@@ -68,7 +70,7 @@ fn parse_user_rules(yaml: &str) -> Result<Vec<UserRule>, String> {
     let mut granted = Vec::new();
     for binding in documents
         .iter()
-        .filter(|document| document["kind"] == "ClusterRoleBinding")
+        .filter(|document| document["roleRef"].is_object())
     {
         let name = &binding["roleRef"]["name"];
         let role = documents.iter().find(|document| {

@@ -66,6 +66,12 @@ pub(crate) async fn read_plan_input(
         reading.path.clone_from(&file.path);
         reading.file = Some(file);
     }
+    if let Some(restart) = plan::restart_with(action) {
+        let workload = plan::target_object(&restart);
+        let folder = read_folder(location, head, &workload.name).await?;
+        let (file, _) = editable_manifest(location, &folder, &workload, restart.kind())?;
+        reading.restarted = Some(file);
+    }
     match work {
         Work::Do { action } if matches!(action.remediation, Remediation::Rollback { .. }) => {
             reading.earlier =

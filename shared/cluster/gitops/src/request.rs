@@ -157,11 +157,15 @@ async fn restart_time_in_pull_request(
     reading: &PlanInput,
     commit: &str,
 ) -> PortResult<Option<String>> {
-    if !matches!(work.action().remediation, Remediation::RolloutRestart) {
-        return Ok(None);
-    }
-    let at = plan::target_object(work.action());
-    let file = location.mirror.read_file(commit, &reading.path).await?;
+    let action = work.action();
+    let (at, path) = match plan::restart_with(action).zip(reading.restarted.as_ref()) {
+        Some((restart, file)) => (plan::target_object(&restart), &file.path),
+        None if matches!(action.remediation, Remediation::RolloutRestart) => {
+            (plan::target_object(action), &reading.path)
+        }
+        None => return Ok(None),
+    };
+    let file = location.mirror.read_file(commit, path).await?;
     let manifest = file.and_then(|file| reading.find_target_manifest(&file.text, &at).ok());
     let time = manifest.and_then(|m| {
         m.object
@@ -219,15 +223,9 @@ async fn push_pull_request_branch(
         }
         Err(error) => return Err(error),
     }
-    let restarted_at = planned
-        .after
-        .get(&plan::restarted_at_pointer())
-        .and_then(Value::as_str)
-        .map(ToOwned::to_owned);
-    let is_restart = matches!(work.action().remediation, Remediation::RolloutRestart);
     Ok(MergeablePullRequest {
+        restarted_at: restart_time_in_pull_request(location, work, reading, &commit).await?,
         commit,
-        restarted_at: restarted_at.filter(|_| is_restart),
     })
 }
 

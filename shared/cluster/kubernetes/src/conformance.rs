@@ -7,6 +7,7 @@ mod fences;
 mod kinds;
 mod proofs;
 mod quarantine;
+pub(super) mod reverts;
 mod status_updates;
 
 use self::kinds::prepare_and_execute;
@@ -138,6 +139,7 @@ pub(super) async fn run_suite<
     kinds::run_suite(&make).await;
     certificates::run_suite(&make).await;
     status_updates::run_suite(&make).await;
+    reverts::run_suite(&make).await;
     conditions::refuses_failed_preconditions(&make).await;
     conditions::respects_limit_ranges_and_quotas(&make).await;
     conditions::refuses_externally_managed_fields(&make).await;

@@ -1,13 +1,55 @@
 //! Checks whether the cluster contains the change of a manifest.
 
+use super::objects::{Kind, VersionedStore};
+use super::reader::text_at;
+use picket_core::outcome::Receipt;
+use picket_core::ports::PortResult;
 use picket_core::quantity;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
+/// The kinds for which the observer waits until a commit is synced.
+pub(super) const AWAITED: [Kind; 5] = [
+    Kind::Deployment,
+    Kind::Service,
+    Kind::Ingress,
+    Kind::HorizontalPodAutoscaler,
+    Kind::ConfigMap,
+];
+
+/// Implements [`picket_core::ports::ClusterReader::shows`].
+pub(super) async fn is_in_cluster<O: VersionedStore>(
+    objects: &O,
+    receipt: &Receipt,
+) -> PortResult<bool> {
+    let at = receipt.object.to_cluster_object();
+    let kind = at.as_ref().and_then(|at| Kind::from_name(&at.kind));
+    let Some((at, kind)) = at.zip(kind.filter(|kind| AWAITED.contains(kind))) else {
+        return Ok(true);
+    };
+    let all = match objects.list(kind, Some(&at.namespace)).await {
+        Err(error) if error.is_missing_permission() && kind != Kind::Deployment => return Ok(true),
+        answer => answer?,
+    };
+    let mut named = (all.iter()).filter(|one| text_at(one, "/metadata/name") == Some(&at.name));
+    Ok(named.any(|object| match kind {
+        // The list has no contents, so a write since the commit stands for its sync.
+        Kind::ConfigMap => is_written_since(object, receipt.applied_at.0.div_euclid(1000)),
+        _ => has_fields(object, &receipt.after),
+    }))
+}
+
+fn is_written_since(object: &Value, second: i64) -> bool {
+    let writes = object["metadata"]["managedFields"].as_array();
+    let time = |write| text_at(write, "/time")?.parse::<jiff::Timestamp>().ok();
+    let mut times = writes.into_iter().flatten().filter_map(time);
+    times.any(|time| time.as_second() >= second)
+}
+
 /// Returns whether the object has these fields of its manifest. Defaults that the server adds are
 /// ignored, and equal quantities match in any notation. Pointers outside `/spec/` and `/metadata/`
 /// are skipped, because they describe the commit.
-pub(super) fn has_fields(object: &Value, fields: &BTreeMap<String, Value>) -> bool {
+fn has_fields(object: &Value, fields: &BTreeMap<String, Value>) -> bool {
     let of_object =
         |pointer: &str| pointer.starts_with("/spec/") || pointer.starts_with("/metadata/");
     fields
@@ -38,9 +80,40 @@ fn is_superset_of(existing: Option<&Value>, wanted: &Value) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use serde_json::json;
+
+    #[tokio::test]
+    async fn waits_for_the_sync_of_a_revert() {
+        let objects = crate::InMemoryObjects::default();
+        for kind in [Kind::Service, Kind::ConfigMap] {
+            let receipt = committed_receipt(kind);
+            for (time, is_synced) in [
+                ("1970-01-01T00:00:59Z", false),
+                ("1970-01-01T00:01:00Z", true),
+            ] {
+                objects.put(json!({"kind": kind.as_str(), "spec": {"synced": is_synced},
+                    "metadata": {"namespace": "shop", "name": "cart", "managedFields": [{"time": time}]}}));
+                assert_eq!(is_in_cluster(&objects, &receipt).await, Ok(is_synced));
+            }
+        }
+    }
+
+    pub(crate) fn committed_receipt(kind: Kind) -> Receipt {
+        let mut object = kind.object_ref("shop", "cart");
+        object
+            .kind
+            .insert_str(0, picket_core::outcome::GIT_KIND_PREFIX);
+        Receipt {
+            object,
+            before: BTreeMap::new(),
+            after: [("/spec/synced".to_owned(), json!(true))].into(),
+            resource_version_before: String::new(),
+            resource_version_after: String::new(),
+            applied_at: picket_core::time::Timestamp(60_500),
+        }
+    }
 
     #[test]
     fn ignores_defaults_and_detects_changed_values() {

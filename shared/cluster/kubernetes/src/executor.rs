@@ -2,6 +2,7 @@
 //! it landed (docs/internals/protocol.md: Write, Proof, Undo).
 
 mod receipts;
+mod restart;
 
 use self::receipts::{build_receipt, effect_proof, receipt_if_deleted, snapshot_of_deleted};
 use super::objects::{Kind, VersionedStore, WriteMode};
@@ -270,6 +271,8 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             )
             .await?;
         }
+        self.check_restart(work, &DRY_RUN_ENTRY_ID.into(), floor)
+            .await?;
         // Compare the values as the server formats them, so that an equal quantity in another
         // notation is no change.
         let after = values_at(&dry_run, fields.keys());
@@ -369,6 +372,7 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                 certificate::request_issuance(&self.objects, at, &written, now, WriteMode::Commit)
                     .await?;
         }
+        self.restart(claimed, now).await?;
         let after = values_at(&written, &planned);
         let written = ownership::release_field_ownership(&self.objects, at, written).await;
         history::create_event(
@@ -446,6 +450,9 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
                 .as_ref()
                 .filter(|current| stamp::is_stamped_by(current, entry))
             {
+                if let Some(proof) = self.prove_missing_restart(work, entry, token).await? {
+                    return Ok(proof);
+                }
                 let earlier = reading.target.as_ref().unwrap_or(&Value::Null);
                 if !certificate::is_certificate(at)
                     || certificate::has_issuance_started(earlier, current)

@@ -73,7 +73,13 @@ pub(super) async fn fence_target<O: VersionedStore>(
     if matches!(action.remediation, Remediation::RenewCertificate { .. }) {
         return fence_certificates(objects, &at, fence).await;
     }
-    let needs_optional_role = at.kind == Kind::Pod.as_str() || at.namespace.is_empty();
+    let revert = action.remediation.revert();
+    if revert.is_some_and(|revert| revert.needs_restart) {
+        let restarted = workload::ref_for_service(&action.service);
+        raise_fence_until_confirmed(objects, &restarted, fence, false).await?;
+    }
+    let needs_optional_role =
+        at.kind == Kind::Pod.as_str() || at.namespace.is_empty() || revert.is_some();
     let creates = quarantine::writes_policy(action);
     if at.namespace.is_empty() && !objects.serves(Kind::ClusterNetworkPolicy).await? {
         return Ok(());
@@ -165,7 +171,7 @@ async fn may_write_in<O: VersionedStore>(
 ) -> PortResult<bool> {
     for (verb, kind) in plan::WRITE_PERMISSIONS
         .into_iter()
-        .chain([("patch", Kind::Pod)])
+        .chain([("patch", Kind::Pod), ("patch", Kind::ConfigMap)])
     {
         if objects
             .may(verb, &kind.object_ref(namespace, ACCESS_REVIEW_NAME))
@@ -265,7 +271,10 @@ async fn raise_fence_until_confirmed<O: VersionedStore>(
     Err(contention_error(at))
 }
 
-async fn get_optional<O: VersionedStore>(objects: &O, at: &ObjectRef) -> PortResult<Option<Value>> {
+pub(super) async fn get_optional<O: VersionedStore>(
+    objects: &O,
+    at: &ObjectRef,
+) -> PortResult<Option<Value>> {
     match objects.get(at).await {
         Ok(object) => Ok(Some(object)),
         Err(PortError::NotFound { .. }) => Ok(None),
@@ -492,7 +501,7 @@ mod tests {
     #[tokio::test]
     async fn needs_no_fence_without_write_permission() {
         let rights = |kind, name| executor_on_mock_server(0, true, Some((kind, name)));
-        for (kind, name) in [(Kind::Service, None), (Kind::Deployment, Some("pay"))] {
+        for (kind, name) in [(Kind::Secret, None), (Kind::Deployment, Some("pay"))] {
             let read_only = rights(kind, name).fence_all(FencingToken(9)).await;
             assert_eq!(read_only.unwrap(), ["shop"]);
         }

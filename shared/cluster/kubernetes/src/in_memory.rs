@@ -59,7 +59,7 @@ impl StoreState {
         if self
             .objects
             .get(at)
-            .is_some_and(|old| old["spec"] != object["spec"])
+            .is_some_and(|old| old["spec"] != object["spec"] || old["data"] != object["data"])
         {
             *self.spec_changes.entry(at.clone()).or_default() += 1;
         }

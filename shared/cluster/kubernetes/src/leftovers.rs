@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 /// The kinds that Picket writes, and the revisions to which controllers copy its annotations.
 /// Revisions follow their workloads, because a controller would copy the annotations again.
 /// Pods precede the policies, so that none is ever without both its own rules and Picket's.
-const KINDS: [Kind; 13] = [
+const KINDS: [Kind; 16] = [
     Kind::Pod,
     Kind::ClusterNetworkPolicy,
     Kind::NetworkPolicy,
@@ -26,6 +26,9 @@ const KINDS: [Kind; 13] = [
     Kind::HorizontalPodAutoscaler,
     Kind::PersistentVolumeClaim,
     Kind::Certificate,
+    Kind::Service,
+    Kind::Ingress,
+    Kind::ConfigMap,
     Kind::Namespace,
     Kind::ReplicaSet,
     Kind::ControllerRevision,

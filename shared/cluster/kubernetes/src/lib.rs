@@ -40,6 +40,7 @@ mod proxy;
 mod quarantine;
 mod quota;
 mod reader;
+mod revert;
 mod revisions;
 mod rollout;
 mod secret_files;

@@ -7,6 +7,7 @@ mod conformance;
 mod containment;
 mod kinds;
 mod quarantine;
+mod reverts;
 mod status_updates;
 
 use super::objects::{Kind, VersionedStore as _, WriteMode};

@@ -3,7 +3,7 @@
 
 use super::objects::Kind;
 use super::patch::{FieldsByPointer, values_at, widen_to_new_maps, with_fields};
-use super::{certificate, generation, revisions, stamp, workload};
+use super::{certificate, generation, revert, revisions, stamp, workload};
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::ids::EntryId;
 use picket_core::isolation::Labels;
@@ -20,7 +20,7 @@ pub(super) const RENEW_REQUESTED_ANNOTATION: &str = "picket.dev/renew-requested"
 const RESTART_AT_POINTER: &str = "/spec/restartAt";
 
 /// The RBAC verb and kind of every write that needs no optional role.
-pub(super) const WRITE_PERMISSIONS: [(&str, Kind); 9] = [
+pub(super) const WRITE_PERMISSIONS: [(&str, Kind); 11] = [
     ("patch", Kind::Deployment),
     ("patch", Kind::HorizontalPodAutoscaler),
     ("patch", Kind::PersistentVolumeClaim),
@@ -30,6 +30,8 @@ pub(super) const WRITE_PERMISSIONS: [(&str, Kind); 9] = [
     ("patch", Kind::Certificate),
     ("create", Kind::NetworkPolicy),
     ("patch", Kind::NetworkPolicy),
+    ("patch", Kind::Service),
+    ("patch", Kind::Ingress),
 ];
 
 /// The result of all reads before the claim: [`picket_core::ports::TargetSnapshot::content`].
@@ -72,6 +74,11 @@ pub(super) fn target_object(action: &Action) -> ObjectRef {
         Remediation::SetReplicaBounds { autoscaler, .. } => {
             Kind::HorizontalPodAutoscaler.object_ref(&service.namespace, autoscaler)
         }
+        Remediation::RevertChange { revert } => ObjectRef {
+            kind: revert.object.kind.clone(),
+            namespace: service.namespace.clone(),
+            name: revert.object.name.clone(),
+        },
         Remediation::RolloutRestart
         | Remediation::Rollback { .. }
         | Remediation::Scale { .. }
@@ -275,6 +282,7 @@ fn action_fields(
             let fields = hardening::fields_to_set(changes, target, container_path)?;
             widen_to_new_maps(target, &fields)?
         }
+        Remediation::RevertChange { revert } => revert::fields_to_write(revert, target)?,
         Remediation::Quarantine
         | Remediation::DenyTraffic { .. }
         | Remediation::QuarantinePod { .. } => return Err("it changes no workload".to_owned()),

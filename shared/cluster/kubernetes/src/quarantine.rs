@@ -144,13 +144,17 @@ async fn labels_to_remove<O: VersionedStore>(
 
 /// Adds the remedy to the error of credentials that lack the optional role.
 pub(super) fn explain_missing_role(action: &Action, error: PortError) -> PortError {
-    let needs_role = matches!(
-        action.remediation,
-        Remediation::QuarantinePod { .. } | Remediation::DenyTraffic { cluster_wide: true }
-    );
-    let remedy = "apply deploy/kubernetes/quarantine.yaml, or set the chart's `quarantine.enabled`";
+    let remedy = match &action.remediation {
+        Remediation::QuarantinePod { .. } | Remediation::DenyTraffic { cluster_wide: true } => {
+            "apply deploy/kubernetes/quarantine.yaml, or set the chart's `quarantine.enabled`"
+        }
+        Remediation::RevertChange { revert } if revert.object.kind == "ConfigMap" => {
+            "apply deploy/kubernetes/config-maps.yaml in this namespace"
+        }
+        _ => return error,
+    };
     match &error {
-        PortError::Refused { what, why, .. } if needs_role && error.is_missing_permission() => {
+        PortError::Refused { what, why, .. } if error.is_missing_permission() => {
             PortError::missing_permission(what.as_str(), format!("{why}; {remedy}"))
         }
         _ => error,

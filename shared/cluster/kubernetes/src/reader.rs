@@ -225,21 +225,7 @@ impl<O: VersionedStore> ClusterReader for ObjectReader<O> {
     }
 
     async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {
-        let Some(at) = receipt
-            .object
-            .to_cluster_object()
-            .filter(|at| at.kind == Kind::Deployment.as_str())
-        else {
-            return Ok(true);
-        };
-        let workloads = self
-            .objects
-            .list(Kind::Deployment, Some(&at.namespace))
-            .await?;
-        let workload = workloads
-            .iter()
-            .find(|workload| text_at(workload, "/metadata/name") == Some(at.name.as_str()));
-        Ok(workload.is_some_and(|workload| delivered::has_fields(workload, &receipt.after)))
+        delivered::is_in_cluster(&self.objects, receipt).await
     }
 }
 

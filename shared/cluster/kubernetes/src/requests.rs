@@ -20,6 +20,8 @@ const RBAC_MANIFEST: &str = concat!(
     include_str!("../../../../deploy/helm/picket/manifests/rbac.yaml"),
     "---\n",
     include_str!("../../../../deploy/helm/picket/manifests/quarantine.yaml"),
+    "---\n",
+    include_str!("../../../../deploy/helm/picket/manifests/config-maps.yaml"),
 );
 
 /// The suffix for the paths of watches.
@@ -168,7 +170,7 @@ fn granted_permissions() -> BTreeSet<(String, String)> {
     let mut granted = BTreeSet::new();
     for binding in documents
         .iter()
-        .filter(|document| document["kind"] == "ClusterRoleBinding")
+        .filter(|document| document["roleRef"].is_object())
     {
         let role = documents
             .iter()
@@ -232,6 +234,10 @@ async fn every_request_is_documented_and_the_roles_grant_exactly_these() {
     );
     let target = ServiceId::new("east", "shop", "broken");
     reader.inspect_pod(&target, "broken", true).await.unwrap();
+    for kind in super::delivered::AWAITED {
+        let receipt = super::delivered::tests::committed_receipt(kind);
+        reader.shows(&receipt).await.unwrap();
+    }
     for kind in Kind::FOR_CHECKS {
         _ = reader.object_source().objects(kind);
     }

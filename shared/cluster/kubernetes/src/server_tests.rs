@@ -164,7 +164,9 @@ impl TestCluster for SimulatedServer {
             .unwrap()
             .into_iter()
             .filter(|event| event.key.kind == at.kind && event.key.name == at.name);
-        let mut specs: Vec<Value> = of_it.map(|event| event.object["spec"].clone()).collect();
+        let mut specs: Vec<Value> = of_it
+            .map(|event| json!([event.object["spec"], event.object["data"]]))
+            .collect();
         specs.dedup();
         specs.len() as u64
     }

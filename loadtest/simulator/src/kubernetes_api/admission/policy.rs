@@ -196,7 +196,10 @@ mod tests {
             .into_iter()
             .map(|policy| policy.name)
             .collect();
-        assert_eq!(names, ["picket-fence", "picket-fence-of-others"]);
+        assert_eq!(
+            names,
+            ["picket-fence", "picket-fence-of-others", "picket-revert"]
+        );
         // This CEL interpreter lacks the types for the mutation, so only the match conditions are
         // compiled.
         let keep: Vec<Value> = serde_saphyr::from_multiple(include_str!(

@@ -140,6 +140,7 @@ pub(super) fn fields_for_action(
         Remediation::Harden { changes } => {
             hardening::fields_to_set(changes, object, container_pointer)?
         }
+        Remediation::RevertChange { revert } => super::revert::fields_to_set(revert, object)?,
         Remediation::Rollback { .. }
         | Remediation::Quarantine
         | Remediation::DenyTraffic { .. }

@@ -5,6 +5,7 @@ mod backward;
 mod fields;
 pub(crate) mod helm;
 mod quarantine;
+mod revert;
 
 pub(crate) use fields::restarted_at_pointer;
 pub(crate) use quarantine::file_name;
@@ -53,6 +54,9 @@ pub(crate) struct PlanInput {
     /// Set if the file holds Helm values instead of a manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm: Option<HelmValues>,
+    /// For a revert that needs a restart: the file with the workload's manifest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarted: Option<RepositoryFile>,
 }
 
 impl PlanInput {
@@ -62,6 +66,12 @@ impl PlanInput {
             Some(values) => helm::deployment_from_values(values, text),
             None => manifest::find_unique(text, object_key(at)),
         }
+    }
+
+    /// Returns the time of a restart: that in its pull request, or else the commit's.
+    fn restart_time(&self, at: Timestamp) -> EditResult<String> {
+        let requested = self.request.as_ref().and_then(|r| r.restarted_at.clone());
+        requested.map_or_else(|| fields::rfc3339(at), Ok)
     }
 
     /// Returns the file's text with these fields of the target set.
@@ -105,6 +115,7 @@ pub(crate) fn target_object(action: &Action) -> ObjectRef {
             ("HorizontalPodAutoscaler", autoscaler.clone())
         }
         Remediation::Quarantine => ("NetworkPolicy", policy_name(&service.name)),
+        Remediation::RevertChange { revert } => (&*revert.object.kind, revert.object.name.clone()),
         _ => {
             let (kind, name) = service
                 .name
@@ -120,12 +131,21 @@ pub(crate) fn target_object(action: &Action) -> ObjectRef {
     }
 }
 
+/// Returns the restart that belongs in the same commit as the action or its undo.
+pub(crate) fn restart_with(action: &Action) -> Option<Action> {
+    action.remediation.revert()?.needs_restart.then(|| Action {
+        service: action.service.clone(),
+        remediation: Remediation::RolloutRestart,
+    })
+}
+
 /// Refuses changes of workloads other than Deployments. With their update strategies, a new pod
 /// template alone may replace no pod.
 pub(crate) fn ensure_supported(action: &Action) -> EditResult<()> {
     match (action.service.kind(), &action.remediation) {
         (None, _)
         | (_, Remediation::ExpandVolume { .. } | Remediation::SetReplicaBounds { .. }) => Ok(()),
+        (_, Remediation::RevertChange { revert }) if !revert.needs_restart => Ok(()),
         (Some(kind), _) => Err(format!(
             "Picket does not change a {kind} through git; edit its manifest yourself"
         )),
@@ -194,6 +214,9 @@ pub(crate) fn plan_commit(
             text: yaml::append_list_item(&file.text, "resources", listed)?,
         });
     }
+    if let Some((restart, file)) = restart_with(action).zip(reading.restarted.as_ref()) {
+        revert::add_restart(&mut changes, &restart, file, &reading.restart_time(at)?)?;
+    }
     Ok(CommitPlan {
         changes,
         before,
@@ -253,11 +276,7 @@ fn plan_action_edit(
                 .as_ref()
                 .zip(found)
                 .ok_or("it does not exist")?;
-            let requested = reading
-                .request
-                .as_ref()
-                .and_then(|request| request.restarted_at.clone());
-            let stamp = requested.map_or_else(|| fields::rfc3339(at), Ok)?;
+            let stamp = reading.restart_time(at)?;
             let fields = fields::fields_for_action(remediation, &found.object, &stamp)?;
             let text = reading.with_fields(file, found, &fields)?;
             Ok((fields.into_keys().collect(), text))
@@ -275,8 +294,13 @@ pub(super) fn edit_fields(
     for (pointer, value) in fields {
         let existing = found.object.pointer(pointer).unwrap_or(&Value::Null);
         if existing != value {
-            // Removing a list first replaces it in any style.
-            if existing.is_array() && value.is_array() {
+            // Only a scalar on one line can be replaced where it stands.
+            let is_block = |value: &Value| {
+                value.is_array()
+                    || value.is_object()
+                    || value.as_str().is_some_and(|text| text.contains('\n'))
+            };
+            if !existing.is_null() && !value.is_null() && (is_block(existing) || is_block(value)) {
                 text = yaml::set_field(&text, found.index, pointer, &Value::Null)?;
             }
             text = yaml::set_field(&text, found.index, pointer, value)?;

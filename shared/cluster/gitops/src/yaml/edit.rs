@@ -1,7 +1,7 @@
 //! Sets or removes one field of one document and keeps every other byte.
 
 use super::tree::{Node, NodeKind, parse};
-use super::{EditResult, lines, scalar};
+use super::{EditResult, emit, lines, scalar};
 use crate::pointer;
 use serde_json::Value;
 use std::ops::Range;
@@ -11,7 +11,7 @@ type Replacement = (Range<usize>, String);
 
 /// Sets the scalar at `pointer` (RFC 6901) in document `index`. `null` removes the entry and the
 /// maps that become empty. Missing maps are created, missing list items are not. A new entry may
-/// also be a list of scalars.
+/// also be a list or a map.
 ///
 /// # Errors
 /// Returns an error if the field cannot be edited without changing anything else. The caller MUST
@@ -117,14 +117,8 @@ fn replacement_to_insert(
     if !matches!(map.kind, NodeKind::Map(_)) {
         return Err("its parent is not a map".to_owned());
     }
-    let value = match value {
-        Value::Array(items) => {
-            let items = items.iter().map(|item| scalar::format_scalar(item, None));
-            format!("[{}]", items.collect::<EditResult<Vec<_>>>()?.join(", "))
-        }
-        _ => scalar::format_scalar(value, None)?,
-    };
     if map.is_flow {
+        let value = emit::format_inline(value);
         let inner = missing
             .iter()
             .skip(1)
@@ -160,7 +154,7 @@ fn replacement_to_insert(
             scalar::format_key(step)
         );
         text += &if depth + 1 == missing.len() {
-            format!(" {value}{newline}")
+            emit::entry_value(value, indent + 2 * depth).replace('\n', newline)
         } else {
             newline.to_owned()
         };

@@ -14,6 +14,37 @@ pub(crate) fn to_block_yaml(value: &Value) -> String {
     text
 }
 
+/// Writes what follows the colon of a new entry whose key is at this indentation.
+pub(super) fn entry_value(value: &Value, indent: usize) -> String {
+    let is_scalar = |item: &Value| !item.is_object() && !item.is_array();
+    let mut text = String::new();
+    match value {
+        Value::Array(items) if items.iter().all(is_scalar) => {
+            text = format!(" {}\n", format_inline(value));
+        }
+        Value::String(lines) if fits_literal_block(lines) => {
+            text += if lines.ends_with('\n') {
+                " |\n"
+            } else {
+                " |-\n"
+            };
+            for line in lines.lines() {
+                let blanks = if line.is_empty() { 0 } else { indent + 2 };
+                text += &format!("{}{line}\n", " ".repeat(blanks));
+            }
+        }
+        _ => write_value(&mut text, value, indent),
+    }
+    text
+}
+
+/// Returns true for several lines that need neither escapes nor an indicator of their indentation.
+fn fits_literal_block(text: &str) -> bool {
+    let is_plain = |c: char| c == '\n' || c == ' ' || c.is_ascii_graphic() || c.is_alphanumeric();
+    let inner = text.strip_suffix('\n').unwrap_or(text);
+    inner.contains('\n') && inner.trim() == inner && text.chars().all(is_plain)
+}
+
 fn write_entries(text: &mut String, value: &Value, indent: usize) {
     let Value::Object(map) = value else { return };
     for (key, part) in map {
@@ -52,6 +83,10 @@ fn write_list_item(text: &mut String, item: &Value, indent: usize) {
     }
 }
 
-fn format_inline(value: &Value) -> String {
+pub(super) fn format_inline(value: &Value) -> String {
+    if let Value::Array(items) = value {
+        let items: Vec<_> = items.iter().map(format_inline).collect();
+        return format!("[{}]", items.join(", "));
+    }
     scalar::format_scalar(value, None).unwrap_or_else(|_| value.to_string())
 }

@@ -9,6 +9,7 @@ mod delivery;
 mod forges;
 mod helm;
 mod repository;
+mod reverts;
 mod routes;
 mod server;
 mod ssh;

@@ -32,7 +32,7 @@ impl Fixture {
     }
 
     /// Tries the write until the server's caches have the policy, and it refuses for this reason.
-    async fn wait_for_refusal(&self, at: &ObjectRef, mut body: Value, reason: &str) {
+    pub(super) async fn wait_for_refusal(&self, at: &ObjectRef, mut body: Value, reason: &str) {
         body["metadata"]["annotations"][stamp::FENCING_TOKEN] = json!("1000");
         let mut answer = Ok(Value::Null);
         for attempt in 1..60 {

@@ -1,0 +1,110 @@
+//! Plans `revert_change`. A manifest lacks the server's defaults, so only the values in which the
+//! change differs are compared and written.
+
+use super::{edit_fields, object_key, restarted_at_pointer, target_object, unmanaged_reason};
+use crate::git::{FileChange, RepositoryFile};
+use crate::manifest;
+use crate::pointer::{FieldsByPointer, escape_segment};
+use crate::yaml::EditResult;
+use picket_core::action::Action;
+use picket_core::change::{FieldValue, PathStep};
+use picket_core::revert::Revert;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// Returns the fields of the manifest that take the change back.
+pub(super) fn fields_to_set(revert: &Revert, manifest: &Value) -> EditResult<FieldsByPointer> {
+    revert.check().map_err(String::from)?;
+    let parse = |value: &FieldValue| match value {
+        FieldValue::Json(text) => serde_json::from_str::<Value>(text).ok(),
+        FieldValue::Absent | FieldValue::Redacted(_) => None,
+    };
+    let mut restored = manifest.clone();
+    for field in &revert.fields {
+        let [before, after] = [&field.before, &field.after].map(|v| parse(v).unwrap_or_default());
+        let written = field.path.get(manifest).unwrap_or(&Value::Null);
+        // Only a plain field of a spec can have come from a default.
+        let has_defaults = revert.object.kind != "ConfigMap"
+            && matches!(field.path.0.last(), Some(PathStep::Key(_)));
+        let mut value = written.clone();
+        if (written.is_null() && !after.is_null() && !has_defaults)
+            || !take_back(&mut value, &before, &after)
+        {
+            return Err(format!(
+                "its manifest does not have the changed value of {}; if the change was made in \
+                 the cluster, sync the branch instead",
+                field.path
+            ));
+        }
+        let value = Some(value).filter(|value| !value.is_null());
+        field.path.set(&mut restored, value);
+    }
+    let differences = differences(manifest, &restored).into_iter();
+    Ok(differences.map(|(at, _, new)| (at, new.clone())).collect())
+}
+
+/// Replaces what `after` has by what `before` has. Returns false if `written` has something else.
+fn take_back(written: &mut Value, before: &Value, after: &Value) -> bool {
+    if written.is_null() {
+        *written = before.clone();
+        return true;
+    }
+    differences(after, before)
+        .into_iter()
+        .all(|(at, after, before)| {
+            let own = written.pointer(&at).unwrap_or(&Value::Null);
+            let is_unset = own.is_null() && before.is_null();
+            let is_changed = differences(own, after).iter().all(|d| d.1.is_null());
+            if is_changed && at.is_empty() {
+                *written = before.clone();
+                return true;
+            }
+            is_unset || is_changed && crate::pointer::set_at_pointer(written, &at, before).is_some()
+        })
+}
+
+/// Returns the innermost pointers at which the two differ, with both values.
+fn differences<'a>(one: &'a Value, other: &'a Value) -> Vec<(String, &'a Value, &'a Value)> {
+    let parts: Vec<_> = match (one, other) {
+        _ if one == other => Vec::new(),
+        (Value::Object(a), Value::Object(b)) => {
+            let keys: BTreeSet<_> = a.keys().chain(b.keys()).collect();
+            let part = |key: &String| (escape_segment(key), &one[key], &other[key]);
+            keys.into_iter().map(part).collect()
+        }
+        (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
+            let part = |index: usize| (index.to_string(), &a[index], &b[index]);
+            (0..a.len()).map(part).collect()
+        }
+        _ => return vec![(String::new(), one, other)],
+    };
+    let below = |(step, one, other): (String, &'a Value, &'a Value)| {
+        let found = differences(one, other).into_iter();
+        found.map(move |(at, one, other)| (format!("/{step}{at}"), one, other))
+    };
+    parts.into_iter().flat_map(below).collect()
+}
+
+/// Adds the restart of the workload, whose manifest may be in a file that is already changed.
+pub(super) fn add_restart(
+    changes: &mut Vec<FileChange>,
+    restart: &Action,
+    file: &RepositoryFile,
+    time: &str,
+) -> EditResult<()> {
+    let mut file = file.clone();
+    if let Some(index) = changes.iter().position(|change| change.path == file.path) {
+        file.text = changes.remove(index).text;
+    }
+    let found = manifest::find_unique(&file.text, object_key(&target_object(restart)))?;
+    if let Some(why) = unmanaged_reason(&found.object) {
+        return Err(format!("{} cannot be restarted: {why}", restart.service));
+    }
+    let fields = FieldsByPointer::from([(restarted_at_pointer(), json!(time))]);
+    changes.push(FileChange {
+        text: edit_fields(&file, &found, &fields)?,
+        path: file.path,
+        mode: file.mode,
+    });
+    Ok(())
+}
