@@ -217,11 +217,11 @@ pub fn state_of(object: &Value) -> String {
 }
 
 /// Returns a built-in manifest as it is from rule level 12 on. A revert needs approval until an
-/// operator changes the policy, so the agent keeps its phase.
+/// operator changes the policy, and the agent could roll back before, so it keeps its phase.
 #[must_use]
 pub fn with_revert_change(mut manifest: AgentManifest) -> AgentManifest {
     if manifest.name == AgentKind::Sre {
-        let remedies = vec![RemediationKind::RevertChange];
+        let remedies = vec![RemediationKind::RevertChange, RemediationKind::Rollback];
         manifest.causes.insert(BAD_CHANGE, remedies);
     }
     manifest
