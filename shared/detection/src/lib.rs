@@ -14,6 +14,7 @@
 //! | `baseline` | exponentially weighted mean and variance for uneven sampling, clipped residuals, median/MAD start |
 //! | `seasonal` | swings of load that recur at the same time of the day or week |
 //! | `suppress` | consecutive-breach persistence with hysteresis |
+//! | `outage` | calls that worked and now fail, before they have a baseline |
 //! | `forecast` | Theil–Sen line to a bound |
 //! | `isolation_forest`, `joint` | Isolation Forest (Liu, Ting, Zhou 2008) over a service's features |
 //! | `stream` | nearest-neighbour novelty of the levels, envelope and calendar residual of any series |
@@ -43,6 +44,7 @@ mod isolation_forest;
 mod joint;
 mod learned;
 pub mod measure;
+mod outage;
 mod processes;
 mod seasonal;
 mod series;

@@ -5,7 +5,7 @@ mod tracked;
 
 use super::blame::RootCauseFinder;
 use super::nodes::{assign_node_roots, is_node};
-use super::symptoms::{AnomalyRole, anomaly_role, is_about_peer};
+use super::symptoms::{AnomalyRole, anomaly_role, is_about_peer, is_outage};
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::ServiceGraph;
@@ -23,6 +23,8 @@ const REPORTING_INTERVAL_MAX_MS: i64 = 600_000;
 /// Maximum time to wait for a callee's own metrics before opening an incident for its callers'
 /// anomalies.
 const CALLEE_REPORT_WAIT_MAX_MS: i64 = 120_000;
+/// Replaces it if nearly all calls fail. A callee that they do not reach has nothing to report.
+const OUTAGE_WAIT_MAX_MS: i64 = 20_000;
 
 /// Settings of a [`Correlator`]. All durations are in event time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -181,6 +183,12 @@ impl Correlator {
                 .or_insert(change.at);
             *newest = change.at.max(*newest);
         }
+    }
+
+    /// Forgets the rollouts of services whose failure another change explains.
+    pub fn forget_rollouts(&mut self, services: &[ServiceId]) {
+        self.changes
+            .retain(|service, _| !services.contains(service));
     }
 
     /// Processes the current anomalies from [`crate::Detector::tick`] and returns the resulting
@@ -523,7 +531,12 @@ impl Correlator {
         let is_current = group
             .iter()
             .any(|a| seen.since_ms(a.last_seen) < self.settings.settle_ms);
-        now.since_ms(since) < self.settings.settle_ms || !is_current
+        let wait_ms = if group.iter().any(is_outage) {
+            self.settings.settle_ms.min(OUTAGE_WAIT_MAX_MS)
+        } else {
+            self.settings.settle_ms
+        };
+        now.since_ms(since) < wait_ms || !is_current
     }
 
     /// Adds each anomaly that only provides context to the incident of its service, or else to the

@@ -1,5 +1,6 @@
 //! Classifies symptoms for correlation.
 
+use crate::outage::FAILING_SHARE_MIN;
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::ids::AgentKind;
 
@@ -62,6 +63,11 @@ pub(super) const fn is_about_peer(symptom: Symptom) -> bool {
         symptom,
         Symptom::DependencyLatencyHigh | Symptom::DependencyErrorsHigh
     )
+}
+
+/// Returns true if nearly all calls to a callee fail.
+pub(super) fn is_outage(anomaly: &Anomaly) -> bool {
+    anomaly.symptom == Symptom::DependencyErrorsHigh && anomaly.value >= FAILING_SHARE_MIN
 }
 
 /// Returns true for a symptom that a failing callee cannot cause in its callers.

@@ -4,6 +4,7 @@ use crate::cadence::is_due;
 use crate::counter::CounterIncrement;
 use crate::distribution::Distribution;
 use crate::measure::CallMetricSource;
+use crate::outage::OutageWatch;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -44,6 +45,8 @@ pub(super) struct CallAggregator {
     pub reported_every_ms: Option<i64>,
     /// Whether spans show nearly all of these calls, and sooner than the metrics.
     pub spans_are_ahead: bool,
+    /// Used only for the spans of calls to a callee.
+    pub watch: OutageWatch,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -172,6 +175,13 @@ impl CallAggregator {
             .map(|(early, early_sigma)| early + early_sigma)
             .reduce(f64::max)?;
         Some(((late - late_sigma) / highest).clamp(0.0, 1.0))
+    }
+
+    /// Passes the window that has just closed to `watch`.
+    pub(super) fn watch_for_outage(&mut self, may_begin: bool) {
+        if let Some(&(at, calls, failures)) = self.trend.back() {
+            self.watch.record_window(at, calls, failures, may_begin);
+        }
     }
 
     /// Closes the window and returns its calls. Returns `None` if the interval is not over yet, or

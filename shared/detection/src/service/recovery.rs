@@ -2,6 +2,7 @@
 //! no anomaly either.
 
 use super::{OBJECTS_PER_SERVICE_MAX, ServiceState};
+use crate::outage::OutageWatch;
 use crate::series::Series;
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, Symptom};
@@ -66,6 +67,11 @@ impl ServiceState {
     /// Makes the current levels usual, for the anomalies that began by `at`.
     pub fn accept_levels(&mut self, at: Timestamp, now: Timestamp, settings: &DetectionSettings) {
         self.inherited.retain(|anomaly| anomaly.onset > at);
+        for calls in self.traced.sent.values_mut() {
+            if calls.watch.outage.is_some_and(|(since, ..)| since <= at) {
+                calls.watch = OutageWatch::default();
+            }
+        }
         for (name, series) in &mut self.series {
             let by_metric = series.accept(at, now, settings);
             let Some(of_spans) = self.span_series.get_mut(name) else {

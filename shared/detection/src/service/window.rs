@@ -1,6 +1,6 @@
 //! Closes a service's window: computes the values of its series and reports confirmed anomalies.
 
-use super::calls::CallSample;
+use super::calls::{CallAggregator, CallSample};
 use super::latest::UsageShare;
 use super::{DetectedAnomaly, HighestNoveltyScores, POD_EXPIRY_MS, SeriesKey, ServiceState};
 use crate::cadence::is_due;
@@ -10,6 +10,9 @@ use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The score of every anomaly that needs no statistics.
+const OUTAGE_SCORE: f64 = 10.0;
 
 impl<'a> SeriesKey<'a> {
     pub(super) fn name(self) -> String {
@@ -87,7 +90,9 @@ impl ServiceState {
         self.pods
             .retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_EXPIRY_MS);
         self.main = self.main_container();
-        self.is_in_incident = self.are_requests_harmed();
+        let mut sent = self.traced.sent.values();
+        self.is_in_incident =
+            self.are_requests_harmed() || sent.any(|calls| calls.watch.lasts(now));
         let mut features: WindowFeatures = [0.0; 7];
         self.close_call_windows(now, settings, &mut features);
         self.close_container_windows(now, settings, &mut features);
@@ -102,6 +107,7 @@ impl ServiceState {
 
         self.continue_inherited_anomalies(settings);
         let mut prompt = self.confirmed_breach_detections(&self.span_series, now, settings);
+        prompt.extend(self.outage_detections(now));
         let mut found = self.confirmed_breach_detections(&self.series, now, settings);
         found.extend(self.evaluate_conditions(now, settings));
         found.extend(self.close_gauge_windows(now, settings, records));
@@ -170,11 +176,18 @@ impl ServiceState {
         settings: &DetectionSettings,
     ) -> Option<CallSample> {
         let by_spans = self.traced.is_metrics_wait_over(now);
+        let lacks_baseline = peer.is_some_and(|peer| {
+            let errors = self.series_by_key(SeriesKey::PeerErrors(peer));
+            !errors.is_some_and(Series::is_warm)
+        });
         let (metrics, mut spans) = match peer {
             None => (Some(&mut self.served), Some(&mut self.traced.served)),
             Some(peer) => (self.sent.get_mut(peer), self.traced.sent.get_mut(peer)),
         };
         let traced = spans.as_mut().and_then(|spans| spans.close_window(now));
+        if let Some(spans) = spans.as_mut().filter(|_| traced.is_some()) {
+            spans.watch_for_outage(lacks_baseline);
+        }
         let keys = peer.map_or([SeriesKey::Latency, SeriesKey::Errors], |peer| {
             [SeriesKey::PeerLatency(peer), SeriesKey::PeerErrors(peer)]
         });
@@ -408,6 +421,24 @@ impl ServiceState {
                 found
             })
             .collect()
+    }
+
+    fn outage_detections(&self, now: Timestamp) -> Vec<DetectedAnomaly> {
+        let detect = |(peer, calls): (&String, &CallAggregator)| {
+            let (onset, last_seen, share) = calls.watch.outage?;
+            let mut found = self.new_detection(
+                Symptom::DependencyErrorsHigh,
+                DetectorKind::Direct,
+                &SeriesKey::PeerErrors(peer).name(),
+                OUTAGE_SCORE,
+                Direction::Up,
+            );
+            found.peer_name = Some(peer.clone());
+            let a = &mut found.anomaly;
+            (a.value, a.onset, a.last_seen) = (share, onset, last_seen);
+            calls.watch.lasts(now).then_some(found)
+        };
+        self.traced.sent.iter().filter_map(detect).collect()
     }
 
     pub(super) fn new_detection(

@@ -53,6 +53,8 @@ struct Api {
     counts: [[u64; BOUNDS_MS.len() + 1]; 2],
     /// The share of successful requests that have a span. Failed ones always have one.
     traced: f64,
+    /// The callee, if the spans are those of calls that the service sends.
+    callee: Option<&'static str>,
     /// What the cluster's API shows.
     pods: Option<WorkloadPods>,
     opened: Vec<Incident>,
@@ -89,6 +91,7 @@ impl Api {
             now: Timestamp(START_MS),
             counts: Default::default(),
             traced: 1.0,
+            callee: None,
             pods: Some(pods(2, 2, 2)),
             opened: Vec::new(),
         }
@@ -111,11 +114,11 @@ impl Api {
                 span_id: String::new(),
                 parent_span_id: String::new(),
                 name: String::new(),
-                kind: SpanKind::Server,
+                kind: self.callee.map_or(SpanKind::Server, |_| SpanKind::Client),
                 start: self.now.plus_ms(-(ms as i64)),
                 end: self.now,
                 error,
-                peer_service: None,
+                peer_service: self.callee.map(str::to_owned),
                 attributes: Default::default(),
             }));
         }
@@ -149,7 +152,7 @@ impl Api {
             let age_ms = self.now.0 - START_MS;
             let count = requests.per_s * 5.0 * (0.8 + 0.4 * self.random.random_fraction());
             (0..count as u32).for_each(|_| self.serve(requests));
-            if age_ms % 60_000 == 0 {
+            if age_ms % 60_000 == 0 && self.callee.is_none() {
                 self.export_metrics();
             }
             if age_ms % 30_000 == INTERVAL_MS {
@@ -190,6 +193,25 @@ impl Api {
 
     fn readings(&self) -> Readings {
         self.detector.readings(&service_id_for("api"), self.now)
+    }
+}
+
+#[test]
+fn calls_that_stop_working_open_an_incident_with_or_without_a_baseline() {
+    let refused = Requests {
+        failing: 1.0,
+        ..USUAL
+    };
+    for (good_s, opens) in [(0, false), (20, true), (900, true)] {
+        let mut api = Api::new(1);
+        api.callee = Some("db");
+        api.run(good_s, USUAL);
+        api.run(45, refused);
+        assert_eq!(api.open().is_some(), opens, "after {good_s} s");
+        api.run(600, refused);
+        assert_eq!(api.open().is_some(), opens, "after {good_s} s");
+        api.run(120, USUAL);
+        assert!(api.open().is_none(), "after {good_s} s");
     }
 }
 
