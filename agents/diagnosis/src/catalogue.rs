@@ -34,6 +34,9 @@ pub struct CauseProfile {
     /// True if the cause is detected directly, like an expiring certificate. It then competes only
     /// with the unknown cause, and other symptoms do not count against it.
     pub standalone: bool,
+    /// True if the required evidence of this standalone cause rules out all other causes. No model
+    /// is asked about it.
+    pub excludes_others: bool,
     /// Symptoms of the faulty service that this cause explains, in addition to
     /// [`crate::weights::EFFECTS_ON_SERVICE`].
     pub explains: &'static [Symptom],
@@ -63,7 +66,7 @@ pub struct CauseProfile {
     /// Returns why a person must decide. The diagnosis appends the same words.
     pub left_to_person: fn(&ServiceId, &Incident, &DiagnosisContext) -> Option<String>,
     /// Each returns why the fault may still end by itself. They are asked in this order, unless the
-    /// cause is standalone.
+    /// cause is standalone and excludes no others.
     pub waits: &'static [fn(WaitInputs<'_>) -> Option<String>],
     /// Returns the severity of a proposal. Severity 2 always needs approval (I7).
     pub proposal_severity: fn(&Incident) -> Severity,
@@ -87,6 +90,7 @@ impl CauseProfile {
             rows: &[],
             key: &[],
             standalone: true,
+            excludes_others: false,
             explains: &[],
             explains_on_callers: &[],
             explains_on_callees: &[],

@@ -15,7 +15,7 @@ pub(crate) fn unsupported_workload_kind_reason(service: &ServiceId) -> Option<St
 
 /// Returns true if the action replaces pods and may stop all of them at the same time.
 pub(crate) fn may_stop_all_pods(action: &Action, context: &DiagnosisContext) -> bool {
-    let replaces = action.kind().replaces_pods();
+    let replaces = action.replaces_pods();
     let known = context
         .facts
         .as_ref()
@@ -59,7 +59,7 @@ pub(crate) fn warnings_for_approver(action: &Action, context: &DiagnosisContext)
         return String::new();
     };
     let (known, kind) = (&readings.circumstances, action.kind());
-    let needs_new_pods = kind.replaces_pods() || kind == RemediationKind::Scale;
+    let needs_new_pods = action.replaces_pods() || kind == RemediationKind::Scale;
     let blocked = known
         .blocking_pod
         .as_ref()

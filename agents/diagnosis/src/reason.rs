@@ -47,6 +47,10 @@ pub struct ScoredCause {
 }
 
 impl ScoredCause {
+    pub(crate) const fn excludes_others(&self) -> bool {
+        self.profile.excludes_others && self.is_confirmed
+    }
+
     /// Converts this into an entry of the diagnosis's ranking.
     #[must_use]
     pub fn to_candidate(&self) -> CandidateCause {
@@ -116,6 +120,9 @@ pub fn score_all_causes(
             }
         }
         reach.insert(service.clone(), near);
+    }
+    if weighed.iter().any(ScoredCause::excludes_others) {
+        weighed.retain(ScoredCause::excludes_others);
     }
     let shares: Vec<_> = (0..weighed.len())
         .map(|i| probability_and_strongest_rival(i, &weighed, &reach))

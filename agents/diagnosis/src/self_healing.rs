@@ -83,7 +83,7 @@ pub fn self_healing_reason(
     leading: Option<&CauseProfile>,
     settings: &EngineSettings,
 ) -> Option<String> {
-    if leading.is_some_and(|cause| cause.standalone) {
+    if leading.is_some_and(|cause| cause.standalone && !cause.excludes_others) {
         return None;
     }
     let inputs = WaitInputs {

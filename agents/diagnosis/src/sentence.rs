@@ -12,6 +12,9 @@ use picket_core::incident::Incident;
 /// A less probable cause appears only in the ranking, not in the sentence.
 const NAMED_GUESS_MIN: f64 = 0.5;
 
+/// The series of an anomaly about pods that are ready, but unavailable to their callers.
+pub const UNREACHED_PODS_SERIES: &str = "ready pods that their requests reach";
+
 /// Returns the summary of a diagnosis with a cause, for example `checkout slowed because ….
 /// Proposed fix: …`.
 #[must_use]
@@ -143,6 +146,8 @@ fn describe_harm(incident: &Incident, service: &ServiceId) -> (String, String) {
         .find(|(_, symptoms)| !symptoms.is_empty())
         .unwrap_or((&incident.service, Vec::new()));
     let has = |s| symptoms.contains(&s);
+    let mut own = incident.anomalies.iter().filter(|a| &a.service == service);
+    let is_unreached = own.any(|a| a.series == UNREACHED_PODS_SERIES);
     let harm = match () {
         () if has(Symptom::OomKilled) => "was killed for memory",
         () if has(Symptom::CrashLoop) => "does not start",
@@ -152,6 +157,7 @@ fn describe_harm(incident: &Incident, service: &ServiceId) -> (String, String) {
         () if has(Symptom::LatencyHigh) => "slowed",
         () if has(Symptom::ErrorRateHigh) => "fails requests",
         () if has(Symptom::FailedScheduling) => "has pods that cannot be scheduled",
+        () if is_unreached => "does not get its requests",
         () if has(Symptom::ReplicasUnavailable) => "has pods that are not ready",
         () if has(Symptom::DiskFilling) => "is running out of disk",
         () if has(Symptom::CertificateExpiring) => "will fail TLS handshakes",

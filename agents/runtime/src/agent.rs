@@ -3,6 +3,7 @@
 mod ledger;
 mod paging;
 mod planning;
+mod suspects;
 
 use crate::case::{NextStep, is_step};
 use crate::cluster::ClusterView;
@@ -62,7 +63,8 @@ impl StepInputs<'_> {
                 let pods = view.readings(service).and_then(|known| known.pods);
                 pods.is_some_and(|pods| pods.current.oom_killed_at.is_some())
             } else {
-                view.degraded_since(service).is_some()
+                // The observer offers a revert only while the failure lasts.
+                action.remediation.revert().is_some() || view.degraded_since(service).is_some()
             }
         })
     }
@@ -229,11 +231,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let record = IncidentRecord {
             incident: case.incident.clone(),
             diagnosis: case.published_diagnosis(),
-            decision: case.decision.clone(),
+            decision: case.repetition().or_else(|| case.decision.clone()),
             entry: case.entry.clone(),
             needs_person_since: case.needs_person_since.filter(|_| case.is_open()),
             was_there_before: false,
-            suspects: Vec::new(),
+            suspects: case.suspicion.suspects.clone(),
         };
         let value = serde_json::to_vec(&record).expect("serialization cannot fail");
         self.ports.bus.put(&IncidentRecord::topic(id), value).await
@@ -242,7 +244,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     pub(crate) fn incidents_due_for_diagnosis(&self, now: Timestamp) -> Vec<IncidentId> {
         self.cases
             .iter()
-            .filter(|(_, case)| case.is_diagnosis_due(now))
+            .filter(|(_, case)| case.is_diagnosis_due(now) || case.suspicion.is_page_due)
             .map(|(id, _)| id.clone())
             .collect()
     }
@@ -253,9 +255,18 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
 
     async fn process_case(&mut self, id: &IncidentId, round: StepInputs<'_>) -> PortResult<()> {
         let now = round.now;
-        let Some(case) = self.cases.get(id) else {
+        let Some(case) = self.cases.get_mut(id) else {
             return Ok(());
         };
+        case.suspicion.is_page_due = false;
+        if !case.is_diagnosis_due(now) {
+            return self.publish_and_page(id, round).await;
+        }
+        if case.awaits_recovery(now) {
+            case.next_at = now.plus_ms(self.settings.again_ms);
+            return Ok(());
+        }
+        let case = &self.cases[id];
         let Some((diagnosis, needs_approval)) = self.diagnose(case, round).await? else {
             return Ok(());
         };
@@ -291,6 +302,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 Some(why) => {
                     if let Some(case) = self.cases.get_mut(id) {
                         case.decision = Some(why);
+                        if action.remediation.revert().is_some() {
+                            case.wait_for_limit(now.plus_ms(self.settings.again_ms));
+                        }
                     }
                 }
                 None => self.propose(id, action, round).await?,
@@ -325,6 +339,17 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let view = round.clusters.get(cluster);
         if let Some(why) = view.and_then(|view| view.reason_not_to_lower(action, round.now)) {
             return Some(why);
+        }
+        if let Some(revert) = action.remediation.revert() {
+            // One change can break several workloads, which then have an incident each.
+            let mut cases = self.cases.values();
+            let other = cases.find(|case| {
+                let proposed = case.proposed_revert();
+                case.has_action_in_flight() && proposed.is_some_and(|r| r.shares_object(revert))
+            });
+            if let Some(other) = other {
+                return Some(format!("waiting for the revert of {}", other.incident.id));
+            }
         }
         let is_hardening = action.kind() == RemediationKind::Harden;
         let near = view.and_then(|view| view.incident_around(&action.service));
@@ -389,6 +414,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             // The coordinator requires approval for severity 2 in every phase (I7).
             severity = severity.more_severe(Severity::Two);
         }
+        // By default a revert waits for an approval in every phase, so somebody must be told.
+        let is_offer = is_offer || action.remediation.revert().is_some();
         let proposal = Proposal {
             id: format!("{id}-{}-{}", self.nonce, case.proposals + 1).into(),
             agent: self.profile.kind,
@@ -484,6 +511,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     // remedy.
                     | L::DeniedBefore
             )
+            // The observer replaces the revert on offer when the object changes.
+            || (v.rule == L::NotPossible && case.proposed_revert().is_some())
         });
         let mut delay_ms = 2 * self.settings.again_ms;
         if violations.iter().any(|v| v.rule == LimitRule::Cooldown) {

@@ -2,6 +2,7 @@
 
 mod paging;
 mod steps;
+mod suspects;
 
 pub(crate) use steps::is_step;
 
@@ -132,6 +133,7 @@ pub struct IncidentCase {
     recovered: Option<(Timestamp, Option<RemediationKind>)>,
     /// The number of proposals sent, including denied ones. It makes the ids of proposals unique.
     pub(super) proposals: u32,
+    pub(super) suspicion: suspects::Suspicion,
 }
 
 impl IncidentCase {
@@ -166,6 +168,7 @@ impl IncidentCase {
             not_possible: BTreeMap::new(),
             recovered: None,
             proposals: 0,
+            suspicion: suspects::Suspicion::default(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! What the author of a cause needs: its profile, signs and weights, reasons to wait, and help with
 //! the size of its remedy.
 
+pub use crate::suspects::is_release;
 pub use picket_diagnosis::catalogue::CauseProfile;
 pub use picket_diagnosis::self_healing::{
     WaitInputs, error_and_latency_flags, has_lasting_severe_harm,

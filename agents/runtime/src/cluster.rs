@@ -9,6 +9,7 @@ use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
 use super::intrusion::is_security_event;
 use super::left_open::{REDETECTION_WAIT_MS, REDETECTION_WAIT_REPORTS};
 use super::requests::RequestRecords;
+use super::suspects::{clears_rollout, problem_anomaly};
 use super::worsening::Worsenings;
 use super::{AgentProfile, AgentSettings, WorkloadUsage};
 use context::readings_of_all_services;
@@ -378,6 +379,13 @@ impl ClusterView {
             !deviations.iter().any(is_same)
         });
         deviations.append(&mut crashes);
+        let mut cleared = Vec::new();
+        for (service, known) in &self.facts_cache.readings {
+            if let Some(failure) = known.failure.as_ref().filter(|_| !settings.replay) {
+                deviations.extend(problem_anomaly(service, known, &deviations, now));
+                cleared.extend(clears_rollout(failure, service).then(|| service.clone()));
+            }
+        }
         let is_measured = |service: &_| self.detector.readings(service, now).is_measured();
         self.unproven
             .update(&self.facts_cache.readings, is_measured, now);
@@ -425,6 +433,7 @@ impl ClusterView {
                 });
             }
             correlator.record_rollouts(&changes, seen);
+            correlator.forget_rollouts(&cleared);
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
             correlator.check_recoveries(&self.detector, now);

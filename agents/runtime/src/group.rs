@@ -330,6 +330,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 result = result.and(agent.handle_event(event, view, now).await);
             }
         }
+        if !self.settings.replay {
+            for agent in &mut self.agents {
+                result = result.and(agent.follow_suspects(cluster, view, now).await);
+            }
+        }
         result?;
         if is_current && inherited.has_waited {
             let bus = &self.agents[0].ports.bus;

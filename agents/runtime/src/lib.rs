@@ -26,6 +26,7 @@ mod requests;
 mod rollouts;
 mod settings;
 mod supplied;
+mod suspects;
 mod symptom;
 mod usage_check;
 mod worsening;

@@ -22,6 +22,7 @@ pub fn profile() -> AgentProfile {
 }
 
 const RUNBOOKS: &[picket_agent_runtime::Runbook] = picket_agent_runtime::runbooks![
+    "bad-change",
     "bad-deployment",
     "connection-pool-exhausted",
     "crash-loop",

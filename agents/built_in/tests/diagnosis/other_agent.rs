@@ -13,6 +13,7 @@ use picket_core::manifest::AgentManifest;
 use picket_core::opinion::ModelAgreement;
 use picket_core::quarantine::with_containment;
 use picket_core::requests::with_set_requests;
+use picket_core::revert::with_revert_change;
 
 const STALE_CACHE: Symptom = Symptom::named("stale_cache");
 
@@ -148,9 +149,9 @@ fn built_in_manifests_allow_what_the_coordinator_allows_from_the_start() {
     for profile in built_in_profiles() {
         let (own, first) = (
             profile.manifest(),
-            with_containment(with_set_requests(
+            with_revert_change(with_containment(with_set_requests(
                 AgentManifest::built_in(profile.kind).unwrap(),
-            )),
+            ))),
         );
         assert_eq!(own.check(), Ok(()));
         assert_eq!((own.priority, own.causes), (first.priority, first.causes));

@@ -1,10 +1,12 @@
 //! Services as they usually are: metrics once a minute, no connection pools, and the cluster's API
 //! in place of exporters.
 
+use super::models::{MockModel, diagnose_with_models};
 use super::*;
 use picket_core::action::Remediation;
 use picket_core::cause::Cause;
 use picket_core::pods::WorkloadPods;
+use picket_core::revert::BAD_CHANGE;
 use picket_diagnosis::signs::DiagnosticSignEvaluator;
 
 /// Returns a scene in which `index` has answered nine times as slowly since second 60.
@@ -201,4 +203,40 @@ fn crashes_explain_a_silent_service_whose_callers_time_out() {
     assert_eq!(cause(release()), Some(Cause::BadDeployment));
     let looping = release().with_symptom("index", Symptom::CrashLoop, 80);
     assert_eq!(cause(looping), Some(Cause::CrashLoop));
+}
+
+#[test]
+fn release_that_no_request_reaches_is_rolled_back_without_asking_a_model() {
+    let failure = serde_json::json!({"since": timestamp_at_second(60), "suspects": [{
+        "change": {
+            "object": {"kind": "Deployment", "namespace": "shop", "name": "index", "uid": "1"},
+            "change_type": "edited",
+            "at": timestamp_at_second(50),
+            "fields": [{
+                "path": [{"key": "spec"}, {"key": "template"}],
+                "before": "absent",
+                "after": {"json": "{}"},
+            }],
+        },
+        "workload": service_id("index"),
+        "why": "search calls it",
+        "way_back": "own_remedy",
+    }]});
+    let unreached = |now, share| {
+        IncidentScene::new(now)
+            .with_symptom("search", Symptom::DependencyErrorsHigh, 60)
+            .edit_last_anomaly(|a| (a.peer, a.value) = (Some(service_id("index")), share))
+            .with_rollout("index", 50)
+            .edit_readings("index", |r| {
+                r.receding = PeakRatios::default();
+                r.failure = Some(serde_json::from_value(failure.clone()).unwrap());
+            })
+    };
+    assert!(is_waiting(&unreached(100, 1.0)));
+    assert_eq!(remedy(&unreached(110, 0.3)), None);
+    let scene = unreached(110, 1.0);
+    let rollback = Remediation::Rollback { to_revision: 3 };
+    assert_eq!(remedy(&scene), Some((BAD_CHANGE, rollback)));
+    let model = MockModel::new("main", |_| Ok(String::new()));
+    assert_eq!(diagnose_with_models(&scene, &[&model]), scene.diagnose());
 }

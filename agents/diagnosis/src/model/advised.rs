@@ -356,7 +356,8 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
                     | Abstention::TooEarly { .. }
             }
         );
-        if self.panel.models.is_empty() || settled {
+        let is_known = analysis.weighed.iter().any(ScoredCause::excludes_others);
+        if self.panel.models.is_empty() || settled || is_known {
             return Ok(analysis.diagnosis);
         }
         self.ask_models_if_needed(&analysis, context)?;

@@ -5,6 +5,7 @@ use crate::IncidentCase;
 use crate::cluster::ClusterView;
 use crate::intrusion::is_security_event;
 use crate::plan::{Plan, PlanInputs, add_facts};
+use crate::suspects::{add_to_context, approval_reason, failure_of};
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
@@ -31,6 +32,13 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let phase = round.status.phases.get(&kind);
         let reliability = phase.map(|phase| phase.state.reliability.clone());
         let mut incident = view.current(&case.incident);
+        let failure = failure_of(&incident, |service| view.readings(service));
+        // A callee that no request reaches has no anomaly.
+        if let Some(best) = failure.as_ref().and_then(|f| f.suspects.first())
+            && !incident.services.contains(&best.workload)
+        {
+            incident.services.push(best.workload.clone());
+        }
         let mut context = view.diagnosis_context(
             &incident,
             &self.acts,
@@ -38,6 +46,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             self.experience.all(),
             now,
         );
+        if let Some(failure) = &failure {
+            add_to_context(failure, &mut context);
+        }
         let plans = self.plans(case, &incident, view, now);
         for (service, readings) in &mut context.readings {
             view.add_requests(service, readings);
@@ -68,6 +79,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         });
         add_facts(&mut diagnosis, 's', joined);
         let remedy = diagnosis.verdict.remedy();
+        let doubt =
+            remedy.and_then(|(cause, action)| approval_reason(failure.as_ref()?, cause, action));
         let plan = remedy.and_then(|(_, action)| {
             let plan = plans.get(&action.service)?;
             (plan.next.as_ref() == Ok(&action.remediation)).then_some(plan)
@@ -75,7 +88,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if let Some(plan) = plan {
             plan.explain_in(&mut diagnosis);
         }
-        Ok(Some((diagnosis, plan.is_some_and(|p| p.needs_approval))))
+        if let Some(why) = doubt {
+            diagnosis.sentence = format!(
+                "{} A person must decide, because {why}.",
+                diagnosis.sentence
+            );
+        }
+        let needs_approval = doubt.is_some() || plan.is_some_and(|p| p.needs_approval);
+        Ok(Some((diagnosis, needs_approval)))
     }
 
     /// Returns true if a step waits for an approval that it would not need if it were proposed now.

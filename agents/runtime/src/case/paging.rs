@@ -1,6 +1,7 @@
 //! Decides when an incident needs a person, and what the page says.
 
 use super::{CaseStage, IncidentCase, Wait};
+use crate::suspects::MISCONFIGURED;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::ledger::EntryState;
@@ -26,6 +27,7 @@ impl IncidentCase {
     ) -> bool {
         let stuck_ms = now.since_ms(self.since.max(self.waited_at));
         let stuck = match (self.stage, self.wait) {
+            _ if self.repetition().is_some() => true,
             (CaseStage::Done, _) => true,
             (CaseStage::Helped, _) => false,
             (CaseStage::Waiting, _) => self.is_offer_open(),
@@ -55,7 +57,8 @@ impl IncidentCase {
             self.entry_state,
             Some(S::Inconclusive | S::Indeterminate | S::UndoFailed)
         );
-        self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done)
+        self.repetition().is_none()
+            && (self.is_offer_open() || (is_alarming && self.stage == CaseStage::Done))
     }
 
     fn may_be_explained_by_metrics(&self) -> bool {
@@ -74,7 +77,7 @@ impl IncidentCase {
             Some(level) => level == Level::Info,
             // The kubelet has already handled a single restart.
             None if a.symptom == Symptom::Restarts => a.value <= 1.0,
-            None => a.symptom == Symptom::MetricUnusual,
+            None => a.symptom == Symptom::MetricUnusual || a.symptom == MISCONFIGURED,
         };
         self.incident.anomalies.iter().all(is_hint) && !self.incident.anomalies.is_empty()
     }
@@ -86,7 +89,8 @@ impl IncidentCase {
             (_, Some(update)) => update,
             (_, None) => shown.unwrap_or("not diagnosed yet"),
         };
-        let decision = self.decision.as_deref().unwrap_or("no decision");
+        let decision = self.repetition().or_else(|| self.decision.clone());
+        let decision = decision.as_deref().unwrap_or("no decision");
         format!("{sentence} ({decision})")
     }
 

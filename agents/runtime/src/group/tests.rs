@@ -1,3 +1,5 @@
+mod suspects;
+
 use super::*;
 use crate::AgentPolicyCheck;
 use picket_adapters::in_memory::InMemoryBus;

@@ -1,6 +1,7 @@
 //! The causes that the SRE agent handles.
 
 picket_agent_runtime::causes! {
+    mod bad_change;
     mod bad_deployment;
     mod crash_loop;
     mod disk_filling;

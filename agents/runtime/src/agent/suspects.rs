@@ -1,0 +1,46 @@
+//! Keeps an agent's incidents in step with the observer's suspects.
+
+use super::Agent;
+use crate::cluster::ClusterView;
+use crate::suspects::failure_of;
+use picket_core::coordination::Command;
+use picket_core::ids::ClusterName;
+use picket_core::ports::{
+    Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
+};
+use picket_core::time::Timestamp;
+
+impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
+    Agent<B, C, D, P, N>
+{
+    /// Publishes the incidents whose suspects have changed, and withdraws their outdated reverts.
+    pub(crate) async fn follow_suspects(
+        &mut self,
+        cluster: &ClusterName,
+        view: &ClusterView,
+        now: Timestamp,
+    ) -> PortResult<()> {
+        let mut changed = Vec::new();
+        for (id, case) in &mut self.cases {
+            if case.is_open() && case.incident.service.cluster == *cluster {
+                let failure = failure_of(&case.incident, |service| view.readings(service));
+                if case.record_suspects(failure.map(|f| f.suspects).unwrap_or_default(), now) {
+                    changed.push((id.clone(), case.outdated_revert().cloned()));
+                }
+            }
+        }
+        let mut result = Ok(());
+        for (id, outdated) in changed {
+            result = result.and(self.publish_case(&id).await);
+            if let Some(entry) = outdated {
+                let command = Command::Withdraw {
+                    entry: entry.clone(),
+                    actuator_epoch: 0,
+                    why: "the object has changed again, or another change fits better".to_owned(),
+                };
+                result = result.and(self.update_entry(&entry, command, now).await);
+            }
+        }
+        result
+    }
+}

@@ -1,0 +1,74 @@
+//! Keeps the changes that the observer suspects for an incident.
+
+use super::IncidentCase;
+use picket_core::change::{Suspect, WayBack};
+use picket_core::ids::EntryId;
+use picket_core::ledger::EntryState;
+use picket_core::revert::Revert;
+use picket_core::time::Timestamp;
+
+/// Symptoms outlast their cause by up to two reports of metrics. In that time a diagnosis would
+/// blame something else.
+const RECOVERY_WAIT_MS: i64 = 3 * 60_000;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Suspicion {
+    /// The last suspects, which the incident keeps after the observer has dropped them.
+    pub suspects: Vec<Suspect>,
+    dropped_at: Option<Timestamp>,
+    /// Whether a person must be paged without waiting for a diagnosis.
+    pub is_page_due: bool,
+}
+
+impl IncidentCase {
+    /// Records the observer's current suspects. Returns true if the incident's record changes.
+    pub(crate) fn record_suspects(&mut self, suspects: Vec<Suspect>, now: Timestamp) -> bool {
+        if suspects.is_empty() {
+            self.suspicion.dropped_at.get_or_insert(now);
+            return false;
+        }
+        self.suspicion.dropped_at = None;
+        if suspects == self.suspicion.suspects {
+            return false;
+        }
+        let was_repeated = self.repetition().is_some();
+        self.suspicion.suspects = suspects;
+        if !was_repeated && self.repetition().is_some() {
+            // An earlier page only asked for an approval.
+            (self.suspicion.is_page_due, self.paged, self.is_posted) = (true, false, false);
+        }
+        true
+    }
+
+    /// Returns true for a while after the change that explained the incident was taken back.
+    pub(crate) fn awaits_recovery(&self, now: Timestamp) -> bool {
+        let (best, dropped_at) = (self.suspicion.suspects.first(), self.suspicion.dropped_at);
+        best.is_some_and(|best| best.way_back != WayBack::OwnRemedy)
+            && dropped_at.is_some_and(|at| now.since_ms(at) < RECOVERY_WAIT_MS)
+    }
+
+    /// Returns the decision to show if no repair can last.
+    pub(crate) fn repetition(&self) -> Option<String> {
+        let best = self.suspicion.suspects.first()?;
+        let (actor, object) = (best.repeated_by.as_ref()?, &best.change.object);
+        (self.is_open() && self.suspicion.dropped_at.is_none()).then(|| {
+            format!(
+                "stopped: {actor} changed {} {} again; correct or stop it first",
+                object.kind, object.name
+            )
+        })
+    }
+
+    pub(crate) fn proposed_revert(&self) -> Option<&Revert> {
+        let (_, action) = self.diagnosis.as_ref()?.verdict.remedy()?;
+        action.remediation.revert()
+    }
+
+    /// Returns the entry that waits for the approval of a revert which is no longer the best one.
+    pub(crate) fn outdated_revert(&self) -> Option<&EntryId> {
+        let (proposed, best) = (self.proposed_revert()?, self.suspicion.suspects.first()?);
+        let is_current = matches!(&best.way_back, WayBack::Revert(revert) if revert == proposed);
+        let waits = self.entry_state == Some(EntryState::AwaitingApproval);
+        self.entry.as_ref().filter(|_| waits && !is_current)
+    }
+}

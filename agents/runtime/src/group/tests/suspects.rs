@@ -1,0 +1,302 @@
+//! Runs the SRE agent's causes on what an observer publishes, without any telemetry.
+
+use super::*;
+use picket_built_in_agents::{built_in_catalogue, built_in_documents, built_in_profiles};
+use picket_core::action::Remediation;
+use picket_core::anomaly::Symptom;
+use picket_core::change::{
+    ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange, Suspect, WayBack,
+};
+use picket_core::cluster_problem::{ClusterProblem, Impact, SuspectedFailure};
+use picket_core::coordination::Decision;
+use picket_core::facts::{ClusterFacts, ServiceFacts};
+use picket_core::limits::Violation;
+use picket_core::manifest::PriorityClass;
+use picket_core::pods::WorkloadPods;
+use picket_core::ports::Readings;
+use picket_core::proposal::Proposal;
+use picket_core::revert::{BAD_CHANGE, Revert};
+use picket_core::revisions::{Revision, TemplateId};
+use picket_core::severity::Severity;
+use picket_core::topics::{self, PublishedFacts};
+use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
+use serde_json::json;
+use std::sync::{Arc, Mutex};
+
+/// The time of the change, and the start of each test.
+const CHANGED_AT: Timestamp = Timestamp(1_800_000_000_000);
+
+/// Asks for the approval of every proposal.
+#[derive(Default)]
+struct Recorder {
+    proposals: Mutex<Vec<Proposal>>,
+    pages: Mutex<Vec<String>>,
+}
+
+impl Coordinator for &Recorder {
+    async fn submit(&self, _: RequestId, command: Command) -> PortResult<Answer> {
+        let Command::Propose { proposal } = command else {
+            panic!("unexpected command {command:?}")
+        };
+        self.proposals.lock().unwrap().push(*proposal);
+        let (entry, decision) = ("act-1".into(), Decision::AwaitingApproval);
+        Ok(Answer::Decided { entry, decision })
+    }
+
+    async fn status(&self) -> PortResult<CoordinatorStatus> {
+        let stop = picket_core::coordination::StopView::default();
+        let status = json!({
+            "now": CHANGED_AT, "revision": 0, "restore_epoch": 0, "demonstration": false,
+            "stop": stop, "phases": {}, "leases": [], "violations": {}, "facts_age_ms": {},
+        });
+        Ok(serde_json::from_value(status).unwrap())
+    }
+
+    async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
+        Ok(Vec::new())
+    }
+
+    async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
+        (&IdlePorts::default()).watch(revision, wait_ms).await
+    }
+}
+
+impl Notifier for &Recorder {
+    async fn notify(&self, _: &str, text: &str) -> PortResult<()> {
+        self.pages.lock().unwrap().push(text.to_owned());
+        Ok(())
+    }
+}
+
+impl SafetyPolicyEngine for &Recorder {
+    fn check(&self, _: &Proposal, _: &ClusterFacts, _: Timestamp) -> Vec<Violation> {
+        Vec::new()
+    }
+}
+
+struct Mesh<'a> {
+    agents: AgentGroup<InMemoryBus, &'a Recorder, EvidenceEngine, &'a Recorder, &'a Recorder>,
+    bus: InMemoryBus,
+    second: i64,
+}
+
+impl<'a> Mesh<'a> {
+    fn new(recorder: &'a Recorder) -> Self {
+        let profile = AgentProfile {
+            causes: built_in_profiles()[0].causes,
+            ..AgentProfile::new(AgentKind::Sre, PriorityClass::Repair)
+        };
+        let retriever = Arc::new(Retriever::new(built_in_documents(), None).unwrap());
+        let bus = InMemoryBus::default();
+        let ports = AgentPorts {
+            bus: bus.clone(),
+            coordinator: recorder,
+            engine: EvidenceEngine::new(built_in_catalogue(), retriever, EngineSettings::default()),
+            policy: recorder,
+            notifier: recorder,
+        };
+        let settings = AgentSettings::for_tests(&"east".into());
+        Self {
+            agents: AgentGroup::new([(profile, ports)], settings, 0),
+            bus,
+            second: 0,
+        }
+    }
+
+    /// Reports `readings` until `second`, and returns the incident.
+    async fn run_until(&mut self, second: i64, readings: &Readings) -> Option<IncidentRecord> {
+        while self.second < second {
+            self.second += 5;
+            let known = ServiceFacts {
+                tier: 2,
+                ..ServiceFacts::default()
+            };
+            let published = PublishedFacts {
+                facts: ClusterFacts {
+                    seq: self.second.unsigned_abs(),
+                    services: [(api(), known)].into(),
+                    ..ClusterFacts::default()
+                },
+                readings: [(api(), readings.clone())].into(),
+                services_apart: false,
+            };
+            let topic = topics::facts_topic(&"east".into());
+            let value = serde_json::to_vec(&published).unwrap();
+            self.bus.put(&topic, value).await.unwrap();
+            let now = CHANGED_AT.plus_ms(self.second * 1000);
+            self.agents.step(now).await.unwrap();
+        }
+        let records = self
+            .bus
+            .latest(IncidentRecord::TOPIC_PREFIX, 0)
+            .await
+            .unwrap();
+        assert!(records.len() <= 1);
+        Some(serde_json::from_slice(&records.first()?.value).unwrap())
+    }
+}
+
+fn api() -> ServiceId {
+    ServiceId::new("east", "shop", "api")
+}
+
+fn edit_of(kind: &str, path: &[&str], is_certain: bool) -> Suspect {
+    let change = ObjectChange {
+        object: ChangedObject {
+            kind: kind.into(),
+            namespace: "shop".into(),
+            name: "api".into(),
+            uid: "1".into(),
+        },
+        change_type: ChangeType::Edited,
+        at: CHANGED_AT,
+        manager: Some("kubectl-edit".into()),
+        fields: vec![FieldChange {
+            path: FieldPath::of_keys(path),
+            before: FieldValue::Json("8080".into()),
+            after: FieldValue::Json("8081".into()),
+        }],
+    };
+    Suspect {
+        way_back: WayBack::Revert(Revert {
+            object: change.object.clone(),
+            state: "s".into(),
+            fields: change.fields.clone(),
+            needs_restart: false,
+        }),
+        change,
+        workload: api(),
+        why: "it selects the pods".into(),
+        is_certain,
+        repeated_by: None,
+    }
+}
+
+/// Returns a workload with two ready pods. Revision 2 came with the change, and revision 3 after it.
+fn failing(suspects: Vec<Suspect>, symptom: Option<Symptom>) -> Readings {
+    let problem = ClusterProblem {
+        workload: api(),
+        reason: "Broken".into(),
+        symptom,
+        impact: Impact::Degraded,
+        summary: String::new(),
+        evidence: Vec::new(),
+        next_step: String::new(),
+        since: CHANGED_AT,
+        was_there_before: false,
+        has_ended: false,
+    };
+    let mut pods = WorkloadPods::default();
+    (pods.desired, pods.current.total, pods.current.ready) = (2, 2, 2);
+    let mut readings = Readings {
+        pods: Some(pods),
+        revision: Some((3, 2)),
+        failure: (!suspects.is_empty()).then(|| {
+            Box::new(SuspectedFailure {
+                since: CHANGED_AT,
+                problem: Some(problem),
+                suspects,
+            })
+        }),
+        ..Readings::default()
+    };
+    let revisions = [(3, 2), (2, 0), (1, -3600)].map(|(number, second): (i64, i64)| Revision {
+        number,
+        template: TemplateId::from_template(["", "a", "b", "c"][number as usize]),
+        created: Some(CHANGED_AT.plus_ms(second * 1000)),
+        ready_since: None,
+    });
+    readings.circumstances.history.revisions = revisions.into();
+    readings
+}
+
+fn crashing(suspects: Vec<Suspect>) -> Readings {
+    let mut readings = failing(suspects, Some(Symptom::CrashLoop));
+    let pods = &mut readings.pods.as_mut().unwrap().current;
+    (pods.ready, pods.restarts, pods.crashed_at) = (0, 3, Some(CHANGED_AT.plus_ms(4_000)));
+    readings
+}
+
+#[tokio::test]
+async fn proposes_the_revert_and_stops_when_the_change_is_repeated() {
+    let recorder = Recorder::default();
+    let mut mesh = Mesh::new(&recorder);
+    let mut suspect = edit_of("Service", &["spec", "targetPort"], true);
+    let broken = failing(vec![suspect.clone()], None);
+    assert_eq!(mesh.run_until(10, &broken).await, None);
+    let record = mesh.run_until(20, &broken).await.unwrap();
+    assert_eq!(record.suspects, [suspect.clone()]);
+    let proposal = recorder.proposals.lock().unwrap().remove(0);
+    let revert = proposal.action.remediation.revert().unwrap().clone();
+    assert_eq!(WayBack::Revert(revert), suspect.way_back);
+    assert_eq!(
+        (proposal.cause, proposal.severity),
+        (BAD_CHANGE, Severity::Three)
+    );
+    let start = "api does not get its requests because of a change (Just before, kubectl-edit \
+                 changed Service api: targetPort 8080 → 8081)";
+    assert!(
+        proposal.sentence.starts_with(start),
+        "{}",
+        proposal.sentence
+    );
+
+    let record = mesh.run_until(60, &failing(Vec::new(), None)).await;
+    assert_eq!(record.unwrap().suspects, [suspect.clone()]);
+    suspect.repeated_by = Some("CronJob sync".into());
+    let record = mesh
+        .run_until(120, &failing(vec![suspect], None))
+        .await
+        .unwrap();
+    assert!(record.needs_person_since.is_some());
+    assert!(record.decision.unwrap().contains("CronJob sync"));
+    assert!(recorder.pages.lock().unwrap()[0].contains("CronJob sync"));
+    assert_eq!(*recorder.proposals.lock().unwrap(), []);
+}
+
+#[tokio::test]
+async fn chooses_the_remedy_by_the_suspects() {
+    let config = edit_of("ConfigMap", &["data", "port"], false);
+    let service = edit_of("Service", &["spec", "targetPort"], false);
+    let release = Suspect {
+        way_back: WayBack::OwnRemedy,
+        ..edit_of("Deployment", &["spec", "template", "image"], false)
+    };
+    let WayBack::Revert(revert) = config.way_back.clone() else {
+        unreachable!()
+    };
+    let rollback = |to_revision| Remediation::Rollback { to_revision };
+    let stuck = failing(vec![release.clone()], Some(Symptom::ReplicasUnavailable));
+    for (readings, expected) in [
+        (crashing(vec![release]), Some(("crash_loop", rollback(2)))),
+        (stuck, Some(("bad_change", rollback(1)))),
+        (
+            crashing(vec![config.clone()]),
+            Some(("bad_change", Remediation::RevertChange { revert })),
+        ),
+        (crashing(vec![config, service]), None),
+    ] {
+        let recorder = Recorder::default();
+        let record = Mesh::new(&recorder).run_until(90, &readings).await.unwrap();
+        let proposal = recorder.proposals.lock().unwrap().pop();
+        assert!(proposal.iter().all(|p| p.severity == Severity::Two));
+        let found = proposal.map(|p| (p.cause.as_str(), p.action.remediation));
+        assert_eq!(found, expected, "{:?}", record.diagnosis);
+    }
+}
+
+#[tokio::test]
+async fn hands_over_a_command_and_blames_no_rollout_while_the_pods_recover() {
+    let recorder = Recorder::default();
+    let mut mesh = Mesh::new(&recorder);
+    let suspect = Suspect {
+        way_back: WayBack::Command("kubectl delete networkpolicy api".into()),
+        ..edit_of("NetworkPolicy", &["spec", "egress"], true)
+    };
+    mesh.run_until(90, &crashing(vec![suspect])).await;
+    assert!(recorder.pages.lock().unwrap()[0].contains("`kubectl delete networkpolicy api`"));
+    mesh.run_until(260, &crashing(Vec::new())).await;
+    assert_eq!(*recorder.proposals.lock().unwrap(), []);
+    mesh.run_until(300, &crashing(Vec::new())).await;
+    assert_eq!(recorder.proposals.lock().unwrap().len(), 1);
+}

@@ -1,0 +1,156 @@
+//! A change of an object broke the workload. The observer finds the change.
+
+use picket_agent_runtime::causes::DiagnosticSign::Own;
+use picket_agent_runtime::causes::{
+    CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, Observation, RemedyTarget,
+    STRONG_WEIGHT, WaitInputs, ZERO_WEIGHT, is_release, sign_weights,
+};
+use picket_core::action::{Remediation, RemediationKind};
+use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::change::{Suspect, WayBack};
+use picket_core::cluster_problem::SuspectedFailure;
+use picket_core::evidence::EvidenceSource;
+use picket_core::ids::ServiceId;
+use picket_core::incident::Incident;
+use picket_core::ports::{DiagnosisContext, Readings};
+use picket_core::revert::BAD_CHANGE;
+
+/// If this share of a caller's calls fails, and the callee sees none fail, they do not arrive.
+const UNREACHED_SHARE_MIN: f64 = 0.9;
+/// A release gets this long to settle.
+const RELEASE_GRACE_MS: i64 = 45_000;
+/// The time of a change and that of its revision come from different clocks.
+const REVISION_SKEW_MS: i64 = 5_000;
+/// The coordinator limits the length of a sentence. The incident has the whole suspect.
+const QUOTE_CHARS_MAX: usize = 500;
+
+pub(super) const CAUSE: CauseProfile = CauseProfile {
+    clause: |name| format!("a change broke {name}"),
+    clause_about_itself: Some("of a change"),
+    rows: &[
+        sign_weights(Own(observe_change), DECISIVE_WEIGHT, -DECISIVE_WEIGHT),
+        sign_weights(Own(observe_proof), STRONG_WEIGHT, ZERO_WEIGHT),
+    ],
+    key: &[&[Own(observe_change)]],
+    excludes_others: true,
+    remedies: &[RemediationKind::RevertChange, RemediationKind::Rollback],
+    size: way_back,
+    left_to_person,
+    waits: &[reason_to_wait_for_release],
+    ..CauseProfile::new(BAD_CHANGE, "a harmful change of an object")
+};
+
+fn best_suspect(readings: &Readings) -> Option<(&SuspectedFailure, &Suspect)> {
+    let failure = readings.failure.as_deref()?;
+    Some((failure, failure.suspects.first()?))
+}
+
+/// Returns the best suspect, unless it is a scaling or a release that another cause explains.
+fn explaining_change<'a>(
+    signs: &DiagnosticSignEvaluator<'a>,
+) -> Option<(&'a SuspectedFailure, &'a Suspect)> {
+    use Symptom as S;
+    let (failure, best) = best_suspect(signs.readings?)?;
+    let runs_badly = signs.anomalies_of(signs.service).any(|a| {
+        matches!(
+            a.symptom,
+            S::ErrorRateHigh | S::LatencyHigh | S::CrashLoop | S::OomKilled | S::Restarts
+        )
+    });
+    let does_not_arrive = |a: &Anomaly| {
+        a.symptom == S::DependencyErrorsHigh
+            && a.peer.as_ref() == Some(signs.service)
+            && a.value >= UNREACHED_SHARE_MIN
+    };
+    let is_stuck = failure.problem.iter().any(|problem| !problem.has_ended)
+        || signs.incident.anomalies.iter().any(does_not_arrive);
+    (best.way_back != WayBack::OwnRemedy
+        || best.repeated_by.is_some()
+        || (is_release(best) && is_stuck && !runs_badly))
+        .then_some((failure, best))
+}
+
+fn observe_change(signs: &DiagnosticSignEvaluator<'_>) -> Observation {
+    let Some((failure, best)) = explaining_change(signs) else {
+        return signs.observation_without_data("a suspect change");
+    };
+    let sentence = best.sentence(failure.since);
+    Observation {
+        present: Some(true),
+        text: format!("{sentence} ({})", best.why),
+        summary: format!("{sentence:.QUOTE_CHARS_MAX$}"),
+        source: EvidenceSource::Change,
+        at: best.change.at,
+    }
+}
+
+fn observe_proof(signs: &DiagnosticSignEvaluator<'_>) -> Observation {
+    let Some((_, best)) = explaining_change(signs) else {
+        return signs.observation_without_data("a suspect change");
+    };
+    signs.observation_from_condition(
+        best.is_certain,
+        EvidenceSource::Facts,
+        None,
+        "the objects themselves show that the change does harm".to_owned(),
+        "the change only fits the failure".to_owned(),
+    )
+}
+
+fn way_back(target: RemedyTarget<'_>) -> Option<Remediation> {
+    let readings = target.readings?;
+    let (_, best) = best_suspect(readings)?;
+    if let WayBack::Revert(revert) = &best.way_back {
+        let revert = revert.clone();
+        return Some(Remediation::RevertChange { revert });
+    }
+    // If another release followed, the previous revision has the harmful change too.
+    let before = best.change.at.plus_ms(-REVISION_SKEW_MS);
+    let revisions = &readings.circumstances.history.revisions;
+    let earlier = revisions.iter().skip(1).find(|revision| {
+        revision.template != revisions[0].template && revision.created.is_some_and(|at| at < before)
+    });
+    let to_earlier = earlier.map(|revision| Remediation::Rollback {
+        to_revision: revision.number,
+    });
+    to_earlier.or_else(|| super::bad_deployment::rollback_remediation(readings))
+}
+
+fn left_to_person(service: &ServiceId, _: &Incident, context: &DiagnosisContext) -> Option<String> {
+    let (failure, best) = best_suspect(context.readings.get(service)?)?;
+    if let Some(actor) = &best.repeated_by {
+        return Some(format!(
+            "{actor} made this change again, and no repair would last"
+        ));
+    }
+    let is_rival =
+        |other: &&Suspect| (&other.workload, &other.way_back) != (&best.workload, &best.way_back);
+    if let Some(rival) = failure.suspects.iter().find(is_rival)
+        && !best.is_certain
+    {
+        let rival = rival.sentence(failure.since);
+        return Some(format!(
+            "another change fits too ({rival:.QUOTE_CHARS_MAX$})"
+        ));
+    }
+    Some(match &best.way_back {
+        WayBack::Revert(_) | WayBack::OwnRemedy => return None,
+        WayBack::Command(command) if command.len() <= QUOTE_CHARS_MAX => {
+            format!("a person must take it back with `{command}`")
+        }
+        WayBack::Command(_) => "a person must run the command that the incident shows".to_owned(),
+        WayBack::Manifest(_) => {
+            "a person must apply the manifest that the incident shows".to_owned()
+        }
+        WayBack::Unknown(why) => why.clone(),
+    })
+}
+
+fn reason_to_wait_for_release(inputs: WaitInputs<'_>) -> Option<String> {
+    let (failure, best) = inputs.context.readings.values().find_map(best_suspect)?;
+    let since = failure.since.max(best.change.at);
+    (is_release(best)
+        && best.repeated_by.is_none()
+        && inputs.context.now.since_ms(since) < RELEASE_GRACE_MS)
+        .then(|| format!("the rollout of {} may settle", best.workload.name))
+}
