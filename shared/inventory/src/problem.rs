@@ -1,8 +1,11 @@
 //! The problems of a cluster, with evidence and a next step.
 
+use crate::suspects::{FailingWorkload, find_suspects};
 use crate::{Inventory, ProblemSubject};
 use picket_core::anomaly::Symptom;
+use picket_core::change::Suspect;
 pub use picket_core::cluster_problem::Impact;
+use picket_core::ids::ClusterName;
 use picket_core::time::Timestamp;
 use serde::{Serialize, Serializer};
 use std::fmt;
@@ -68,6 +71,18 @@ impl Problem {
             log: None,
             node: None,
         }
+    }
+
+    /// Returns the changes that may explain the problem, as far as the API alone shows them.
+    #[must_use]
+    pub fn suspects(&self, inventory: &Inventory, cluster: &ClusterName) -> Vec<Suspect> {
+        let failing = FailingWorkload {
+            workload: self.workload.to_service_id(cluster),
+            since: self.since,
+            reason: Some(self.reason),
+            ..FailingWorkload::default()
+        };
+        find_suspects(inventory, &failing)
     }
 }
 

@@ -17,6 +17,7 @@ picket_agent_runtime::checks! {
     mod mounted_token;
     mod open_namespace;
     mod powerful_workload;
+    mod rejected_pod;
     mod root_group;
     mod secret_in_environment;
     mod unrestricted_traffic;

@@ -1,5 +1,9 @@
 //! Finds the changes that came before a problem.
 
+use super::workload::capitalise_first_letter;
+use super::{Impact, Problem};
+use picket_core::change::WayBack;
+use picket_core::ids::ClusterName;
 use picket_core::time::Timestamp;
 use picket_inventory::Inventory;
 use picket_inventory::record::{ConfigMap, ConfigSources, ReplicaSet};
@@ -9,19 +13,48 @@ use picket_inventory::{Kind, ProblemSubject};
 const CHANGE_LOOKBACK_MS: i64 = 30 * 60_000;
 /// A change may have a slightly later timestamp than the problem that it causes.
 const CHANGE_TIMESTAMP_TOLERANCE_MS: i64 = 60_000;
-/// Maximum number of changed ConfigMaps to name, newest first.
-const CONFIG_MAPS_MAX: usize = 3;
+/// Maximum number of suspects, or of changed ConfigMaps, to name.
+const CHANGES_MAX: usize = 3;
+
+/// Adds the changes that may have caused a problem to its evidence. Without suspects in the
+/// history, they are the rollouts and edits whose time the objects themselves show.
+pub fn add_changes(inventory: &Inventory, config: Option<&ConfigSources>, problem: &mut Problem) {
+    let (workload, since) = (&problem.workload, problem.since);
+    let suspects = problem.suspects(inventory, &ClusterName::default());
+    let rollout = rollout_before(inventory, workload, since);
+    let is_rollout_suspect = suspects.first().is_none_or(|best| {
+        best.way_back == WayBack::OwnRemedy && best.change.object.name == workload.name
+    });
+    let can_roll_back = rollout.as_ref().is_some_and(|one| one.can_roll_back);
+    if can_roll_back && is_rollout_suspect && problem.impact != Impact::AtRisk {
+        problem.next_step += &format!(
+            ". To roll back: kubectl -n {} rollout undo deployment/{}",
+            workload.namespace, workload.name
+        );
+    }
+    let named = suspects.iter().take(CHANGES_MAX);
+    let mut changes: Vec<_> = named.map(|suspect| suspect.sentence(since)).collect();
+    if changes.is_empty() {
+        changes.extend(rollout.map(|rollout| rollout.what));
+        changes.extend(config.into_iter().flat_map(|config| {
+            config_map_changes_before(inventory, &workload.namespace, config, since)
+        }));
+    }
+    problem
+        .evidence
+        .extend(changes.iter().map(|text| capitalise_first_letter(text)));
+}
 
 /// A rollout shortly before a problem.
-pub struct Rollout {
+struct Rollout {
     /// A human-readable description.
-    pub what: String,
+    what: String,
     /// True if there is an earlier revision to roll back to.
-    pub can_roll_back: bool,
+    can_roll_back: bool,
 }
 
 /// Returns the newest rollout of a workload, if it happened shortly before `since`.
-pub fn rollout_before(
+fn rollout_before(
     inventory: &Inventory,
     workload: &ProblemSubject,
     since: Timestamp,
@@ -76,7 +109,7 @@ fn describe_difference(newest: &ReplicaSet, before: &ReplicaSet) -> String {
 }
 
 /// Returns the ConfigMaps among these sources that were changed shortly before `since`.
-pub fn config_map_changes_before(
+fn config_map_changes_before(
     inventory: &Inventory,
     namespace: &str,
     config: &ConfigSources,
@@ -104,7 +137,7 @@ pub fn config_map_changes_before(
     };
     changed
         .into_iter()
-        .take(CONFIG_MAPS_MAX)
+        .take(CHANGES_MAX)
         .map(described)
         .collect()
 }

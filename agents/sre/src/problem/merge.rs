@@ -1,11 +1,14 @@
 //! Collects the problems of a cluster and reports each cause only once.
 
-use super::change::config_map_changes_before;
+use super::change::add_changes;
 use super::pod::PodContext;
+use super::relations::Relations;
 use super::service::{self, IndirectSymptom};
 use super::startup::StartingPods;
 use super::warnings::WarningEvents;
 use super::{Problem, ProblemReason, job, node, pluralise, volume, workload};
+use super::{budget, finalizer, port, route, selector, webhook};
+use crate::checks::suspected_settings;
 use picket_core::time::Timestamp;
 use picket_inventory::Inventory;
 use picket_inventory::{Kind, ProblemSubject};
@@ -20,7 +23,8 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
     let starting = StartingPods::from_inventory(inventory, now);
     let (mut without_ready_pod, mut awaited_claims) = (BTreeSet::new(), BTreeSet::new());
     let mut of_workloads: BTreeMap<ProblemSubject, Problem> = BTreeMap::new();
-    for (subject, group) in inventory.objects_by_workload() {
+    let relations = Relations::new(inventory, now);
+    for (subject, group) in &relations.workloads {
         let runs_to_its_end = [Kind::Job, Kind::CronJob]
             .iter()
             .any(|kind| kind.as_str() == subject.kind);
@@ -42,32 +46,41 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
         if group.live_pods().next().is_some() && group.ready_pod_count() == 0 {
             without_ready_pod.insert(subject.clone());
         }
-        if let Some(mut found) = problem(&subject, &group, &context) {
+        if let Some(mut found) = problem(subject, group, &context) {
             if found.reason == ProblemReason::UnboundVolume {
                 let claims = group.pods.iter().flat_map(|pod| &pod.claims);
                 awaited_claims.extend(claims.map(|name| (subject.namespace.clone(), name.clone())));
             }
-            let changes = group.config_sources().map(|config| {
-                config_map_changes_before(inventory, &subject.namespace, config, found.since)
-            });
-            found.evidence.extend(
-                changes
-                    .into_iter()
-                    .flatten()
-                    .map(|change| workload::capitalise_first_letter(&change)),
-            );
-            of_workloads.insert(subject, found);
+            let object = relations.object(subject);
+            found
+                .evidence
+                .extend(object.into_iter().flat_map(suspected_settings));
+            of_workloads.insert(subject.clone(), found);
         }
     }
     // An autoscaler has no metrics until a pod is ready.
-    let autoscalers = service::find_autoscaler_symptoms(inventory, now)
+    let autoscalers = service::find_autoscaler_symptoms(&relations)
         .into_iter()
         .filter(|symptom| !symptom.of.iter().any(|of| without_ready_pod.contains(of)));
-    for symptom in service::find_services_without_endpoints(inventory, now)
-        .into_iter()
+    let symptoms = (service::find_services_without_endpoints(&relations).into_iter())
+        .chain(selector::find_deleted_services(&relations))
+        .chain(selector::find_foreign_pods(&relations))
+        .chain(port::find_missing_ports(&relations))
+        .chain(route::find_missing_backends(&relations))
         .chain(autoscalers)
-    {
+        .chain(webhook::find_unanswered_webhooks(&relations))
+        .chain(budget::find_blocking_budgets(&relations))
+        .chain(finalizer::find_stuck_objects(&relations));
+    for symptom in symptoms {
         attach_symptom(symptom, &mut of_workloads);
+    }
+    for (subject, problem) in &mut of_workloads {
+        let group = relations.workloads.get(subject);
+        add_changes(
+            inventory,
+            group.and_then(|group| group.config_sources()),
+            problem,
+        );
     }
     let mut problems: Vec<Problem> = node::find_node_problems(inventory, now)
         .map(|node| merge_affected_workloads(node, &mut of_workloads))
@@ -80,9 +93,20 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
     problems
 }
 
-/// Adds a symptom as evidence to the problem that explains it. If there is none, the symptom
-/// becomes a problem itself.
+/// Adds a symptom as evidence to the problem that explains it. If there is none, or the symptom is
+/// worse, it becomes a problem itself.
 fn attach_symptom(symptom: IndirectSymptom, problems: &mut BTreeMap<ProblemSubject, Problem>) {
+    if let Some(alone) = &symptom.alone
+        && let Some(known) = problems.get_mut(&alone.workload)
+    {
+        let mut lesser = alone.clone();
+        if lesser.impact < known.impact {
+            std::mem::swap(known, &mut lesser);
+        }
+        known.evidence.push(lesser.summary);
+        known.evidence.extend(lesser.evidence);
+        return;
+    }
     let mut is_explained = false;
     for workload in &symptom.of {
         if let Some(problem) = problems.get_mut(workload) {

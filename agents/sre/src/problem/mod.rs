@@ -1,17 +1,24 @@
 //! The problems of workloads, nodes, volumes and Services that the cluster's API shows.
 
+mod budget;
 mod change;
 mod container;
 mod cron_job;
+mod finalizer;
 mod job;
 mod merge;
 mod node;
 mod pod;
+mod port;
+mod relations;
+mod route;
 mod scheduling;
+mod selector;
 mod service;
 mod startup;
 mod volume;
 mod warnings;
+mod webhook;
 mod workload;
 
 #[cfg(test)]

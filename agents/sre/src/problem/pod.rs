@@ -147,9 +147,13 @@ impl<'a> PodContext<'a> {
 pub fn find_pod_problem<'a>(pod: &'a Pod, context: &PodContext<'_>) -> Option<PodProblem<'a>> {
     let age_ms = |since: Timestamp| context.now.since_ms(since);
     if let Some(deadline) = pod.deletion_deadline {
-        let what = "still terminating after its grace period";
+        let what = "still terminating after its grace period".to_owned();
+        let what = match pod.finalizers.join(", ") {
+            names if names.is_empty() => what,
+            names => format!("{what}, with metadata.finalizers {names}"),
+        };
         return (age_ms(deadline) > TERMINATION_OVERDUE_MS)
-            .then(|| PodProblem::new(pod, ProblemReason::Terminating, what.into(), deadline));
+            .then(|| PodProblem::new(pod, ProblemReason::Terminating, what, deadline));
     }
     if pod.is_finished() {
         return finished_pod_problem(pod, context)

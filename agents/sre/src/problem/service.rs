@@ -1,18 +1,19 @@
 //! Services without ready pods, and autoscalers at their limits. Both are often symptoms of a
 //! problem of the workload behind them.
 
+use super::relations::{Fault, Relations};
+use super::selector::find_lost_workload;
 use super::{Impact, Problem, ProblemReason, with_reason};
-use picket_core::time::Timestamp;
-use picket_inventory::fields::Condition;
+use picket_inventory::NamespacedName;
+use picket_inventory::fields::{Condition, string_at};
 use picket_inventory::record::{Autoscaler, Service};
-use picket_inventory::{Inventory, NamespacedName};
 use picket_inventory::{Kind, ProblemSubject};
 
 /// Time after which a Service without endpoints, or a failing autoscaler, counts as a problem.
 /// Endpoints follow their pods within seconds, but a new Service or autoscaler needs longer.
 const NEW_OBJECT_GRACE_MS: i64 = 2 * 60_000;
 
-/// A finding on a Service or an autoscaler. If a workload behind it has a problem, the finding
+/// A finding on an object that workloads depend on. If a workload behind it has a problem, the finding
 /// becomes evidence for that problem.
 pub struct IndirectSymptom {
     pub of: Vec<ProblemSubject>,
@@ -24,10 +25,8 @@ pub struct IndirectSymptom {
 }
 
 /// Returns the Services without a ready pod.
-pub fn find_services_without_endpoints(
-    inventory: &Inventory,
-    now: Timestamp,
-) -> Vec<IndirectSymptom> {
+pub fn find_services_without_endpoints(relations: &Relations<'_>) -> Vec<IndirectSymptom> {
+    let inventory = relations.inventory;
     if !inventory.has_read(Kind::EndpointSlice) || !inventory.has_read(Kind::Pod) {
         return Vec::new();
     }
@@ -50,17 +49,17 @@ pub fn find_services_without_endpoints(
             (ready == 0).then_some((key, service, pods))
         });
     empty
-        .map(|(key, service, pods)| no_endpoints_symptom(inventory, key, service, &pods, now))
+        .filter_map(|(key, service, pods)| no_endpoints_symptom(relations, key, service, &pods))
         .collect()
 }
 
 fn no_endpoints_symptom(
-    inventory: &Inventory,
+    relations: &Relations<'_>,
     key: &NamespacedName,
     service: &Service,
     pods: &[&str],
-    now: Timestamp,
-) -> IndirectSymptom {
+) -> Option<IndirectSymptom> {
+    let (inventory, now) = (relations.inventory, relations.now);
     let behind = pods
         .iter()
         .filter_map(|pod| inventory.pods.get(&(key.0.clone(), (*pod).to_owned())));
@@ -87,9 +86,23 @@ fn no_endpoints_symptom(
         .iter()
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
+    if let Some(lost) = find_lost_workload(relations, &named) {
+        let what = format!(
+            "Service {} no longer selects its pods: no pod has the labels in spec.selector ({})",
+            key.1,
+            selector.join(", ")
+        );
+        let fault = Fault::new(
+            named,
+            ProblemReason::NoEndpoints,
+            what,
+            "Correct the selector",
+        );
+        return relations.outage(fault, lost, Impact::Down);
+    }
     let alone = (of.is_empty() && now.since_ms(service.created) > NEW_OBJECT_GRACE_MS).then(|| {
         let what = format!(
-            "No pod has the labels that the Service selects ({})",
+            "No pod has the labels that the Service selects ({}) in spec.selector",
             selector.join(", ")
         );
         let next_step = format!(
@@ -106,15 +119,16 @@ fn no_endpoints_symptom(
             service.created,
         )
     });
-    IndirectSymptom {
+    Some(IndirectSymptom {
         of,
         evidence: format!("Service {} has no ready pod", key.1),
         alone,
-    }
+    })
 }
 
 /// Returns the autoscalers that need more pods than their maximum, or that do not work.
-pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<IndirectSymptom> {
+pub fn find_autoscaler_symptoms(relations: &Relations<'_>) -> Vec<IndirectSymptom> {
+    let (inventory, now) = (relations.inventory, relations.now);
     let found = inventory
         .autoscalers
         .iter()
@@ -124,6 +138,13 @@ pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<In
                 kind: autoscaler.target_kind.clone(),
                 name: autoscaler.target.clone(),
             };
+            let is_read = |(kind, _): &(Kind, _)| {
+                kind.as_str() == workload.kind && inventory.history.covers(*kind, &key.0)
+            };
+            let of_kind = inventory.controllers().into_iter().find(is_read);
+            if of_kind.is_some_and(|(_, all)| !all.contains_key(&workload.key())) {
+                return missing_target_symptom(relations, key, workload);
+            }
             let (reason, what, next, condition) = diagnose_autoscaler(autoscaler)?;
             let what = format!("HorizontalPodAutoscaler {} {what}", key.1);
             let since = condition
@@ -145,6 +166,37 @@ pub fn find_autoscaler_symptoms(inventory: &Inventory, now: Timestamp) -> Vec<In
             })
         });
     found.collect()
+}
+
+fn missing_target_symptom(
+    relations: &Relations<'_>,
+    key: &NamespacedName,
+    target: ProblemSubject,
+) -> Option<IndirectSymptom> {
+    let autoscaler = ProblemSubject::new(Kind::HorizontalPodAutoscaler.as_str(), key);
+    let lost = relations.find_break(&autoscaler, |earlier| {
+        let field = |name| string_at(&earlier["spec"]["scaleTargetRef"][name], "");
+        let target = ProblemSubject::new(&field("kind"), &(key.0.clone(), field("name")));
+        relations.workloads.contains_key(&target).then_some(target)
+    });
+    let what = format!(
+        "HorizontalPodAutoscaler {} cannot scale its target: spec.scaleTargetRef names {} {}, \
+         which does not exist",
+        key.1, target.kind, target.name
+    );
+    let advice = "Check its scaleTargetRef, or delete it";
+    let fault = Fault::new(
+        autoscaler,
+        ProblemReason::AutoscalerCannotScale,
+        what,
+        advice,
+    );
+    if let Some(lost) = lost {
+        return relations.outage(fault, lost, Impact::AtRisk);
+    }
+    let mut symptom = relations.risk(fault)?;
+    symptom.alone.as_mut()?.workload = target;
+    Some(symptom)
 }
 
 /// Returns the reason, a description, the advice and the condition that shows the problem.

@@ -10,3 +10,4 @@ mod merged;
 mod openshift;
 mod pods;
 mod random;
+mod relations;

@@ -1,6 +1,5 @@
 //! Finds the problem of a workload, based on the problems of its pods.
 
-use super::change::rollout_before;
 use super::pod::{PodContext, PodProblem, find_pod_problem};
 use super::warnings::WarningEvents;
 use super::{Impact, Problem, ProblemReason, with_reason};
@@ -69,20 +68,8 @@ pub fn find_workload_problem(
     } else {
         capitalise_first_letter(&first.what)
     };
-    let rollout = rollout_before(inventory, workload, first.since);
     let mut next_step = advice_to_unblock_rollout(workload, group, first)
         .unwrap_or_else(|| first.next_step(&workload.namespace));
-    if impact != Impact::AtRisk
-        && rollout
-            .as_ref()
-            .is_some_and(|rollout| rollout.can_roll_back)
-    {
-        let undo = format!(
-            "kubectl -n {} rollout undo deployment/{}",
-            workload.namespace, workload.name
-        );
-        next_step = format!("{next_step}. To roll back: {undo}");
-    }
     if workload.kind == DEPLOYMENT_CONFIG {
         next_step = format!(
             "{next_step}. Picket does not change DeploymentConfigs; to undo a release, run \
@@ -93,11 +80,10 @@ pub fn find_workload_problem(
     let others = findings
         .iter()
         .filter(|finding| finding.reason != first.reason);
-    let mut evidence: Vec<String> = others
+    let evidence: Vec<String> = others
         .map(|finding| format!("pod {}: {}", finding.pod.name, finding.what))
         .take(3)
         .collect();
-    evidence.extend(rollout.map(|rollout| capitalise_first_letter(&rollout.what)));
     let node = (first.reason == ProblemReason::NodeNotReady).then(|| first.pod.node.clone());
     let log = first.log(&workload.namespace);
     Some(Problem {

@@ -7,6 +7,7 @@ mod dependencies;
 mod event;
 mod job;
 mod pod;
+mod ports;
 
 pub use config::{ConfigMap, ConfigSources};
 pub use controller::{Controller, ReplicaSet};
@@ -16,6 +17,7 @@ pub use dependencies::{
 pub use event::{Event, NODE_IS_COMING_REASONS};
 pub use job::{CronJob, Job};
 pub use pod::{Container, ContainerState, Pod, RestartPolicy, Terminated};
+pub use ports::PodPorts;
 
 use crate::fields::{array_at, string_at, timestamp_at};
 use picket_core::time::Timestamp;
@@ -72,6 +74,15 @@ impl FieldWrite {
             })
             .max_by_key(|write| write.at)
     }
+}
+
+/// Returns the finalizers that keep a deleted object; none for an object that is not deleted.
+pub fn pending_finalizers(object: &Value) -> Vec<String> {
+    if object["metadata"]["deletionTimestamp"].is_null() {
+        return Vec::new();
+    }
+    let names = array_at(object, "/metadata/finalizers").iter();
+    names.map(|name| string_at(name, "")).collect()
 }
 
 fn creation_time(object: &Value) -> Timestamp {

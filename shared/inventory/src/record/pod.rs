@@ -1,6 +1,6 @@
 //! Pods and their containers.
 
-use super::{ConfigSources, Owner, Record, creation_time};
+use super::{ConfigSources, Owner, PodPorts, Record, creation_time};
 use crate::Kind;
 use crate::fields::{
     Condition, array_at, bool_at, status_condition, str_at, string_at, timestamp_at, u32_at,
@@ -28,6 +28,9 @@ pub struct Pod {
     /// The names of the scheduling gates.
     pub gates: Vec<String>,
     pub host_ports: Vec<u32>,
+    pub ports: PodPorts,
+    /// Empty until the pod is deleted.
+    pub finalizers: Vec<String>,
     /// Whether the scheduler is preempting other pods for this one.
     pub is_nominated: bool,
     pub scheduled: Condition,
@@ -237,6 +240,8 @@ impl Record for Pod {
                 .flat_map(|container| array_at(container, "/ports"))
                 .filter_map(|port| u32_at(port, "/hostPort"))
                 .collect(),
+            ports: PodPorts::read(&object["spec"]),
+            finalizers: super::pending_finalizers(object),
             is_nominated: str_at(object, "/status/nominatedNodeName").is_some(),
             name: string_at(object, "/metadata/name"),
             owner,

@@ -232,6 +232,8 @@ const POD_SPEC: Fields = &[
     Whole("serviceAccount"),
     Whole("automountServiceAccountToken"),
     Whole("hostNetwork"),
+    Whole("dnsPolicy"),
+    Whole("dnsConfig"),
     Whole("hostPID"),
     Whole("hostIPC"),
     Whole("hostUsers"),

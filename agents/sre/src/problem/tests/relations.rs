@@ -1,0 +1,264 @@
+//! Broken relations between objects, and the ordinary setups that look like them.
+
+use super::cluster::{NOW, ONE_HOUR_AGO, TestCluster, running_pod_status, seconds_ago_rfc3339};
+use picket_core::time::Timestamp;
+use picket_inventory::{History, Kind};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+fn object(name: &str, spec: Value) -> Value {
+    json!({"metadata": {"namespace": "shop", "name": name, "creationTimestamp": ONE_HOUR_AGO}, "spec": spec})
+}
+
+fn service(app: &str, target: Value) -> Value {
+    object(
+        "api",
+        json!({"selector": {"app": app}, "ports": [{"name": "http", "port": 80, "targetPort": target}]}),
+    )
+}
+
+fn ingress(backend: &str) -> Value {
+    object(
+        "web",
+        json!({"rules": [{"http": {"paths": [{"backend": {"service": {"name": backend, "port": {"number": 80}}}}]}}]}),
+    )
+}
+
+fn autoscaler(target: &str) -> Value {
+    object(
+        "auto",
+        json!({"scaleTargetRef": {"kind": "StatefulSet", "name": target}}),
+    )
+}
+
+impl TestCluster {
+    /// Adds a workload with two ready pods.
+    fn add_server(&mut self, name: &str, app: &str, image: &str, port: u32) {
+        let spec = json!({"nodeName": "node-1", "containers": [{"name": "app", "image": image, "ports": [{"name": "web", "containerPort": port}]}]});
+        let template = json!({"metadata": {"labels": {"app": app}}, "spec": spec});
+        self.put(
+            Kind::StatefulSet,
+            &object(name, json!({"replicas": 2, "template": template})),
+        );
+        for index in 0..2 {
+            let mut pod = object(&format!("{name}-{index}"), spec.clone());
+            pod["metadata"]["ownerReferences"] =
+                json!([{"kind": "StatefulSet", "name": name, "controller": true}]);
+            pod["status"] = running_pod_status("app");
+            self.put(Kind::Pod, &pod);
+        }
+    }
+
+    fn set_endpoints(&mut self, workloads: &[&str]) {
+        let endpoint = |name| json!({"targetRef": {"kind": "Pod", "name": format!("{name}-0")}});
+        let endpoints: Vec<_> = workloads.iter().map(endpoint).collect();
+        let metadata = json!({"namespace": "shop", "name": "slice", "labels": {"kubernetes.io/service-name": "api"}});
+        self.put(
+            Kind::EndpointSlice,
+            &json!({"metadata": metadata, "endpoints": endpoints}),
+        );
+    }
+
+    fn headlines(&self) -> String {
+        let problems = self.problems().into_iter();
+        problems
+            .map(|one| format!("{} {} {:?}", one.workload.name, one.reason, one.impact))
+            .collect()
+    }
+}
+
+/// Returns a working application. Its next changes are `seconds` old.
+fn shop(seconds: i64) -> TestCluster {
+    let mut cluster = TestCluster::new();
+    for kind in History::KINDS {
+        cluster.0.finish_list(kind, None, &BTreeSet::new());
+    }
+    cluster.add_server("server", "api", "api:1", 8080);
+    cluster.put(Kind::Service, &service("api", json!(8080)));
+    cluster.put(Kind::Ingress, &ingress("api"));
+    cluster.put(Kind::HorizontalPodAutoscaler, &autoscaler("server"));
+    cluster.set_endpoints(&["server"]);
+    cluster
+        .0
+        .history
+        .set_time(Timestamp(NOW.0 - seconds * 1000));
+    cluster
+}
+
+type Edit = fn(&mut TestCluster);
+
+#[test]
+fn a_change_that_cuts_a_workload_off_is_its_problem() {
+    let cases: [(Edit, &str, &str); 6] = [
+        (
+            |c| c.put(Kind::Service, &service("api", json!(8081))),
+            "server PortMismatch Down",
+            "Suspected: Service api sends requests to TCP port 8081 (spec.ports[name=http].targetPort)",
+        ),
+        (
+            |c| c.put(Kind::Service, &service("api", json!("www"))),
+            "server PortMismatch Down",
+            "Service api sends",
+        ),
+        (
+            |c| {
+                c.put(Kind::Service, &service("apii", json!(8080)));
+                c.set_endpoints(&[]);
+            },
+            "server NoEndpoints Down",
+            "Service api no longer selects",
+        ),
+        (
+            |c| c.0.remove(Kind::Service, &("shop".into(), "api".into())),
+            "server ServiceDeleted Down",
+            "Service api was deleted",
+        ),
+        (
+            |c| c.put(Kind::Ingress, &ingress("apii")),
+            "server MissingBackend Degraded",
+            "Ingress web sends requests to Service apii",
+        ),
+        (
+            |c| c.put(Kind::HorizontalPodAutoscaler, &autoscaler("old")),
+            "server AutoscalerCannotScale AtRisk",
+            "HorizontalPodAutoscaler auto cannot",
+        ),
+    ];
+    for (edit, headline, summary) in cases {
+        let (mut settled, mut in_release) = (shop(20), shop(2));
+        edit(&mut settled);
+        edit(&mut in_release);
+        assert_eq!(
+            (
+                settled.headlines().as_str(),
+                in_release.headlines().as_str()
+            ),
+            (headline, "")
+        );
+        let problem = settled.problems().remove(0);
+        assert!(problem.summary.starts_with(summary), "{problem:?}");
+    }
+}
+
+#[test]
+fn the_suspect_is_evidence() {
+    let mut cluster = shop(20);
+    cluster.put(Kind::Service, &service("api", json!(8081)));
+    assert_eq!(
+        cluster.problems()[0].evidence,
+        ["Just before, someone changed Service api: targetPort 8080 → 8081"]
+    );
+}
+
+fn budget(cluster: &mut TestCluster, min: u32) {
+    let spec = json!({"minAvailable": min, "selector": {"matchLabels": {"app": "api"}}});
+    cluster.put(Kind::PodDisruptionBudget, &object("keep", spec));
+}
+
+fn webhook(cluster: &mut TestCluster, policy: &str, service: &str) {
+    let webhook = json!({"name": "check.example.com", "failurePolicy": policy, "rules": [{}], "clientConfig": {"service": {"namespace": "shop", "name": service}}});
+    cluster.put(
+        Kind::ValidatingWebhookConfiguration,
+        &json!({"metadata": {"name": "gate"}, "webhooks": [webhook]}),
+    );
+}
+
+fn delete_with_finalizer(cluster: &mut TestCluster, finalizer: &str) {
+    let metadata = json!({"namespace": "shop", "name": "old", "deletionTimestamp": seconds_ago_rfc3339(200), "finalizers": [finalizer]});
+    cluster.put(Kind::ConfigMap, &json!({"metadata": metadata}));
+}
+
+#[test]
+fn standing_faults_are_risks_and_ordinary_setups_are_not() {
+    let cases: [(Edit, &str); 14] = [
+        (|_| {}, ""),
+        (|c| c.put(Kind::Service, &service("api", json!("web"))), ""),
+        (
+            |c| {
+                let mut wider = service("api", json!(8080));
+                wider["spec"]["ports"]
+                    .as_array_mut()
+                    .unwrap()
+                    .push(json!({"name": "metrics", "port": 9090}));
+                c.put(Kind::Service, &wider);
+            },
+            "",
+        ),
+        (
+            |c| {
+                c.add_server("canary", "api", "mirror/api:2", 8080);
+                c.set_endpoints(&["server", "canary"]);
+            },
+            "",
+        ),
+        (
+            |c| {
+                c.add_server("green", "green", "api:2", 8080);
+                c.put(Kind::Service, &service("green", json!(8080)));
+                c.set_endpoints(&["green"]);
+            },
+            "",
+        ),
+        (
+            |c| {
+                c.add_server("cache", "api", "redis:7", 6379);
+                c.set_endpoints(&["server", "cache"]);
+            },
+            "api ForeignEndpoints AtRisk",
+        ),
+        (
+            |c| {
+                c.put(
+                    Kind::HttpRoute,
+                    &object(
+                        "new",
+                        json!({"rules": [{"backendRefs": [{"name": "api", "port": 81}]}]}),
+                    ),
+                )
+            },
+            "new MissingBackend AtRisk",
+        ),
+        (|c| budget(c, 1), ""),
+        (|c| budget(c, 2), ""),
+        (
+            |c| {
+                c.0.remove(
+                    Kind::HorizontalPodAutoscaler,
+                    &("shop".into(), "auto".into()),
+                );
+                budget(c, 2);
+            },
+            "keep EvictionBlocked AtRisk",
+        ),
+        (
+            |c| {
+                webhook(c, "Fail", "api");
+                delete_with_finalizer(c, "foregroundDeletion");
+            },
+            "",
+        ),
+        (|c| webhook(c, "Ignore", "gone"), ""),
+        (
+            |c| webhook(c, "Fail", "gone"),
+            "gate WebhookUnavailable AtRisk",
+        ),
+        (
+            |c| delete_with_finalizer(c, "example.com/hold"),
+            "old StuckOnFinalizer AtRisk",
+        ),
+    ];
+    for (index, (edit, headline)) in cases.into_iter().enumerate() {
+        let mut cluster = shop(200);
+        edit(&mut cluster);
+        assert_eq!(cluster.headlines(), headline, "case {index}");
+    }
+}
+
+#[test]
+fn a_wrong_port_is_suspected_without_history() {
+    let mut cluster = TestCluster::new();
+    cluster.add_server("server", "api", "api:1", 8080);
+    cluster.put(Kind::Service, &service("api", json!(8081)));
+    cluster.set_endpoints(&["server"]);
+    assert_eq!(cluster.headlines(), "api PortMismatch AtRisk");
+}
