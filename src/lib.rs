@@ -13,6 +13,7 @@ pub mod cost;
 pub mod counted;
 pub mod election;
 mod exploit_files;
+pub mod history_file;
 pub mod hub;
 pub mod in_cluster;
 pub mod lab;

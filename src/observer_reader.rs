@@ -1,6 +1,7 @@
 //! Reads the data for a cluster's observer: from the cluster's API, and from cloud providers for
 //! services that run outside the cluster.
 
+use crate::history_file::{self, HistoryFile};
 use crate::side_files;
 use crate::wiring::{Wiring, build_cluster_reader, read_only_api_client};
 use picket_built_in_agents::problem_finders;
@@ -19,6 +20,7 @@ use picket_core::workload_names::WorkloadNames;
 use picket_inventory::published::ObjectSource;
 use picket_kubernetes::{KubernetesReader, Prober, WatchingReader};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -34,6 +36,8 @@ pub struct ObserverReader {
     /// Until this time, the observer does not read CPU and memory usage from the cluster's metrics
     /// server.
     usage_from: Option<Instant>,
+    /// `None` without watches.
+    pub history_file: Option<HistoryFile>,
 }
 
 /// Reads a cluster's API.
@@ -67,16 +71,27 @@ impl ObserverReader {
             .await?
             .with_prober(prober)
             .with_protected(wiring.config.safety.protected.clone());
+        let mut history_file = None;
         let cluster = if wiring.clock.speed() > 1.0 {
             ClusterApiReader::Listed(Box::new(lists))
         } else {
-            let reader = WatchingReader::new(lists).with_problem_finders(problem_finders());
+            let (config, clock) = (&wiring.config, wiring.clock);
+            let path =
+                Path::new(&config.mesh.data_dir).join(format!("observer-{name}/history.jsonl"));
+            let namespaces = config.history.config_map_namespaces.iter().cloned();
+            let history = history_file::load(&path, namespaces.collect());
+            let reader =
+                WatchingReader::with_history(lists, history, Some(Arc::new(move || clock.now())))
+                    .with_problem_finders(problem_finders());
+            let history = reader.history();
+            history_file = Some(HistoryFile { path, history });
             ClusterApiReader::Followed(Box::new(reader))
         };
         Ok(Self {
             cluster,
             clouds,
             usage_from,
+            history_file,
         })
     }
 

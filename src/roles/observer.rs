@@ -69,6 +69,8 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     // The hub sends the pages of a joined cluster.
     let paging = (!config.hub.is_joined())
         .then(|| tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager)));
+    let history_file = reader.history_file.clone();
+    let saving = (history_file.clone()).map(|file| tokio::spawn(file.save_regularly()));
     let objects = Some(reader.object_source());
     let mut observer =
         Observer::new(settings, bus.clone(), coordinator, reader).with_objects(objects);
@@ -85,6 +87,10 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         Ok(())
     })
     .await;
+    if let Some((saving, file)) = saving.zip(history_file) {
+        saving.abort();
+        file.save().await;
+    }
     if let Some(paging) = paging {
         paging.abort();
     }

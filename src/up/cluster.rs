@@ -2,11 +2,12 @@
 
 use crate::scan::{self, CheckResults};
 use anyhow::bail;
+use picket_adapters::clock::RunClock;
 use picket_built_in_agents::{built_in_profiles, problem_finders};
 use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;
 use picket_inventory::{
-    Inventory, InventoryUpdate, Kind, LiveInventory, LiveObjects, ProblemTracker,
+    History, Inventory, InventoryUpdate, Kind, LiveInventory, LiveObjects, ProblemTracker,
 };
 use picket_kubernetes::{ApiObjects, ClusterWatcher, LastLogLines};
 use std::time::Duration;
@@ -46,14 +47,18 @@ impl WatchedCluster {
     pub fn start(objects: ApiObjects, namespaces: &[String]) -> Self {
         let (sender, updates) = mpsc::channel(QUEUED_UPDATES_MAX);
         let checked_kinds = scan::kinds_read_by(&built_in_profiles());
-        let mut kinds = Inventory::KINDS.to_vec();
-        kinds.extend((checked_kinds.iter()).filter(|kind| !Inventory::KINDS.contains(kind)));
+        let mut kinds = Inventory::watched_kinds();
+        kinds.extend(
+            (checked_kinds.iter()).filter(|kind| !Inventory::watched_kinds().contains(kind)),
+        );
         let tasks =
             ClusterWatcher::new(objects.clone(), namespaces.to_vec()).start(&kinds, &sender);
         // If another tool's API is down, the problems are still up to date.
-        kinds.retain(|kind| !kind.is_report());
+        kinds.retain(|kind| !is_of_other_tool(*kind));
+        let mut view = LiveInventory::default();
+        view.inventory.history = History::new(rand::random(), [].into());
         Self {
-            view: LiveInventory::default(),
+            view,
             listing: ProblemTracker::default(),
             last_lines: LastLogLines::default(),
             savings: CheckResults::default(),
@@ -116,8 +121,17 @@ impl WatchedCluster {
 
     fn apply_update(&mut self, update: InventoryUpdate) {
         self.checked.apply_update(&update);
-        if !matches!(update, InventoryUpdate::Access { kind, .. } if kind.is_report()) {
-            self.view.apply_update(update);
+        let history = &mut self.view.inventory.history;
+        history.set_time(RunClock::real().now());
+        match update {
+            InventoryUpdate::Access {
+                kind,
+                namespace,
+                access,
+            } if is_of_other_tool(kind) => {
+                history.set_access(kind, namespace.as_deref(), &access);
+            }
+            update => self.view.apply_update(update),
         }
     }
 
@@ -134,4 +148,8 @@ impl WatchedCluster {
             .update(&self.objects, &self.listing.current_problems())
             .await;
     }
+}
+
+fn is_of_other_tool(kind: Kind) -> bool {
+    kind.is_report() || kind == Kind::HttpRoute
 }

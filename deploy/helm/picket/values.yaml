@@ -143,6 +143,8 @@ pods:
 gateway:
   service: { type: ClusterIP }
 observer:
+  # A PersistentVolumeClaim for the history of changes, with one replica. Without it, a new pod starts a new history.
+  existingClaim: ""
   resources: { requests: { cpu: 20m, memory: 64Mi } }
 actuator:
   storage: 1Gi

@@ -177,9 +177,10 @@ impl<'a> Relations<'a> {
         let mut changes = self.changes_of(subject);
         changes.retain(|change| self.is_recent(change));
         changes.first()?;
-        let mut state = self
-            .object(subject)
-            .map_or_else(|| json!({}), |now| now.fields.clone());
+        let mut state = self.object(subject).map_or_else(
+            || json!({}),
+            |now| self.inventory.history.whole(now).clone(),
+        );
         // If the relation still holds on this side, another object has broken it.
         let mut held = served(&state).is_some();
         for change in changes {

@@ -67,17 +67,21 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["rollouts"]
     verbs: ["list", "watch"]
-  # Finds ConfigMaps that changed before a problem. Picket requests only their metadata, never their content.
+  # Finds ConfigMaps that changed before a problem. Picket requests their content only in the
+  # namespaces of `history.config_map_namespaces`.
   - apiGroups: [""]
     resources: ["configmaps"]
     verbs: ["list", "watch"]
-  # The inputs of the agents' checks. The observer reads a kind only if a check asks for it. Without a
-  # rule, the results of those checks are unknown.
+  # The inputs of the history of changes and of the agents' checks. Without a rule, changes of that kind
+  # and the results of those checks are unknown.
   - apiGroups: [""]
     resources: ["namespaces", "limitranges", "serviceaccounts", "replicationcontrollers"]
     verbs: ["list", "watch"]
   - apiGroups: ["networking.k8s.io"]
     resources: ["ingresses", "networkpolicies"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["gateway.networking.k8s.io"]
+    resources: ["httproutes"]
     verbs: ["list", "watch"]
   - apiGroups: ["cilium.io"]
     resources: ["ciliumnetworkpolicies", "ciliumclusterwidenetworkpolicies"]

@@ -128,7 +128,7 @@ mounts:
   tmp: { path: /tmp, emptyDir: {} }
   keys: { path: /etc/picket/pki, readOnly: true, secret: { secretName: {{ $full }}-{{ $name }}-keys, defaultMode: 288 } }
   {{- end }}
-  data: { path: /var/lib/picket{{ if eq $name "notifier" }}/chatops{{ end }}{{ if ne $row.kind "StatefulSet" }}, emptyDir: {}{{ end }} }
+  data: { path: /var/lib/picket{{ if eq $name "notifier" }}/chatops{{ end }}{{ if and (eq $name "observer") $own.existingClaim }}, persistentVolumeClaim: { claimName: {{ quote $own.existingClaim }} }{{ else if ne $row.kind "StatefulSet" }}, emptyDir: {}{{ end }} }
   {{- with $own.existingSecret }}
   secrets: { path: /etc/picket/secrets, readOnly: true, secret: { secretName: {{ quote . }}, defaultMode: 288 } }
   {{- end }}

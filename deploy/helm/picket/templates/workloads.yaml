@@ -18,6 +18,10 @@ kind: {{ $row.kind }}
 {{ include "picket.metadata" (list $ $name) }}
 spec:
   replicas: {{ $own.replicas }}
+  {{- if and (eq $name "observer") $own.existingClaim }}
+  # The old pod must release the volume first.
+  strategy: { rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
+  {{- end }}
   selector:
     matchLabels: {{- include "picket.selector" (list $ $name) | nindent 6 }}
   template: {{- include "picket.pod" (list $ $name $row) | nindent 4 }}

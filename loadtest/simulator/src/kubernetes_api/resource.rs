@@ -20,7 +20,7 @@ const OPEN_REPORTS: &str = "openreports.io";
 const KUBESCAPE: &str = "spdx.softwarecomposition.kubescape.io";
 
 /// Every resource that is served.
-pub(super) const RESOURCES: [Resource; 53] = [
+pub(super) const RESOURCES: [Resource; 54] = [
     Resource::cluster_scoped("", "v1", "namespaces", "Namespace"),
     Resource::cluster_scoped("", "v1", "nodes", "Node"),
     Resource::namespaced("", "v1", "pods", "Pod"),
@@ -123,6 +123,7 @@ pub(super) const RESOURCES: [Resource; 53] = [
     ),
     Resource::namespaced("", "v1", "replicationcontrollers", "ReplicationController"),
     Resource::namespaced("networking.k8s.io", "v1", "ingresses", "Ingress"),
+    Resource::namespaced("gateway.networking.k8s.io", "v1", "httproutes", "HTTPRoute"),
     Resource::namespaced("", "v1", "serviceaccounts", "ServiceAccount").without_status(),
     Resource::namespaced(RBAC, "v1", "roles", "Role").without_status(),
     Resource::namespaced(RBAC, "v1", "rolebindings", "RoleBinding").without_status(),

@@ -136,6 +136,8 @@ impl ApiTransport for KubeClient {
 #[derive(Clone)]
 pub struct ApiObjects<W = KubeClient> {
     transport: W,
+    /// If true, lists and watches of ConfigMaps return their content.
+    pub(super) reads_content: bool,
 }
 
 impl ApiObjects {
@@ -143,6 +145,7 @@ impl ApiObjects {
     #[must_use]
     pub const fn new(client: kube::Client, timeout_ms: u64) -> Self {
         Self {
+            reads_content: false,
             transport: KubeClient {
                 client,
                 timeout: Duration::from_millis(timeout_ms),
@@ -251,7 +254,10 @@ impl ApiObjects {
         );
         let request = Request::builder()
             .uri(&path)
-            .header("accept", accept_header(kind, "PartialObjectMetadata"))
+            .header(
+                "accept",
+                accept_header(kind, self.reads_content, "PartialObjectMetadata"),
+            )
             .body(Vec::new());
         let request = request.map_err(|error| {
             RequestError::NotSent(format!("{path} is not a valid path: {error}"))
@@ -281,8 +287,8 @@ const fn field_selector(kind: Kind) -> &'static str {
 
 /// Returns the `Accept` header. For some kinds it accepts only the metadata, so that the server
 /// never sends their content.
-fn accept_header(kind: Kind, metadata: &str) -> String {
-    let form = if kind.is_read_without_content() {
+fn accept_header(kind: Kind, reads_content: bool, metadata: &str) -> String {
+    let form = if kind.is_read_without_content() && !reads_content {
         format!(";as={metadata};g=meta.k8s.io;v=v1")
     } else {
         String::new()
@@ -294,7 +300,10 @@ impl<W: ApiTransport> ApiObjects<W> {
     /// Creates the client with a custom transport.
     #[must_use]
     pub const fn with_transport(transport: W) -> Self {
-        Self { transport }
+        Self {
+            transport,
+            reads_content: false,
+        }
     }
 
     pub(super) async fn call(
@@ -367,7 +376,10 @@ impl<W: ApiTransport> ApiObjects<W> {
         let what = format!("list of {}", kind.plural());
         let request = Request::builder()
             .uri(&path)
-            .header("accept", accept_header(kind, "PartialObjectMetadataList"))
+            .header(
+                "accept",
+                accept_header(kind, self.reads_content, "PartialObjectMetadataList"),
+            )
             .body(Vec::new());
         let request = request.map_err(|error| {
             PortError::refused(what.clone(), format!("{path} is not a valid path: {error}"))

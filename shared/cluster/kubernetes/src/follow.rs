@@ -39,6 +39,8 @@ const BACKOFF: Backoff = Backoff {
 pub struct ClusterWatcher {
     objects: ApiObjects,
     namespaces: Vec<String>,
+    /// The namespaces whose ConfigMaps are read with their content.
+    config_map_namespaces: BTreeSet<String>,
     /// The requested length of a watch.
     watch_duration: Duration,
     /// A watch counts as dead after this time without an event.
@@ -62,6 +64,7 @@ impl ClusterWatcher {
         Self {
             objects,
             namespaces,
+            config_map_namespaces: BTreeSet::new(),
             watch_duration: WATCH_DURATION,
             idle_timeout: WATCH_DURATION.saturating_add(WATCH_END_GRACE),
         }
@@ -74,14 +77,34 @@ impl ClusterWatcher {
         self
     }
 
+    /// Reads the content of the ConfigMaps in these namespaces. Elsewhere it reads only metadata.
+    #[must_use]
+    pub fn with_config_map_content(mut self, namespaces: BTreeSet<String>) -> Self {
+        self.config_map_namespaces = namespaces;
+        self
+    }
+
     /// Watches these kinds until the receiver or the returned set of tasks is dropped.
     #[must_use]
     pub fn start(&self, kinds: &[Kind], updates: &mpsc::Sender<InventoryUpdate>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         for kind in kinds {
-            for namespace in self.allowed_namespaces(*kind) {
+            let mut with_content = self.config_map_namespaces.clone();
+            with_content.retain(|_| *kind == Kind::ConfigMap);
+            let mut namespaces = self.allowed_namespaces(*kind);
+            if self.namespaces.is_empty() {
+                namespaces.extend(with_content.iter().cloned().map(Some));
+            }
+            for namespace in namespaces {
+                let mut objects = self.objects.clone();
+                objects.reads_content = namespace
+                    .as_ref()
+                    .is_some_and(|it| with_content.contains(it));
+                let mut left_out = with_content.clone();
+                left_out.retain(|_| namespace.is_none());
                 let one = KindWatcher {
-                    objects: self.objects.clone(),
+                    objects,
+                    left_out,
                     kind: *kind,
                     namespace,
                     updates: updates.clone(),
@@ -109,6 +132,8 @@ struct KindWatcher {
     objects: ApiObjects,
     kind: Kind,
     namespace: Option<String>,
+    /// The namespaces that have a watcher of their own.
+    left_out: BTreeSet<String>,
     updates: mpsc::Sender<InventoryUpdate>,
     watch_duration: Duration,
     idle_timeout: Duration,
@@ -148,7 +173,14 @@ impl KindWatcher {
         }
     }
 
-    async fn send(&self, update: InventoryUpdate) -> Result<(), WatchEnd> {
+    async fn send(&self, mut update: InventoryUpdate) -> Result<(), WatchEnd> {
+        match &mut update {
+            InventoryUpdate::Put { objects, .. } if !self.left_out.is_empty() => {
+                objects.retain(|it| key_of(it).is_none_or(|key| !self.left_out.contains(&key.0)));
+            }
+            InventoryUpdate::Removed { key, .. } if self.left_out.contains(&key.0) => return Ok(()),
+            _ => {}
+        }
         self.updates
             .send(update)
             .await

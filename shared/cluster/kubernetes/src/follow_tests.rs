@@ -141,7 +141,7 @@ async fn replaces_stalled_watch_and_relists_expired_one() {
 }
 
 #[tokio::test]
-async fn reads_only_metadata_of_config_maps() {
+async fn reads_only_metadata_of_config_maps_unless_the_namespace_opted_in() {
     let map = |name: &str| json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "lab"}, "data": {"key": "content"}});
     let mut cluster = SimCluster::new("east", 1, Timestamp(0), SimParameters::default());
     cluster.store.create(map("old")).unwrap();
@@ -175,6 +175,29 @@ async fn reads_only_metadata_of_config_maps() {
             (&json!(name), None)
         );
     }
+
+    let mut other = map("other");
+    other["metadata"]["namespace"] = json!("closed");
+    cluster.lock().unwrap().store.create(other).unwrap();
+    let (sender, mut updates) = mpsc::channel(8);
+    let watcher = ClusterWatcher::new(objects, Vec::new());
+    let watcher = watcher.with_config_map_content(["lab".into()].into());
+    let _tasks = watcher.start(&[Kind::ConfigMap], &sender);
+    let (mut lists, mut seen) = (0, BTreeSet::new());
+    while lists < 2 {
+        match updates.recv().await.unwrap() {
+            InventoryUpdate::Put { objects, .. } => {
+                let has_data = |it: &Value| (key_of(it).unwrap().0, it.get("data").is_some());
+                seen.extend(objects.iter().map(has_data));
+            }
+            InventoryUpdate::EndOfList { .. } => lists += 1,
+            _ => {}
+        }
+    }
+    assert_eq!(
+        seen,
+        [("closed".into(), false), ("lab".into(), true)].into()
+    );
 }
 
 #[tokio::test]

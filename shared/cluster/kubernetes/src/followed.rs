@@ -18,11 +18,11 @@ use picket_core::outcome::Receipt;
 use picket_core::pod_inspection::PodInspection;
 use picket_core::ports::{ClusterReader, PortError, PortResult};
 use picket_core::signal::SignalBatch;
-use picket_core::time::Timestamp;
+use picket_core::time::{Clock, Timestamp};
 use picket_core::workload_names::WorkloadNames;
 use picket_inventory::published::ObjectSource;
 use picket_inventory::suspects::FailingWorkload;
-use picket_inventory::{Inventory, InventoryUpdate, ListedProblem, ProblemTracker};
+use picket_inventory::{History, Inventory, InventoryUpdate, ListedProblem, ProblemTracker};
 use reduced::{ReducedObjects, WatchedObjects};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -51,7 +51,8 @@ fn kinds_needed_for_service_facts() -> impl Iterator<Item = Kind> {
 
 /// Returns true if the observer watches this kind whether or not a check asks for it.
 fn is_always_watched(kind: Kind) -> bool {
-    Inventory::KINDS.contains(&kind) || kinds_needed_for_service_facts().any(|own| own == kind)
+    Inventory::watched_kinds().contains(&kind)
+        || kinds_needed_for_service_facts().any(|own| own == kind)
 }
 
 impl KubernetesReader {
@@ -105,6 +106,20 @@ impl ChangeSink {
     }
 }
 
+/// The history of a [`WatchingReader`].
+#[derive(Clone)]
+pub struct SharedHistory(Arc<Mutex<ClusterMirror>>);
+
+impl SharedHistory {
+    /// Calls [`History::save`]. The reader waits meanwhile.
+    ///
+    /// # Errors
+    /// Returns the error of `out`.
+    pub fn save(&self, out: impl std::io::Write) -> std::io::Result<()> {
+        lock_mirror(&self.0).history().save(out)
+    }
+}
+
 #[derive(Default)]
 struct ProblemState {
     listing: ProblemTracker,
@@ -144,15 +159,24 @@ impl WatchingReader {
     /// Creates the reader and starts its watches. Call this inside a tokio runtime.
     #[must_use]
     pub fn new(lists: KubernetesReader) -> Self {
+        Self::with_history(lists, History::default(), None)
+    }
+
+    /// Like [`Self::new`], and continues `history`. Without a clock, a change for which the API has
+    /// no time gets that of the last search for problems.
+    #[must_use]
+    pub fn with_history(lists: KubernetesReader, history: History, clock: Option<Clock>) -> Self {
         let (sender, mut updates) = mpsc::channel(QUEUED_UPDATES_MAX);
         let (notify, changed) = watch::channel(());
         let mirror = Arc::new(Mutex::new(ClusterMirror::with_namespace_count(
             lists.allowed_namespaces().len(),
         )));
         let follower =
-            ClusterWatcher::new(lists.objects().clone(), lists.allowed_namespaces().to_vec());
+            ClusterWatcher::new(lists.objects().clone(), lists.allowed_namespaces().to_vec())
+                .with_config_map_content(history.config_map_namespaces.clone());
+        lock_mirror(&mirror).continue_history(history, clock);
         let facts: Vec<Kind> = kinds_needed_for_service_facts().collect();
-        let problem_kinds: Vec<Kind> = Inventory::KINDS
+        let problem_kinds: Vec<Kind> = Inventory::watched_kinds()
             .into_iter()
             .filter(|kind| !facts.contains(kind))
             .collect();
@@ -216,6 +240,11 @@ impl WatchingReader {
     #[must_use]
     pub fn object_source(&self) -> Arc<dyn ObjectSource> {
         self.objects.clone()
+    }
+
+    #[must_use]
+    pub fn history(&self) -> SharedHistory {
+        SharedHistory(self.mirror.clone())
     }
 
     /// Waits until every kind that `ServiceFacts` need was listed once or is known to be

@@ -67,7 +67,7 @@ pub use client::{ClientError, ClusterAccess, Kubeconfig, build_client, client_fr
 pub use error::RequestError;
 pub use executor::ObjectExecutor;
 pub use follow::ClusterWatcher;
-pub use followed::{ChangeSink, WatchingReader};
+pub use followed::{ChangeSink, SharedHistory, WatchingReader};
 pub use founding::claim_founding;
 pub use generation::FENCED_GENERATIONS_ANNOTATION;
 pub use in_memory::InMemoryObjects;

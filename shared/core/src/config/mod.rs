@@ -75,6 +75,9 @@ section! {
         /// Which vulnerabilities are exploited.
         #[serde(skip_serializing_if = "SecuritySettings::is_default")]
         security: SecuritySettings = SecuritySettings::default(),
+        /// The history of changes.
+        #[serde(skip_serializing_if = "HistorySettings::is_default")]
+        history: HistorySettings = HistorySettings::default(),
         /// Addresses and credentials of Picket's components.
         mesh: Mesh = Mesh::default(),
     }
@@ -361,6 +364,20 @@ section! {
 }
 
 impl SecuritySettings {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+section! {
+    /// The history of changes (docs/changes.md).
+    HistorySettings {
+        /// Namespaces in which the observer reads the content of ConfigMaps.
+        config_map_namespaces: Vec<String> = Vec::new(),
+    }
+}
+
+impl HistorySettings {
     fn is_default(&self) -> bool {
         *self == Self::default()
     }

@@ -10,12 +10,10 @@ pub(super) const CHANGES_PER_OBJECT_MAX: usize = 16;
 pub(super) const BYTES_MAX: usize = 32 << 20;
 /// A pod may read an edited ConfigMap only when it restarts days later.
 const AGE_MAX_MS: i64 = 7 * 24 * 3_600_000;
-const EXPIRY_INTERVAL_MS: i64 = 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct ChangeLog {
     namespaces: BTreeMap<String, NamespaceLog>,
-    expired_at: Timestamp,
 }
 
 #[derive(Debug, Default)]
@@ -48,10 +46,6 @@ impl ChangeLog {
     }
 
     pub fn expire(&mut self, now: Timestamp) {
-        if now.since_ms(self.expired_at) < EXPIRY_INTERVAL_MS {
-            return;
-        }
-        self.expired_at = now;
         self.namespaces.retain(|_, log| {
             let changes = &mut log.changes;
             let old = changes.partition_point(|change| now.since_ms(change.at) > AGE_MAX_MS);

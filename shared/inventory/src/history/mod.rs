@@ -18,8 +18,11 @@ use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use tracked::HashKey;
 use writer::Writer;
+
+const TIDY_INTERVAL_MS: i64 = 60_000;
 
 /// The current copy of each tracked object, and the changes that led to it. The first list of a
 /// kind is the starting point, so its objects do not count as created.
@@ -37,6 +40,7 @@ pub struct History {
     failures: BTreeMap<(Kind, Option<String>), String>,
     log: ChangeLog,
     now: Option<Timestamp>,
+    tidied_at: Timestamp,
 }
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
@@ -55,6 +59,10 @@ struct Version {
     state: Option<String>,
     /// Changes with the content of a ConfigMap that Picket may not read.
     content: Option<String>,
+    /// The whole copy of a workload. As text, it takes a tenth of the memory.
+    text: Option<Box<str>>,
+    #[serde(skip)]
+    parsed: OnceLock<Box<Value>>,
 }
 
 impl History {
@@ -100,13 +108,36 @@ impl History {
     /// as deletions.
     pub fn set_time(&mut self, now: Timestamp) {
         self.now = Some(now);
-        self.log.expire(now);
+        if now.since_ms(self.tidied_at) >= TIDY_INTERVAL_MS {
+            self.tidied_at = now;
+            self.log.expire(now);
+            for version in self.versions.values_mut() {
+                version.parsed.take();
+            }
+        }
     }
 
     /// Returns the tracked objects without their status. Keyed hashes stand for confidential values.
+    /// Workloads lack the `spec` of their pods, which [`Self::whole`] has.
     #[must_use]
     pub const fn objects(&self) -> &ClusterObjects {
         &self.objects
+    }
+
+    /// Returns all tracked fields of one of [`Self::objects`].
+    #[must_use]
+    pub fn whole<'a>(&'a self, object: &'a Object) -> &'a Value {
+        match self.versions.get(&version_key(&identity(object))) {
+            Some(Version {
+                text: Some(text),
+                parsed,
+                ..
+            }) => {
+                let parse = || serde_json::from_str(text).unwrap_or_default();
+                parsed.get_or_init(parse).as_ref()
+            }
+            _ => &object.fields,
+        }
     }
 
     /// Returns true if an object that is missing from this namespace does not exist. The observer
@@ -153,12 +184,13 @@ impl History {
             kind,
             Kind::Service | Kind::Ingress | Kind::HorizontalPodAutoscaler | Kind::ConfigMap
         );
-        let version = Version {
+        let mut version = Version {
             written: writer::latest_write(raw),
             state: (is_revertible && !is_unread).then(|| picket_core::revert::state_of(raw)),
             content: is_unread.then(|| self.key.hash(&writer::writes_of_content(raw))),
+            ..Version::default()
         };
-        let new = Object {
+        let mut new = Object {
             kind,
             fields: tracked::copy(kind, raw, !is_unread, &self.key),
             namespace,
@@ -169,7 +201,7 @@ impl History {
         if known.is_some_and(|known| identity(known) != object) {
             self.remove(kind, &(new.namespace.clone(), new.name.clone()));
         }
-        let earlier = self.versions.insert(version_key(&object), version.clone());
+        let earlier = self.versions.remove(&version_key(&object));
         let change = match self.objects.get(kind, &new.namespace, &new.name) {
             Some(old) => self.edit(old, &new, raw, [&earlier.unwrap_or_default(), &version]),
             None => self.creation(&new, raw),
@@ -179,6 +211,8 @@ impl History {
             change.at = self.now.map_or(change.at, |now| now.min(change.at));
             self.log.record(change);
         }
+        version.text = tracked::fold(kind, &mut new.fields);
+        self.versions.insert(version_key(&object), version);
         self.objects.put(new);
     }
 
@@ -201,7 +235,11 @@ impl History {
         raw: &Value,
         [earlier, version]: [&Version; 2],
     ) -> Option<ObjectChange> {
-        let mut fields = difference::between(&old.fields, &new.fields);
+        let unfolded = earlier
+            .text
+            .as_ref()
+            .and_then(|text| serde_json::from_str::<Value>(text).ok());
+        let mut fields = difference::between(unfolded.as_ref().unwrap_or(&old.fields), &new.fields);
         let is_unread_edit = earlier.content != version.content;
         if fields.is_empty() && !is_unread_edit {
             return None;
@@ -250,7 +288,7 @@ impl History {
             return;
         };
         let object = identity(old);
-        self.versions.remove(&version_key(&object));
+        let version = version_key(&object);
         // Nodes come and go all day.
         if kind != Kind::Node {
             let change = ObjectChange {
@@ -258,10 +296,11 @@ impl History {
                 change_type: ChangeType::Deleted,
                 at: self.time_of_undated(kind, &key.0),
                 manager: None,
-                fields: difference::whole(Some(&old.fields), None),
+                fields: difference::whole(Some(self.whole(old)), None),
             };
             self.log.record(change);
         }
+        self.versions.remove(&version);
         self.objects.remove(kind, key);
     }
 
@@ -297,7 +336,8 @@ impl History {
         self.update_coverage(kind);
     }
 
-    pub(crate) fn set_access(&mut self, kind: Kind, namespace: Option<&str>, access: &KindAccess) {
+    /// Records whether a watch works. While it does not, its kind counts as unknown.
+    pub fn set_access(&mut self, kind: Kind, namespace: Option<&str>, access: &KindAccess) {
         let watch = (kind, namespace.map(Into::into));
         let plural = kind.plural();
         match access {

@@ -1,1 +1,110 @@
 //! Saves a history, and restores it.
+
+use super::tracked::HashKey;
+use super::{History, ListState, Version, identity, version_key};
+use crate::{Kind, Object};
+use picket_core::change::ObjectChange;
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::io::{self, BufRead, Write};
+
+/// One line of JSON, so that neither saving nor restoring needs a second copy in memory.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Line<'a> {
+    /// The key, and the namespaces whose ConfigMaps were read.
+    Start(HashKey, BTreeSet<String>),
+    /// The kind and namespace of a list, and until when its changes were seen.
+    List(String, Option<String>, Timestamp),
+    /// The kind, namespace and name come first.
+    Object([String; 3], Cow<'a, Value>, Cow<'a, Version>),
+    Change(Cow<'a, ObjectChange>),
+}
+
+impl History {
+    /// Writes everything, including the key of the hashes. Only the observer may read the result.
+    ///
+    /// # Errors
+    /// Returns the error of `out`.
+    pub fn save(&self, mut out: impl Write) -> io::Result<()> {
+        let mut write = |line: Line<'_>| {
+            serde_json::to_writer(&mut out, &line)?;
+            out.write_all(b"\n")
+        };
+        write(Line::Start(
+            self.key.clone(),
+            self.config_map_namespaces.clone(),
+        ))?;
+        for kind in Self::KINDS {
+            for namespace in self.lists.get(&kind).into_iter().flat_map(|all| all.keys()) {
+                let until = self.time_of_undated(kind, namespace.as_deref().unwrap_or_default());
+                write(Line::List(kind.as_str().into(), namespace.clone(), until))?;
+            }
+            for object in self.objects.of_kind(kind) {
+                let names = [kind.as_str(), &object.namespace, &object.name].map(String::from);
+                let version = self.versions.get(&version_key(&identity(object)));
+                let version = version.map(Cow::Borrowed).unwrap_or_default();
+                write(Line::Object(names, Cow::Borrowed(&object.fields), version))?;
+            }
+        }
+        for change in self.log.all() {
+            write(Line::Change(Cow::Borrowed(change)))?;
+        }
+        out.flush()
+    }
+
+    /// Reads what [`Self::save`] wrote. The next lists reveal what has changed since. ConfigMaps
+    /// are forgotten in namespaces that joined or left `config_map_namespaces`.
+    ///
+    /// # Errors
+    /// Returns an error if the input is not a saved history.
+    pub fn restore(
+        input: impl BufRead,
+        config_map_namespaces: BTreeSet<String>,
+    ) -> io::Result<Self> {
+        let mut lines = serde_json::Deserializer::from_reader(input).into_iter::<Line<'_>>();
+        let Some(Line::Start(key, earlier)) = lines.next().transpose()? else {
+            return Err(io::Error::other("the first line is missing"));
+        };
+        let switched = &earlier ^ &config_map_namespaces;
+        let is_kept = |kind: &str, namespace: &str| {
+            kind != Kind::ConfigMap.as_str() || !switched.contains(namespace)
+        };
+        let mut history = Self::new(key.0, config_map_namespaces);
+        for line in lines {
+            match line? {
+                Line::List(kind, namespace, until) => {
+                    if let Some(kind) = Kind::from_name(&kind) {
+                        let lists = history.lists.entry(kind).or_default();
+                        lists.insert(namespace, ListState::Restored(until));
+                    }
+                }
+                Line::Object([kind, namespace, name], fields, version)
+                    if is_kept(&kind, &namespace) =>
+                {
+                    if let Some(kind) = Kind::from_name(&kind) {
+                        let fields = fields.into_owned();
+                        let object = Object {
+                            kind,
+                            namespace,
+                            name,
+                            fields,
+                        };
+                        history
+                            .versions
+                            .insert(version_key(&identity(&object)), version.into_owned());
+                        history.objects.put(object);
+                    }
+                }
+                Line::Change(change) if is_kept(&change.object.kind, &change.object.namespace) => {
+                    history.log.record(change.into_owned());
+                }
+                _ => {}
+            }
+        }
+        Ok(history)
+    }
+}

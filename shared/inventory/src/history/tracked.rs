@@ -92,6 +92,17 @@ pub(super) fn copy(kind: Kind, raw: &Value, with_content: bool, key: &HashKey) -
     })
 }
 
+/// Returns the whole copy of a workload as text, and removes the `spec` of its pods from `copy`.
+pub(super) fn fold(kind: Kind, copy: &mut Value) -> Option<Box<str>> {
+    let text = Kind::WORKLOADS.contains(&kind).then(|| copy.to_string())?;
+    for pointer in ["/spec/template", "/spec/jobTemplate/spec/template"] {
+        if let Some(Value::Object(template)) = copy.pointer_mut(pointer) {
+            template.shift_remove("spec");
+        }
+    }
+    Some(text.into())
+}
+
 fn node_spec(spec: &Value) -> Value {
     let is_chosen = |taint: &&Value| {
         let name = taint["key"].as_str().unwrap_or_default();

@@ -9,11 +9,12 @@ use crate::reader::{ServiceState, text_at};
 use crate::usage::PodInfo;
 use picket_core::change::Suspect;
 use picket_core::ids::{ClusterName, EntryId};
-use picket_core::time::Timestamp;
+use picket_core::time::{Clock, Timestamp};
 use picket_core::workload_names::WorkloadNames;
 use picket_inventory::suspects::{FailingWorkload, find_suspects};
 use picket_inventory::{
-    FindProblems, Inventory, InventoryUpdate, KindAccess, LiveInventory, NamespacedName, Problem,
+    FindProblems, History, Inventory, InventoryUpdate, KindAccess, LiveInventory, NamespacedName,
+    Problem,
 };
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -48,6 +49,7 @@ pub(super) struct ClusterMirror {
     services: BTreeMap<String, Vec<ServiceState>>,
     /// The objects from which problems and names are derived.
     view: LiveInventory,
+    clock: Option<Clock>,
     pub problem_finders: Vec<FindProblems>,
 }
 
@@ -59,7 +61,18 @@ impl ClusterMirror {
         }
     }
 
+    pub fn continue_history(&mut self, history: History, clock: Option<Clock>) {
+        (self.view.inventory.history, self.clock) = (history, clock);
+    }
+
+    pub const fn history(&self) -> &History {
+        &self.view.inventory.history
+    }
+
     pub fn apply_update(&mut self, update: InventoryUpdate) {
+        if let Some(clock) = &self.clock {
+            self.view.inventory.history.set_time(clock());
+        }
         match update {
             InventoryUpdate::Put { kind, objects } => {
                 for object in objects {
@@ -104,6 +117,15 @@ impl ClusterMirror {
                 as_of,
             } if kinds_needed_for_service_facts().any(|of_facts| of_facts == kind) => {
                 self.as_of.insert((kind, namespace.clone()), as_of);
+            }
+            // Problems can be found without the kinds that only the history needs.
+            InventoryUpdate::Access {
+                kind,
+                ref namespace,
+                ref access,
+            } if !Inventory::KINDS.contains(&kind) => {
+                let history = &mut self.view.inventory.history;
+                return history.set_access(kind, namespace.as_deref(), access);
             }
             InventoryUpdate::Access { .. } | InventoryUpdate::Current { .. } => {}
         }
@@ -220,7 +242,8 @@ impl ClusterMirror {
 
     /// Returns the current problems. Returns `None` until the cluster was read completely, while
     /// it does not answer, and without finders.
-    pub fn problems(&self, now: Timestamp) -> Option<Vec<Problem>> {
+    pub fn problems(&mut self, now: Timestamp) -> Option<Vec<Problem>> {
+        self.view.inventory.history.set_time(now);
         let is_known = self
             .view
             .is_complete(&Inventory::KINDS, self.namespace_count)
