@@ -262,6 +262,7 @@ async fn reports_that_lists_leave_empty_are_read_once_each() {
         });
     let (sender, mut updates) = mpsc::channel(16);
     let mut watcher = KindWatcher {
+        left_out: BTreeSet::new(),
         objects: ApiObjects::new(client_from_router(router, "reads"), TIMEOUT_MS),
         kind,
         namespace: None,
