@@ -4,6 +4,7 @@ use super::*;
 use picket_built_in_agents::{built_in_catalogue, built_in_documents, built_in_profiles};
 use picket_core::action::Remediation;
 use picket_core::anomaly::Symptom;
+use picket_core::cause::Cause;
 use picket_core::change::{
     ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange, Suspect, WayBack,
 };
@@ -268,11 +269,14 @@ async fn chooses_the_remedy_by_the_suspects() {
     let rollback = |to_revision| Remediation::Rollback { to_revision };
     let stuck = failing(vec![release.clone()], Some(Symptom::ReplicasUnavailable));
     for (readings, expected) in [
-        (crashing(vec![release]), Some(("crash_loop", rollback(2)))),
-        (stuck, Some(("bad_change", rollback(1)))),
+        (
+            crashing(vec![release]),
+            Some((Cause::CrashLoop, rollback(2))),
+        ),
+        (stuck, Some((BAD_CHANGE, rollback(1)))),
         (
             crashing(vec![config.clone()]),
-            Some(("bad_change", Remediation::RevertChange { revert })),
+            Some((BAD_CHANGE, Remediation::RevertChange { revert })),
         ),
         (crashing(vec![config, service]), None),
     ] {
@@ -280,7 +284,7 @@ async fn chooses_the_remedy_by_the_suspects() {
         let record = Mesh::new(&recorder).run_until(90, &readings).await.unwrap();
         let proposal = recorder.proposals.lock().unwrap().pop();
         assert!(proposal.iter().all(|p| p.severity == Severity::Two));
-        let found = proposal.map(|p| (p.cause.as_str(), p.action.remediation));
+        let found = proposal.map(|p| (p.cause, p.action.remediation));
         assert_eq!(found, expected, "{:?}", record.diagnosis);
     }
 }
