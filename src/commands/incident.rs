@@ -18,6 +18,7 @@ use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
 use picket_dashboard_api::incidents::JudgeRequest;
 use picket_dashboard_api::routes;
+use picket_dashboard_server::describe_way_back;
 use picket_detection::Acceptance;
 use picket_nats::JetStreamBus;
 use picket_store::{GRADE_TOPIC_PREFIX, incident_matches_search};
@@ -435,6 +436,16 @@ fn print_incident(record: &IncidentRecord) {
             })
             .collect();
         table::print(["PROBABILITY", "CAUSE", "SERVICE"], &rows, "no candidate");
+    }
+    for suspect in &record.suspects {
+        println!("\nsuspect: {}", suspect.sentence(incident.onset));
+        let (way_back, to_apply) = describe_way_back(suspect);
+        for line in [suspect.why.as_str(), &way_back]
+            .into_iter()
+            .chain(to_apply.lines())
+        {
+            println!("  {}", line.replace(char::is_control, " "));
+        }
     }
     if let Some(decision) = &record.decision {
         println!("\ndecision: {decision}");

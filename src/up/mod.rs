@@ -241,6 +241,9 @@ impl ReportPrinter {
         }
         for line in current.difference(&self.known) {
             writeln!(out, "new   {line}")?;
+            if let Some(sentence) = report.suspect_of(line) {
+                writeln!(out, "      {sentence}")?;
+            }
         }
         for line in self.known.difference(&current) {
             writeln!(out, "over  {line}")?;

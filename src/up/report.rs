@@ -2,6 +2,7 @@
 
 use super::cluster::WatchedCluster;
 use crate::scan::CheckResults;
+use picket_core::change::{Suspect, WayBack};
 use picket_core::time::Timestamp;
 use picket_inventory::{
     Impact, Inventory, Kind, ListedProblem, SwitchedOff, Workload, format_duration, pluralise,
@@ -37,6 +38,9 @@ struct ReportedProblem<'a> {
     /// The last log lines of the terminated container.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     last_lines: &'a [String],
+    /// The changes that may have caused it. The problem's evidence has their sentences.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    suspects: Vec<Suspect>,
 }
 
 /// How much `picket scan` would list.
@@ -83,6 +87,7 @@ impl<'a> ClusterReport<'a> {
                 .map(|listed| ReportedProblem {
                     listed,
                     last_lines: cluster.last_lines.for_workload(&listed.problem.workload),
+                    suspects: (listed.problem).suspects(&cluster.view.inventory, &context.into()),
                 })
                 .collect(),
             switched_off: cluster.view.inventory.switched_off(),
@@ -108,6 +113,14 @@ impl<'a> ClusterReport<'a> {
             )
         };
         self.problems.iter().map(line).collect()
+    }
+
+    /// Returns the sentence about the most likely cause of the problem with this headline.
+    pub fn suspect_of(&self, headline: &str) -> Option<String> {
+        let subject = headline.split(' ').next()?;
+        let mut all = self.problems.iter();
+        let entry = all.find(|entry| entry.listed.problem.workload.to_string() == subject)?;
+        Some(entry.suspects.first()?.sentence(entry.listed.problem.since))
     }
 
     /// Formats the report for a terminal.
@@ -139,7 +152,12 @@ impl<'a> ClusterReport<'a> {
         if let Some(why) = self.out_of_date_because {
             writeln!(text, "OUT OF DATE: the cluster does not answer ({why})")?;
         }
-        for ReportedProblem { listed, last_lines } in &self.problems {
+        for ReportedProblem {
+            listed,
+            last_lines,
+            suspects,
+        } in &self.problems
+        {
             let problem = &listed.problem;
             let impact = match problem.impact {
                 Impact::Down => "DOWN    ",
@@ -164,6 +182,14 @@ impl<'a> ClusterReport<'a> {
                 writeln!(text, "          | {line}")?;
             }
             writeln!(text, "       -> {}", problem.next_step)?;
+            if let Some(WayBack::Command(way) | WayBack::Manifest(way)) =
+                suspects.first().map(|best| &best.way_back)
+            {
+                writeln!(text, "       -> To take the change back:")?;
+                for line in way.lines() {
+                    writeln!(text, "          {}", line.replace(char::is_control, " "))?;
+                }
+            }
         }
         self.write_switched_off(text, now)?;
         let savings = self.savings.describe("picket scan --agent finops");

@@ -1,7 +1,7 @@
 //! An incident with everything that explains it.
 
 use crate::services::Graph;
-use crate::wire::{Entry, Incident};
+use crate::wire::{Change, Entry, Incident};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -104,6 +104,21 @@ pub struct Mark {
     pub kind: MarkKind,
     pub service: String,
     pub words: String,
+    /// Present if the change may have caused the incident.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suspect: Option<SuspectChange>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SuspectChange {
+    /// How the object leads to the failing workload.
+    pub why: String,
+    pub diff: Vec<Change>,
+    /// How the change can be taken back, in a sentence.
+    pub way_back: String,
+    /// The command or manifest for a person; may be empty.
+    pub to_apply: String,
 }
 
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

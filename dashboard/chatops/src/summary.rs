@@ -5,6 +5,7 @@ use crate::bridge::decide::MessageKind;
 use crate::bridge::problems::WorkloadProblem;
 use crate::text::sanitize_line;
 use crate::words::{self, TitlePrefix};
+use picket_core::change::FieldValue;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -223,6 +224,21 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
         ("Approval needed because", approval_reason(entry)),
         ("Digest", sanitize_line(&shown, DIGEST_DIGITS_SHOWN)),
     ];
+    if let Some(revert) = entry.work.action().remediation.revert() {
+        let text = |value: &FieldValue| {
+            value
+                .parsed()
+                .map_or_else(|| "(none)".to_owned(), |value| value.to_string())
+        };
+        let fields = revert.fields.iter();
+        let lines: Vec<_> = fields
+            .map(|one| format!("{}: {} → {}", one.path, text(&one.after), text(&one.before)))
+            .collect();
+        facts.push((
+            "Restores",
+            sanitize_line(&lines.join("; "), FIELD_VALUE_CHARS_MAX),
+        ));
+    }
     if let Some(deadline) = entry.deadline {
         facts.push(("Time left", words::format_duration(deadline.since_ms(now))));
     }

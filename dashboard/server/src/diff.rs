@@ -2,6 +2,7 @@
 
 use crate::wire::Change;
 use picket_core::action::Remediation;
+use picket_core::change::{FieldChange, FieldValue};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::ports::Readings;
@@ -38,8 +39,12 @@ pub fn describe_change(
     let named: Vec<_> = named
         .filter(|change| change.before != change.after)
         .collect();
-    // A receipt's fields do not say which container they belong to.
-    if !named.is_empty() && entry.work.action().remediation.request_changes().is_empty() {
+    // A receipt's fields do not say which container they belong to, and a revert has all values.
+    let remediation = &entry.work.action().remediation;
+    if !named.is_empty()
+        && remediation.request_changes().is_empty()
+        && remediation.revert().is_none()
+    {
         return named;
     }
     // Once the action has begun, the present value is no longer the one before it.
@@ -52,13 +57,28 @@ pub fn describe_change(
     );
     let (unknown, is_undo) = (Readings::default(), entry.parent.is_some());
     let present = present.filter(|_| is_ahead && !is_undo).unwrap_or(&unknown);
-    let mut changes = plan(&entry.work.action().remediation, present);
+    let mut changes = plan(remediation, present);
     if is_undo {
         for change in &mut changes {
             std::mem::swap(&mut change.before, &mut change.after);
         }
     }
     changes
+}
+
+/// Describes a recorded change of a field. An absent value is empty.
+pub fn describe_field(field: &FieldChange) -> Change {
+    let text = |value: &FieldValue| match value.parsed() {
+        None => String::new(),
+        // Only a text of several lines is shown without its quotes, since "80" differs from 80.
+        Some(serde_json::Value::String(text)) if text.contains('\n') => text,
+        Some(other) => format!("{other:#}"),
+    };
+    Change {
+        field: field.path.to_string(),
+        before: text(&field.before),
+        after: text(&field.after),
+    }
 }
 
 fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
@@ -168,6 +188,16 @@ fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
             .iter()
             .map(|one| change(&one.field(), None, one.value().to_string()))
             .collect(),
+        Remediation::RevertChange { revert } => {
+            let fields = revert.fields.iter().map(describe_field);
+            let mut changes: Vec<_> = fields
+                .map(|made| change(&made.field, Some(made.after), made.before))
+                .collect();
+            if revert.needs_restart {
+                changes.extend(plan(&Remediation::RolloutRestart, now));
+            }
+            changes
+        }
         Remediation::SetReplicaBounds {
             min, max, from_max, ..
         } => {

@@ -27,6 +27,8 @@ mod streams;
 mod view;
 mod words;
 
+pub use words::describe_way_back;
+
 pub use mesh::{Call, Mesh};
 pub use picket_dashboard_api::wire;
 

@@ -4,6 +4,7 @@ use crate::wire::{State, Tone};
 use picket_core::action::Reversibility;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
+use picket_core::change::{Suspect, WayBack};
 use picket_core::diagnosis::Abstention;
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::AgentKind;
@@ -203,6 +204,22 @@ pub fn format_count(n: usize, one: &str, many: &str) -> String {
     } else {
         format!("{n} {many}")
     }
+}
+
+/// Returns how a suspect can be taken back, and the command or manifest for that, if any.
+#[must_use]
+pub fn describe_way_back(suspect: &Suspect) -> (String, &str) {
+    let (how, to_apply) = match &suspect.way_back {
+        WayBack::Revert(_) => ("Picket can revert it.".to_owned(), ""),
+        WayBack::OwnRemedy => ("A rollback or scaling takes it back.".to_owned(), ""),
+        WayBack::Command(text) => ("To take it back, run:".to_owned(), text.as_str()),
+        WayBack::Manifest(text) => ("To take it back, apply:".to_owned(), text.as_str()),
+        WayBack::Unknown(why) => (format!("No way back is known: {why}"), ""),
+    };
+    let repeated = suspect.repeated_by.as_ref();
+    let warning = repeated
+        .map(|actor| format!("A repair will not last, because {actor} repeats the change. "));
+    (warning.unwrap_or_default() + &how, to_apply)
 }
 
 #[cfg(test)]

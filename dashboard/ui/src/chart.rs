@@ -2,7 +2,7 @@
 //! and changes and actions as numbered verticals.
 
 use crate::time::{DAY_MS, day, time_of_day, timestamp};
-use crate::widgets::{block, item, list, span, term};
+use crate::widgets::{block, details, diff, item, list, paragraph, row, span, term};
 use leptos::prelude::*;
 use picket_dashboard_api::incidents::{Curve, Mark, MarkKind};
 use picket_dashboard_presentation::figures::ShownUnit;
@@ -151,14 +151,40 @@ fn mark_layers(marks: &[Mark], time: Scale) -> (Vec<AnyView>, Vec<AnyView>) {
                 svg_path("afterwards", format!("M{x:.2} 0H100V100H{x:.2}")),
             );
         }
-        let class = if is_own { "vertical own" } else { "vertical" };
+        let class = match (is_own, &mark.suspect) {
+            (true, _) => "vertical own",
+            (false, Some(_)) => "vertical suspect",
+            (false, None) => "vertical",
+        };
         shapes.push(svg_path(class, format!("M{x:.2} 0V100")));
+        if mark.suspect.is_some() {
+            let (outline, id) = (format!("M{x:.2} 0V100"), row_id(mark));
+            shapes.push(
+                view! { <path class="handle" d=outline on:click=move |_| open_suspects(&id) /> }
+                    .into_any(),
+            );
+        }
         positions.push(x);
     }
     let labels = plot::mark_labels(&positions)
         .into_iter()
         .map(|(x, text)| svg_text("number", percent(x), "-5".to_owned(), text));
     (shapes, labels.collect())
+}
+
+fn row_id(mark: &Mark) -> String {
+    format!("mark-{}", mark.at_ms)
+}
+
+/// Opens the differences of the suspects in these rows of the legend.
+fn open_suspects(row: &str) {
+    let closed = format!("[data-row='{row}'] details:not([open])");
+    while let Ok(Some(details)) = document().query_selector(&closed) {
+        if details.set_attribute("open", "").is_err() {
+            break;
+        }
+        details.scroll_into_view_with_bool(false);
+    }
 }
 
 /// Lists the changes and actions. Those that the charts show have their number.
@@ -176,12 +202,20 @@ pub fn mark_legend(marks: &[Mark], time: Scale) -> AnyView {
         } else {
             "acting"
         };
-        let parts = vec![
-            span("badge", &badge),
-            timestamp(mark.at_ms),
-            span(class, &mark.words),
+        let mut parts = vec![span("badge", &badge), timestamp(mark.at_ms)];
+        let Some(suspect) = &mark.suspect else {
+            parts.push(span(class, &mark.words));
+            items.push(item(parts));
+            continue;
+        };
+        let content = vec![
+            diff(&suspect.diff),
+            paragraph("quiet", &suspect.why),
+            paragraph("", &suspect.way_back),
+            paragraph("passage", &suspect.to_apply),
         ];
-        items.push(item(parts));
+        parts.push(details(&format!("Suspect: {}", mark.words), content));
+        items.push(row(&row_id(mark), parts));
     }
     list("lines", items, "")
 }

@@ -11,7 +11,7 @@ use super::{budget, finalizer, port, route, selector, webhook};
 use crate::checks::suspected_settings;
 use picket_core::time::Timestamp;
 use picket_inventory::Inventory;
-use picket_inventory::{Kind, ProblemSubject};
+use picket_inventory::{Kind, Object, ProblemSubject};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of workloads that the problem of a node lists.
@@ -51,10 +51,13 @@ pub fn find_all_problems(inventory: &Inventory, now: Timestamp) -> Vec<Problem> 
                 let claims = group.pods.iter().flat_map(|pod| &pod.claims);
                 awaited_claims.extend(claims.map(|name| (subject.namespace.clone(), name.clone())));
             }
-            let object = relations.object(subject);
+            let object = relations.object(subject).map(|object| Object {
+                fields: inventory.history.whole(object).clone(),
+                ..object.clone()
+            });
             found
                 .evidence
-                .extend(object.into_iter().flat_map(suspected_settings));
+                .extend(object.iter().flat_map(suspected_settings));
             of_workloads.insert(subject.clone(), found);
         }
     }

@@ -8,12 +8,13 @@ use crate::commands::{done, submit};
 use crate::failure::{Failure, Reply};
 use crate::view::{View, incident_target};
 use crate::wire::{CommandResult, Incident};
-use crate::{measures, words};
+use crate::{diff, measures, words};
 use axum::Json;
 use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use picket_core::access::{Permission, Target};
 use picket_core::cause::Cause;
+use picket_core::change::WayBack;
 use picket_core::coordination::{Command, LedgerEntry};
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::ServiceId;
@@ -25,7 +26,8 @@ use picket_core::outcome::Adjudication;
 use picket_core::pod_inspection::{KnownConnection, PodEvidence};
 use picket_core::time::Timestamp;
 use picket_dashboard_api::incidents::{
-    Choice, Curve, IncidentDetail, JudgeRequest, Judgement, KeptPod, Mark, MarkKind, Passage, Point,
+    Choice, Curve, IncidentDetail, JudgeRequest, Judgement, KeptPod, Mark, MarkKind, Passage,
+    Point, SuspectChange,
 };
 use picket_dashboard_api::list::{ListQuery, Page};
 use picket_dashboard_api::services::Graph;
@@ -254,7 +256,7 @@ fn describe(
     Some(IncidentDetail {
         incident,
         curves,
-        marks: marks(&recorded, entries),
+        marks: marks(&shown, &recorded, entries),
         graph: graph_around(view, &shown, &recorded),
         passages: recorded.passages.into_iter().map(to_passage).collect(),
         pods: (parts.pod_evidence.into_iter())
@@ -331,7 +333,7 @@ fn to_curve(curve: &incident_curves::Curve, record: &IncidentRecord) -> Curve {
 /// The cluster's API and the telemetry each report a rollout, also one that Picket began.
 const SAME_CHANGE_MS: i64 = 10_000;
 
-fn marks(recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
+fn marks(shown: &IncidentRecord, recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
     let mut marks = Vec::new();
     for change in &recorded.changes {
         if !matches!(change.kind, ChangeKind::Picket | ChangeKind::PicketRollback) {
@@ -340,6 +342,7 @@ fn marks(recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
                 kind: MarkKind::Change,
                 service: change.service.to_string(),
                 words: format!("{}: {}", change.service.name, change.what),
+                suspect: None,
             });
         }
     }
@@ -365,6 +368,7 @@ fn marks(recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
                 if is_undo { "undo: " } else { "" },
                 action.sentence()
             ),
+            suspect: None,
         }));
     }
     marks.sort_by_key(|mark| (mark.at_ms, mark.kind == MarkKind::Change));
@@ -373,6 +377,30 @@ fn marks(recorded: &IncidentCurves, entries: &[LedgerEntry]) -> Vec<Mark> {
             && later.service == first.service
             && later.at_ms - first.at_ms < SAME_CHANGE_MS
     });
+    for suspect in &shown.suspects {
+        let (change, service) = (&suspect.change, suspect.workload.to_string());
+        marks.retain(|mark| {
+            let is_same = mark.kind == MarkKind::Change
+                && mark.service == service
+                && suspect.way_back == WayBack::OwnRemedy
+                && (mark.at_ms - change.at.0).abs() < SAME_CHANGE_MS;
+            !is_same || mark.suspect.is_some()
+        });
+        let (way_back, to_apply) = words::describe_way_back(suspect);
+        marks.push(Mark {
+            at_ms: change.at.0,
+            kind: MarkKind::Change,
+            service,
+            words: suspect.sentence(shown.incident.onset),
+            suspect: Some(SuspectChange {
+                why: suspect.why.clone(),
+                diff: change.fields.iter().map(diff::describe_field).collect(),
+                way_back,
+                to_apply: to_apply.to_owned(),
+            }),
+        });
+    }
+    marks.sort_by_key(|mark| mark.at_ms);
     marks
 }
 

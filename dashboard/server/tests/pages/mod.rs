@@ -277,6 +277,39 @@ async fn incident_has_its_curves_and_the_exact_change_and_can_be_judged() {
 }
 
 #[tokio::test]
+async fn a_suspect_is_a_mark_with_its_difference_and_way_back() {
+    let running = fake::start_dashboard().await;
+    let mut record = samples::undiagnosed_incident("inc-1", "cart");
+    let path = json!([{"key": "spec"}, {"key": "hard"}, {"key": "pods"}]);
+    let suspect = json!({
+        "change": {
+            "object": {"kind": "ResourceQuota", "namespace": "shop", "name": "small", "uid": "u"},
+            "change_type": "edited", "at": record.incident.onset.plus_ms(-120_000), "manager": "helm",
+            "fields": [{"path": path, "before": {"json": "9"}, "after": {"json": "1"}}],
+        },
+        "workload": record.incident.service, "why": "it admits the pods",
+        "way_back": {"command": "kubectl patch"},
+    });
+    record.suspects = vec![serde_json::from_value(suspect).unwrap()];
+    samples::publish_incident(&running.bus, &record).await;
+    let text = wait_for(&running, "", "/api/incidents/inc-1", "kubectl patch").await;
+    let mark = serde_json::from_str::<IncidentDetail>(&text)
+        .unwrap()
+        .marks
+        .remove(0);
+    assert!(
+        mark.words
+            .starts_with("2 min before, helm changed ResourceQuota small")
+    );
+    let change = &mark.suspect.unwrap().diff[0];
+    assert_eq!(
+        [&change.field, &change.before, &change.after],
+        ["spec.hard.pods", "9", "1"]
+    );
+    running.shut_down().await;
+}
+
+#[tokio::test]
 async fn list_joins_the_store_and_the_bus_and_says_when_history_is_missing() {
     let running = fake::start_dashboard().await;
     let record = |n: i64| {
