@@ -12,6 +12,7 @@ use picket_core::fleet::{FleetChange, JoinStage};
 use picket_core::ids::ClusterName;
 use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
+use picket_inventory::suspects::quote_for_shell;
 use std::collections::BTreeSet;
 
 const HELM_INSTALL: &str =
@@ -246,14 +247,6 @@ async fn add(
     eprintln!("Run this against {cluster} within {expires}. The token works once; keep it secret.");
     println!("{command}");
     Ok(())
-}
-
-pub(crate) fn quote_for_shell(word: &str) -> String {
-    let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.,:/=@".contains(&b);
-    if !word.is_empty() && word.bytes().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 async fn join(wiring: &Wiring, token_file: Option<&str>, json: bool) -> anyhow::Result<()> {

@@ -1,9 +1,9 @@
 //! Formats a scan for a terminal.
 
 use super::report::{PlacedFinding, ScanReport, UnknownResult, printable};
-use crate::commands::cluster::quote_for_shell;
 use picket_core::finding::Finding;
 use picket_inventory::pluralise;
+use picket_inventory::suspects::quote_for_shell;
 
 /// Further findings get one line each.
 const DETAILED_MAX: usize = 20;

@@ -1,10 +1,42 @@
 //! Finds the changes that may explain why a workload fails.
+//!
+//! Each relation compares the cluster before and after a change, from the view of the failing
+//! workload or of one that it calls. The same comparison with the present shows whether the change
+//! was taken back.
 
-use crate::{Inventory, ProblemReason};
+mod admission;
+mod config;
+mod network;
+mod past;
+mod repeat;
+mod rights;
+mod routing;
+mod scaling;
+mod target;
+mod template;
+mod way_back;
+
+use crate::{Inventory, Kind, ProblemReason};
+use past::{Moment, Past};
 use picket_core::anomaly::Symptom;
-use picket_core::change::Suspect;
+use picket_core::change::{ChangeType, FieldChange, ObjectChange, PathStep, Suspect};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
+use serde_json::Value;
+use std::cmp::Reverse;
+use target::{Scene, Target, Trouble};
+pub use way_back::quote_for_shell;
+
+/// How long before the symptom a change may have taken effect.
+const LOOKBACK_MS: i64 = 30 * 60_000;
+/// Telemetry comes in windows, so a symptom can seem to start before its cause.
+const TOLERANCE_MS: i64 = 60_000;
+/// The same two limits for a change of which only the program knows the meaning.
+const OPAQUE_LOOKBACK_MS: i64 = 15 * 60_000;
+const OPAQUE_TOLERANCE_MS: i64 = 15_000;
+/// An uncertain change is left out if an equally good one took effect this much later.
+const RIVAL_MS: i64 = 5 * 60_000;
+const SUSPECTS_MAX: usize = 5;
 
 /// A workload that fails, and what is known about its calls.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -23,8 +55,262 @@ pub struct FailingWorkload {
     pub callers: Vec<ServiceId>,
 }
 
-/// Returns the changes that may explain the failure, the most likely first.
-#[must_use]
-pub fn find_suspects(_inventory: &Inventory, _failing: &FailingWorkload) -> Vec<Suspect> {
-    Vec::new()
+impl FailingWorkload {
+    fn shows(&self, symptoms: &[Symptom]) -> bool {
+        self.symptoms.iter().any(|one| symptoms.contains(one))
+    }
 }
+
+/// How much speaks for a change.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Support {
+    /// It could matter but seldom does, like a new variable.
+    Weak,
+    /// Only the program knows what it means, like a new value of a variable.
+    Opaque,
+    /// It takes away something that the workload probably needs.
+    Likely,
+    /// The objects show that it breaks the workload.
+    Certain,
+}
+
+/// Why a change fits the failure.
+struct Fit {
+    support: Support,
+    why: String,
+    /// The fields that matter, if the relation can tell them from the others.
+    fields: Vec<FieldChange>,
+    /// When the change took effect, if that needed a new pod.
+    effect_at: Option<Timestamp>,
+    needs_restart: bool,
+}
+
+impl Fit {
+    fn new(support: Support, why: String) -> Self {
+        Self {
+            support,
+            why,
+            fields: Vec::new(),
+            effect_at: None,
+            needs_restart: false,
+        }
+    }
+
+    fn of_fields<'a>(self, fields: impl IntoIterator<Item = &'a FieldChange>) -> Self {
+        let fields = fields.into_iter().cloned().collect();
+        Self { fields, ..self }
+    }
+
+    fn effective(self, at: Timestamp) -> Self {
+        let effect_at = Some(at);
+        Self { effect_at, ..self }
+    }
+}
+
+/// One change, and one workload that it may have harmed.
+#[derive(Copy, Clone)]
+struct Case<'a> {
+    scene: &'a Scene<'a>,
+    target: &'a Target<'a>,
+    kind: Kind,
+    change: &'a ObjectChange,
+    before: Moment<'a>,
+    after: Moment<'a>,
+}
+
+impl<'a> Case<'a> {
+    /// Returns the changed object before and after; `null` while it did not exist.
+    fn versions(&self) -> (&'a Value, &'a Value) {
+        let object = &self.change.object;
+        let at = |moment: Moment<'a>| moment.get(self.kind, &object.namespace, &object.name);
+        (at(self.before), at(self.after))
+    }
+
+    /// Returns the fields of the change that differ between the two versions.
+    fn fields(&self) -> impl Iterator<Item = &'a FieldChange> + use<'a> {
+        let (old, new) = self.versions();
+        let fields = self.change.fields.iter();
+        fields.filter(move |field| field.path.get(old) != field.path.get(new))
+    }
+
+    fn is_in_namespace(&self) -> bool {
+        self.change.object.namespace == self.target.id.namespace
+    }
+
+    fn changes(&self, target: &Target<'_>) -> bool {
+        let object = &self.change.object;
+        self.kind == target.kind
+            && object.namespace == target.id.namespace
+            && object.name == target.name()
+    }
+
+    fn fit(&self) -> Option<Fit> {
+        let relations: [fn(&Case<'_>) -> Option<Fit>; 10] = [
+            routing::service,
+            routing::route,
+            network::policy,
+            admission::admits,
+            admission::node,
+            rights::lost,
+            config::read,
+            template::rollout,
+            scaling::scales,
+            own_object,
+        ];
+        let fits = relations.iter().filter_map(|relation| relation(self));
+        fits.min_by_key(|fit| Reverse(fit.support))
+    }
+}
+
+/// Fits the changes of an object that has the problem itself, such as a PodDisruptionBudget.
+fn own_object(case: &Case<'_>) -> Option<Fit> {
+    if Kind::WORKLOADS.contains(&case.kind) || !case.changes(case.target) {
+        return None;
+    }
+    let is_stuck = case.scene.failing.reason == Some(ProblemReason::StuckOnFinalizer);
+    let mut fields = case
+        .fields()
+        .filter(|field| is_metadata(field) == is_stuck)
+        .filter(|field| !is_stuck || keys(field).any(|key| key == "deletionTimestamp"))
+        .peekable();
+    fields.peek()?;
+    let why = if case.target.is_callee {
+        format!("{} calls it", case.scene.failing.workload.name)
+    } else {
+        "it is the object that has the problem".to_owned()
+    };
+    Some(Fit::new(Support::Likely, why).of_fields(fields))
+}
+
+/// Returns the keys of a field's path, without the names of list items.
+fn keys(field: &FieldChange) -> impl Iterator<Item = &str> {
+    field.path.0.iter().filter_map(|step| match step {
+        PathStep::Key(key) => Some(key.as_str()),
+        PathStep::Item { .. } => None,
+    })
+}
+
+fn is_metadata(field: &FieldChange) -> bool {
+    keys(field).next() == Some("metadata")
+}
+
+struct Candidate<'a> {
+    case: Case<'a>,
+    fit: Fit,
+    step: usize,
+}
+
+impl Candidate<'_> {
+    /// Among uncertain changes, those of a workload whose pods fail come first.
+    fn rank(&self) -> (Support, bool, Support) {
+        let support = self.fit.support;
+        let has_trouble = support < Support::Certain && self.case.target.trouble != Trouble::None;
+        (support.max(Support::Opaque), has_trouble, support)
+    }
+
+    fn effect_at(&self) -> Timestamp {
+        self.fit.effect_at.unwrap_or(self.case.change.at)
+    }
+
+    fn is_in_time(&self, past: &Past<'_>) -> bool {
+        let (lookback, tolerance) = match self.fit.support {
+            Support::Weak | Support::Opaque => (OPAQUE_LOOKBACK_MS, OPAQUE_TOLERANCE_MS),
+            Support::Likely | Support::Certain => (LOOKBACK_MS, TOLERANCE_MS),
+        };
+        let since = self.case.scene.failing.since;
+        // A change that was made again belongs to the failure that it started the first time.
+        let first = repeat::earlier(past, self.step).last();
+        let first_at = first.map_or(self.case.change.at, |step| past.change(step).at);
+        first_at <= since.plus_ms(tolerance) && since.since_ms(self.effect_at()) <= lookback
+    }
+
+    fn into_suspect(self, past: &Past<'_>) -> Suspect {
+        let Self { case, fit, step } = self;
+        let (failing, target) = (&case.scene.failing.workload, &case.target.id);
+        let mut change = case.change.clone();
+        if change.change_type == ChangeType::Edited {
+            if !fit.fields.is_empty() {
+                change.fields = fit.fields;
+            } else if !change.fields.iter().all(is_metadata) {
+                change.fields.retain(|field| !is_metadata(field));
+            }
+        }
+        let is_workload = Kind::WORKLOADS.contains(&case.target.kind);
+        Suspect {
+            way_back: way_back::find(&case, past.now(), &change, fit.needs_restart),
+            repeated_by: repeat::actor(&case, past, step),
+            change,
+            workload: if is_workload || target.namespace != failing.namespace {
+                target.clone()
+            } else {
+                failing.clone()
+            },
+            why: if is_workload && case.target.is_callee {
+                format!("{} calls {}, and {}", failing.name, target.name, fit.why)
+            } else {
+                fit.why
+            },
+            is_certain: fit.support == Support::Certain,
+        }
+    }
+}
+
+/// Returns the changes that may explain the failure, the most likely first. A change is left out
+/// if more speaks for another one.
+#[must_use]
+pub fn find_suspects(inventory: &Inventory, failing: &FailingWorkload) -> Vec<Suspect> {
+    let called = target::called_services(inventory, failing);
+    let workloads = [&failing.workload].into_iter().chain(&failing.callees);
+    let namespaces = (workloads.map(|id| id.namespace.as_str()))
+        .chain(called.iter().map(|service| service.namespace.as_str()));
+    let past = Past::new(&inventory.history, namespaces.collect());
+    if past.len() == 0 {
+        return Vec::new();
+    }
+    let scene = Scene::new(inventory, failing, &past, called);
+    let mut found: Vec<_> = (0..past.len())
+        .filter_map(|step| judge(&scene, &past, step))
+        .collect();
+    found.sort_by_key(|one| Reverse((one.rank(), one.effect_at(), one.case.change.at)));
+    if let Some((rank, at)) = found.first().map(|best| (best.rank(), best.effect_at())) {
+        found.retain(|one| {
+            one.rank() == rank
+                && (rank.0 == Support::Certain || at.since_ms(one.effect_at()) <= RIVAL_MS)
+        });
+    }
+    let best = found.into_iter().take(SUSPECTS_MAX);
+    best.map(|one| one.into_suspect(&past)).collect()
+}
+
+fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Candidate<'a>> {
+    let (kind, change) = (past.kind(step), past.change(step));
+    let is_read_by_new_pods = admission::KINDS.contains(&kind) || kind == Kind::ConfigMap;
+    if !is_read_by_new_pods && scene.failing.since.since_ms(change.at) > LOOKBACK_MS {
+        return None;
+    }
+    let (before, after) = past.around(step)?;
+    let candidates = scene.targets.iter().filter_map(|target| {
+        let case = Case {
+            scene,
+            target,
+            kind,
+            change,
+            before,
+            after,
+        };
+        let fit = case.fit()?;
+        let after = past.now();
+        let support = fit.support.min(Case { after, ..case }.fit()?.support);
+        // A repair looks like any other change of a value.
+        if support < Support::Certain && repeat::takes_back(past, step) {
+            return None;
+        }
+        let fit = Fit { support, ..fit };
+        Some(Candidate { case, fit, step }).filter(|one| one.is_in_time(past))
+    });
+    let best = candidates.min_by_key(|one| Reverse((one.rank(), one.effect_at())))?;
+    (!repeat::is_made_again(past, step)).then_some(best)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,175 @@
+//! Rebuilds earlier states of the cluster by undoing recorded changes.
+
+use crate::Kind;
+use crate::history::History;
+use picket_core::change::{ChangeType, ObjectChange};
+use picket_core::time::Timestamp;
+use serde_json::{Value, json};
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A creation this soon after a deletion replaces the object.
+const REPLACEMENT_MS: i64 = 10 * 60_000;
+
+struct Step<'a> {
+    kind: Kind,
+    change: &'a ObjectChange,
+    /// The object before the change. Most steps never need it.
+    before: OnceCell<Value>,
+}
+
+/// The changes of some namespaces and of the cluster's scope. Steps count from the oldest.
+pub(super) struct Past<'a> {
+    history: &'a History,
+    steps: Vec<Step<'a>>,
+    by_object: BTreeMap<(Kind, &'a str), BTreeMap<&'a str, Vec<usize>>>,
+}
+
+impl<'a> Past<'a> {
+    pub fn new(history: &'a History, mut namespaces: BTreeSet<&str>) -> Self {
+        namespaces.insert("");
+        let mut timed = Vec::new();
+        for namespace in namespaces {
+            // Times come from two clocks, so the recorded order wins within a namespace.
+            let mut latest = Timestamp(i64::MIN);
+            for change in history.changes_in(namespace) {
+                latest = latest.max(change.at);
+                timed.extend(Kind::from_name(&change.object.kind).map(|k| (latest, k, change)));
+            }
+        }
+        timed.sort_by_key(|(at, ..)| *at);
+        let mut past = Self {
+            history,
+            steps: Vec::new(),
+            by_object: BTreeMap::new(),
+        };
+        for (step, (_, kind, change)) in timed.into_iter().enumerate() {
+            let object = &change.object;
+            let of_kind = past.by_object.entry((kind, &object.namespace)).or_default();
+            of_kind.entry(&object.name).or_default().push(step);
+            past.steps.push(Step {
+                kind,
+                change,
+                before: OnceCell::new(),
+            });
+        }
+        past
+    }
+
+    pub fn len(&self) -> usize {
+        self.steps.len()
+    }
+
+    pub fn kind(&self, step: usize) -> Kind {
+        self.steps[step].kind
+    }
+
+    pub fn change(&self, step: usize) -> &'a ObjectChange {
+        self.steps[step].change
+    }
+
+    pub fn before(&'a self, step: usize) -> Moment<'a> {
+        Moment { past: self, step }
+    }
+
+    pub fn now(&'a self) -> Moment<'a> {
+        self.before(self.len())
+    }
+
+    pub fn steps_of(&'a self, kind: Kind, namespace: &'a str, name: &str) -> &'a [usize] {
+        let of_kind = self.by_object.get(&(kind, namespace));
+        let steps = of_kind.and_then(|objects| objects.get(name));
+        steps.map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the steps of the same object that came before this one, and those that came after.
+    pub fn neighbours(&'a self, step: usize) -> (&'a [usize], &'a [usize]) {
+        let object = &self.change(step).object;
+        let steps = self.steps_of(self.kind(step), &object.namespace, &object.name);
+        let own = steps.partition_point(|other| *other < step);
+        (&steps[..own], &steps[own + 1..])
+    }
+
+    /// Returns the cluster before and after a step. A deletion and the creation that follows it
+    /// are one step, so this is `None` for such a deletion.
+    pub fn around(&'a self, step: usize) -> Option<(Moment<'a>, Moment<'a>)> {
+        let (earlier, later) = self.neighbours(step);
+        let change = self.change(step);
+        if change.change_type == ChangeType::Deleted && !later.is_empty() {
+            return None;
+        }
+        let replaced = earlier.last().copied().filter(|last| {
+            let last = self.change(*last);
+            last.change_type == ChangeType::Deleted && change.at.since_ms(last.at) <= REPLACEMENT_MS
+        });
+        Some((self.before(replaced.unwrap_or(step)), self.before(step + 1)))
+    }
+
+    fn undo(&'a self, step: usize) -> Value {
+        let change = self.change(step);
+        let (namespace, name) = (&change.object.namespace, &change.object.name);
+        let mut object = match change.change_type {
+            ChangeType::Created => return Value::Null,
+            ChangeType::Deleted => json!({}),
+            ChangeType::Edited => (self.before(step + 1))
+                .get(self.kind(step), namespace, name)
+                .clone(),
+        };
+        for field in change.fields.iter().rev() {
+            field.path.set(&mut object, field.before.parsed());
+        }
+        object
+    }
+}
+
+/// The cluster just before one step.
+#[derive(Copy, Clone)]
+pub(super) struct Moment<'a> {
+    past: &'a Past<'a>,
+    step: usize,
+}
+
+impl<'a> Moment<'a> {
+    /// Returns an object; `null` if it did not exist.
+    pub fn get(self, kind: Kind, namespace: &'a str, name: &str) -> &'a Value {
+        let past = self.past;
+        let steps = past.steps_of(kind, namespace, name);
+        match steps.iter().find(|step| **step >= self.step) {
+            Some(&step) => past.steps[step].before.get_or_init(|| past.undo(step)),
+            None => (past.history.objects().get(kind, namespace, name))
+                .map_or(&Value::Null, |object| past.history.whole(object)),
+        }
+    }
+
+    /// Returns the objects of a kind with their names.
+    pub fn list(self, kind: Kind, namespace: &'a str) -> Vec<(&'a str, &'a Value)> {
+        let current = self.past.history.objects().in_namespace(kind, namespace);
+        let changed = self.past.by_object.get(&(kind, namespace));
+        let names: BTreeSet<&str> = (current.map(|object| object.name.as_str()))
+            .chain(changed.into_iter().flat_map(|all| all.keys().copied()))
+            .collect();
+        let objects = names.into_iter();
+        let objects = objects.map(|name| (name, self.get(kind, namespace, name)));
+        objects.filter(|(_, object)| !object.is_null()).collect()
+    }
+
+    /// Returns the Deployments and other controllers of long-running pods, with their templates.
+    pub fn workloads(self, namespace: &'a str) -> Vec<(Kind, &'a str, &'a Value)> {
+        let of_kind = |kind| {
+            let all = self.list(kind, namespace).into_iter();
+            all.map(move |(name, object)| (kind, name, &object["spec"]["template"]))
+        };
+        let kinds = [
+            Kind::Deployment,
+            Kind::StatefulSet,
+            Kind::DaemonSet,
+            Kind::Rollout,
+        ];
+        kinds.into_iter().flat_map(of_kind).collect()
+    }
+
+    /// Returns true if an object that is missing from this namespace does not exist.
+    pub fn covers(self, kind: Kind, namespace: &str) -> bool {
+        self.past.history.covers(kind, namespace)
+    }
+}
