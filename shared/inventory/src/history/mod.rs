@@ -118,7 +118,8 @@ impl History {
     }
 
     /// Returns the tracked objects without their status. Keyed hashes stand for confidential values.
-    /// Workloads lack the `spec` of their pods, which [`Self::whole`] has.
+    /// Of a workload, it has only the labels of its pods and `metadata` without labels and
+    /// annotations. [`Self::whole`] has the rest.
     #[must_use]
     pub const fn objects(&self) -> &ClusterObjects {
         &self.objects

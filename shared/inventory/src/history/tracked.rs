@@ -92,15 +92,24 @@ pub(super) fn copy(kind: Kind, raw: &Value, with_content: bool, key: &HashKey) -
     })
 }
 
-/// Returns the whole copy of a workload as text, and removes the `spec` of its pods from `copy`.
+/// Returns the whole copy of a workload as text, and leaves only its outline in `copy`.
 pub(super) fn fold(kind: Kind, copy: &mut Value) -> Option<Box<str>> {
     let text = Kind::WORKLOADS.contains(&kind).then(|| copy.to_string())?;
-    for pointer in ["/spec/template", "/spec/jobTemplate/spec/template"] {
-        if let Some(Value::Object(template)) = copy.pointer_mut(pointer) {
-            template.shift_remove("spec");
-        }
-    }
+    *copy = outline(copy, &["spec", "template", "metadata", "labels"]);
     Some(text.into())
+}
+
+fn outline(copy: &Value, path: &[&str]) -> Value {
+    let Some((next, rest)) = path.split_first() else {
+        return copy.clone();
+    };
+    map_fields(copy, |name, value| match name {
+        _ if name == *next => Some(outline(value, rest)),
+        "metadata" => Some(map_fields(value, |name, value| {
+            (name != "labels" && name != "annotations").then(|| value.clone())
+        })),
+        _ => None,
+    })
 }
 
 fn node_spec(spec: &Value) -> Value {
