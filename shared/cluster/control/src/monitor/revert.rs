@@ -5,7 +5,7 @@
 
 use super::rollout::Rollout;
 use super::sample::{HARMFUL_ERROR_RATIO_INCREASE, SampleVerdict, are_pods_well};
-use super::{HealthSample, ServiceHealth, WatchedAction, has_improved};
+use super::{HealthSample, IMPROVEMENT_RATIO, ServiceHealth, WatchedAction};
 use picket_core::anomaly::Symptom;
 use picket_core::cluster_problem::Impact;
 use picket_core::outcome::Outcome;
@@ -62,7 +62,10 @@ impl WatchedAction {
             None if had_problem => None,
             None => now.target.reported.or(Some(nothing)),
         };
-        let has_helped = failed.iter().any(|(then, now)| has_improved(then, now));
+        let has_helped = failed.iter().any(|(then, now)| {
+            let ratios = then.error_ratio.zip(now.error_ratio);
+            ratios.is_some_and(|(then, now)| now < then * IMPROVEMENT_RATIO)
+        });
         let can_tell = now.target.at.since_ms(self.effective_at(rollout)) >= FAULT_SHOWS_FOR_MS;
         let harm = (can_tell && !has_helped).then(|| find_harm(before, now));
         let (harm, report) = match harm.flatten() {

@@ -55,7 +55,7 @@ impl AgentIncidents {
     ) -> Option<&IncidentRecord> {
         let has_symptom = |record: &IncidentRecord| {
             let mut anomalies = record.incident.anomalies.iter();
-            anomalies.any(|a| Some(a.symptom) == problem.symptom || a.series == problem.reason)
+            anomalies.any(|anomaly| Some(anomaly.symptom) == problem.symptom)
         };
         let has_same_cause = |record: &&IncidentRecord| {
             let both = best.zip(record.suspects.first());
