@@ -198,6 +198,8 @@ struct Candidate<'a> {
     case: Case<'a>,
     fit: Fit,
     step: usize,
+    /// It was taken back during the failure. Symptoms linger, so it still clears weaker suspects.
+    is_over: bool,
 }
 
 impl Candidate<'_> {
@@ -225,7 +227,9 @@ impl Candidate<'_> {
     }
 
     fn into_suspect(self, past: &Past<'_>) -> Suspect {
-        let Self { case, fit, step } = self;
+        let Self {
+            case, fit, step, ..
+        } = self;
         let (failing, target) = (&case.scene.failing.workload, &case.target.id);
         let mut change = case.change.clone();
         if change.change_type == ChangeType::Edited {
@@ -278,6 +282,7 @@ pub fn find_suspects(inventory: &Inventory, failing: &FailingWorkload) -> Vec<Su
                 && (rank.0 == Support::Certain || at.since_ms(one.effect_at()) <= RIVAL_MS)
         });
     }
+    found.retain(|one| !one.is_over);
     let best = found.into_iter().take(SUSPECTS_MAX);
     best.map(|one| one.into_suspect(&past)).collect()
 }
@@ -288,7 +293,12 @@ fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Ca
     if !is_read_by_new_pods && scene.failing.since.since_ms(change.at) > LOOKBACK_MS {
         return None;
     }
-    let (before, after) = past.around(step)?;
+    let (before, after) = past.around(step);
+    let later = past.neighbours(step).1;
+    let is_touched_since = later
+        .iter()
+        .any(|one| past.change(*one).at >= scene.failing.since);
+    let is_replaced = change.change_type == ChangeType::Deleted && !later.is_empty();
     let candidates = scene.targets.iter().filter_map(|target| {
         let case = Case {
             scene,
@@ -300,13 +310,23 @@ fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Ca
         };
         let fit = case.fit()?;
         let after = past.now();
-        let support = fit.support.min(Case { after, ..case }.fit()?.support);
+        let (support, is_over) = match (Case { after, ..case }).fit() {
+            Some(still) if !is_replaced => (fit.support.min(still.support), false),
+            None if is_touched_since => (fit.support, true),
+            _ => return None,
+        };
         // A repair looks like any other change of a value.
         if support < Support::Certain && repeat::takes_back(past, step) {
             return None;
         }
         let fit = Fit { support, ..fit };
-        Some(Candidate { case, fit, step }).filter(|one| one.is_in_time(past))
+        Some(Candidate {
+            case,
+            fit,
+            step,
+            is_over,
+        })
+        .filter(|one| one.is_in_time(past))
     });
     let best = candidates.min_by_key(|one| Reverse((one.rank(), one.effect_at())))?;
     (!repeat::is_made_again(past, step)).then_some(best)

@@ -90,19 +90,19 @@ impl<'a> Past<'a> {
         (&steps[..own], &steps[own + 1..])
     }
 
-    /// Returns the cluster before and after a step. A deletion and the creation that follows it
-    /// are one step, so this is `None` for such a deletion.
-    pub fn around(&'a self, step: usize) -> Option<(Moment<'a>, Moment<'a>)> {
-        let (earlier, later) = self.neighbours(step);
+    /// Returns the cluster before and after a step. A creation that replaces an object with a
+    /// different one is compared with the deleted object.
+    pub fn around(&'a self, step: usize) -> (Moment<'a>, Moment<'a>) {
+        let (earlier, _) = self.neighbours(step);
         let change = self.change(step);
-        if change.change_type == ChangeType::Deleted && !later.is_empty() {
-            return None;
-        }
+
         let replaced = earlier.last().copied().filter(|last| {
             let last = self.change(*last);
-            last.change_type == ChangeType::Deleted && change.at.since_ms(last.at) <= REPLACEMENT_MS
+            last.change_type == ChangeType::Deleted
+                && change.at.since_ms(last.at) <= REPLACEMENT_MS
+                && super::repeat::earlier(self, step).next().is_none()
         });
-        Some((self.before(replaced.unwrap_or(step)), self.before(step + 1)))
+        (self.before(replaced.unwrap_or(step)), self.before(step + 1))
     }
 
     fn undo(&'a self, step: usize) -> Value {

@@ -162,6 +162,9 @@ fn wrong_port_is_the_only_suspect_until_it_is_taken_back() {
     assert_eq!(paths, ["spec.ports[name=http].targetPort"]);
 
     shop.put(Kind::Service, "api", service(json!(8080)));
+    assert_eq!(shop.of_failing_calls(), []);
+    // It does not explain a failure that starts later.
+    shop.wait(1);
     let rollout = only(shop.of_failing_calls(), Kind::Deployment);
     assert_eq!(
         (rollout.is_certain, rollout.way_back),
@@ -247,6 +250,10 @@ fn policy_and_role_that_take_something_away_are_suspects() {
         only(shop.of_failing_calls(), Kind::NetworkPolicy).way_back,
         command("kubectl -n shop delete networkpolicy closed")
     );
+    shop.delete(Kind::NetworkPolicy, "closed");
+    shop.put_as("operator", Kind::NetworkPolicy, "closed", policy("other"));
+    let again = only(shop.of_failing_calls(), Kind::NetworkPolicy);
+    assert_eq!(again.repeated_by.as_deref(), Some("operator"));
 }
 
 #[test]
