@@ -430,10 +430,6 @@ fn expected_target(work: &Work) -> (&str, String) {
             pod_policy_name(&action.service.name),
         ),
         R::QuarantinePod { pod } => (ObjectKind::Pod, pod.clone()),
-        R::RevertChange { revert } => (
-            ObjectKind::from_name(&revert.object.kind).unwrap_or(ObjectKind::Service),
-            revert.object.name.clone(),
-        ),
         R::RolloutRestart
         | R::Harden { .. }
         | R::Rollback { .. }
