@@ -1,7 +1,7 @@
 //! Computes the write of `revert_change`.
 
 use super::patch::{FieldsByPointer, escape_segment, values_at};
-use picket_core::change::{FieldPath, FieldValue, PathStep};
+use picket_core::change::{FieldPath, PathStep};
 use picket_core::revert::{Revert, state_of};
 use serde_json::Value;
 
@@ -11,20 +11,16 @@ pub(super) fn fields_to_write(revert: &Revert, target: &Value) -> Result<FieldsB
     if target["metadata"]["uid"] != revert.object.uid.as_str() {
         return Err("it was deleted and created again after the change".to_owned());
     }
-    let parse = |value: &FieldValue| match value {
-        FieldValue::Json(text) => serde_json::from_str::<Value>(text).ok(),
-        FieldValue::Absent | FieldValue::Redacted(_) => None,
-    };
     // The state of a ConfigMap is only a short checksum.
     let mut fields = revert.fields.iter();
     let has_other_data = revert.object.kind == "ConfigMap"
-        && fields.any(|field| field.path.get(target) != parse(&field.after).as_ref());
+        && fields.any(|field| field.path.get(target) != field.after.parsed().as_ref());
     if has_other_data || state_of(target) != revert.state {
         return Err("it has changed again since the change to revert".to_owned());
     }
     let mut restored = target.clone();
     for field in &revert.fields {
-        field.path.set(&mut restored, parse(&field.before));
+        field.path.set(&mut restored, field.before.parsed());
     }
     let pointers: Vec<String> = revert.fields.iter().map(|f| pointer(&f.path)).collect();
     Ok(values_at(&restored, &pointers))

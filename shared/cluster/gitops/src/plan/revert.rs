@@ -7,7 +7,7 @@ use crate::manifest;
 use crate::pointer::{FieldsByPointer, escape_segment};
 use crate::yaml::EditResult;
 use picket_core::action::Action;
-use picket_core::change::{FieldValue, PathStep};
+use picket_core::change::PathStep;
 use picket_core::revert::Revert;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -15,13 +15,9 @@ use std::collections::BTreeSet;
 /// Returns the fields of the manifest that take the change back.
 pub(super) fn fields_to_set(revert: &Revert, manifest: &Value) -> EditResult<FieldsByPointer> {
     revert.check().map_err(String::from)?;
-    let parse = |value: &FieldValue| match value {
-        FieldValue::Json(text) => serde_json::from_str::<Value>(text).ok(),
-        FieldValue::Absent | FieldValue::Redacted(_) => None,
-    };
     let mut restored = manifest.clone();
     for field in &revert.fields {
-        let [before, after] = [&field.before, &field.after].map(|v| parse(v).unwrap_or_default());
+        let [before, after] = [&field.before, &field.after].map(|v| v.parsed().unwrap_or_default());
         let written = field.path.get(manifest).unwrap_or(&Value::Null);
         // Only a plain field of a spec can have come from a default.
         let has_defaults = revert.object.kind != "ConfigMap"

@@ -13,7 +13,7 @@ pub(crate) const KINDS: [Kind; 4] = [
 
 /// Returns an object whose field at [`changed_path`] stands for this number.
 pub(crate) fn sample(kind: Kind, namespace: &str, number: u32) -> Value {
-    let mut object = crate::executor::empty_object(&kind.object_ref(namespace, "cart"));
+    let mut object = crate::executor::empty_object(&kind.object_ref(namespace, "edited"));
     match kind {
         Kind::ConfigMap => object["data"] = json!({"port": number.to_string(), "mode": "fast"}),
         Kind::Service => {
@@ -83,13 +83,13 @@ impl<W: TestCluster> RevertFixture<W> {
     fn new(world: W, kind: Kind) -> Self {
         let world = seed_cluster(world);
         world.put_external(sample(kind, "shop", 9));
-        let stored = world.read(&kind.object_ref("shop", "cart")).unwrap();
+        let stored = world.read(&kind.object_ref("shop", "edited")).unwrap();
         let work = work(revert_of(kind, &stored));
         Self { world, kind, work }
     }
 
     fn object(&self) -> Value {
-        let at = self.kind.object_ref("shop", "cart");
+        let at = self.kind.object_ref("shop", "edited");
         self.world.read(&at).unwrap()
     }
 
@@ -123,7 +123,7 @@ impl<W: TestCluster<Objects: Send + Sync> + Send + Sync> ExecutorFixture for Rev
 
     async fn changes(&self) -> u64 {
         self.world
-            .spec_changes(&self.kind.object_ref("shop", "cart"))
+            .spec_changes(&self.kind.object_ref("shop", "edited"))
     }
 
     async fn change_externally(&self) {

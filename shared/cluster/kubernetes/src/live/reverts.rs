@@ -8,7 +8,7 @@ const MANIFEST: &str = include_str!("../../../../../deploy/helm/picket/manifests
 async fn reverts_and_nothing_else(scene: &Fixture) {
     let (admin, namespace) = (scene.admin_objects(), &scene.service.namespace);
     for (token, kind) in (1..).step_by(2).zip(KINDS) {
-        let (at, mode) = (kind.object_ref(namespace, "cart"), WriteMode::Commit);
+        let (at, mode) = (kind.object_ref(namespace, "edited"), WriteMode::Commit);
         let broken = sample(kind, namespace, 9);
         let stored = admin.create(&at, &broken, mode).await.unwrap();
         let work = scene.action_on_workload(revert_of(kind, &stored));
