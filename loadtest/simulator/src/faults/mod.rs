@@ -197,6 +197,10 @@ impl FaultKind {
             Self::NoWayBack | Self::ScaleHurts => &[],
             Self::SlowDependency => Cause::StuckProcess.remedies(),
             Self::OverRequested => &[RemediationKind::SetRequests, RemediationKind::SetResources],
+            // The deny rule is the first step of the containment.
+            Self::SuspiciousWorkload => {
+                &[RemediationKind::DenyTraffic, RemediationKind::QuarantinePod]
+            }
             // For a leak, a higher limit also helps: it replaces the pods and adds headroom.
             _ => match self.causes() {
                 [] => &[],
