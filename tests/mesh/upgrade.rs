@@ -220,7 +220,12 @@ fn gives_the_answers_of_the_second_format() {
     mesh.start(&["coordinator", "--id", "1"]);
     let phases = mesh.wait_for_json(&["phase", "show", "--json"]);
     for (agent, old) in json("phase-show.json").as_object().unwrap() {
-        assert_contains(&phases[agent]["state"], &old["state"], agent);
+        let (new, mut old) = (&phases[agent]["state"], old["state"].clone());
+        // The coordinator's clock has moved on since the sample was taken.
+        let (today, then) = (&new["groups"]["day"], &mut old["groups"]["day"]);
+        assert!(today.as_i64().unwrap() >= then.as_i64().unwrap());
+        then.clone_from(today);
+        assert_contains(new, &old, agent);
     }
     let policy = mesh.wait_for_json(&["policy", "show"]);
     assert_contains(&policy, &json("policy-show.yaml"), "policy");
