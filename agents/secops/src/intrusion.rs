@@ -22,20 +22,28 @@ use std::collections::BTreeSet;
 /// a new image.
 const ROLLOUT_MS: i64 = 2 * 3_600_000;
 
+/// The kinds that the links of a path are made of, and any further ones.
+macro_rules! links_and {
+    ($($kind:expr),*) => {
+        workloads_and![
+            Kind::Service,
+            Kind::Ingress,
+            Kind::NetworkPolicy,
+            Kind::Namespace,
+            Kind::ServiceAccount,
+            Kind::Role,
+            Kind::RoleBinding,
+            Kind::ClusterRole,
+            Kind::ClusterRoleBinding
+            $(, $kind)*
+        ]
+    };
+}
+
 pub const ATTACK_PATH: Check = Check {
     name: "attack-path",
     controls: &[],
-    kinds: workloads_and![
-        Kind::Service,
-        Kind::Ingress,
-        Kind::NetworkPolicy,
-        Kind::Namespace,
-        Kind::ServiceAccount,
-        Kind::Role,
-        Kind::RoleBinding,
-        Kind::ClusterRole,
-        Kind::ClusterRoleBinding
-    ],
+    kinds: links_and![],
     run: |inputs| find_paths(inputs, false),
 };
 
@@ -43,19 +51,7 @@ pub const ATTACK_PATH: Check = Check {
 pub const EXPLOITABLE_PATH: Check = Check {
     name: "exploitable-path",
     controls: &[],
-    kinds: workloads_and![
-        Kind::Service,
-        Kind::Ingress,
-        Kind::NetworkPolicy,
-        Kind::Namespace,
-        Kind::ServiceAccount,
-        Kind::Role,
-        Kind::RoleBinding,
-        Kind::ClusterRole,
-        Kind::ClusterRoleBinding,
-        Kind::VulnerabilityReport,
-        Kind::VulnerabilityManifest
-    ],
+    kinds: links_and![Kind::VulnerabilityReport, Kind::VulnerabilityManifest],
     run: |inputs| find_paths(inputs, true),
 };
 

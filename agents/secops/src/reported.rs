@@ -82,7 +82,7 @@ fn vulnerable_images(inputs: &CheckInputs<'_>) -> Vec<Found> {
     let (scans, has_kev) = (images::scans(inputs), images::exploits(inputs).has_kev());
     let describe = |(workload, container): (&Object, ContainerSpec<'_>)| {
         let Scan { count, worst } = scans.of(container)?;
-        // Most images have a vulnerability that is rated critical, and that nobody exploits.
+        // Most images have a vulnerability that is rated critical but not exploited.
         let severity = match worst[0].order() {
             (Use::Known, _) => Critical,
             (Use::Likely { .. }, _) => High,
