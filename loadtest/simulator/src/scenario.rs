@@ -19,8 +19,9 @@ const FAULT_OVERLAP_WINDOW_S: f64 = 110.0;
 /// Duration of a catalogued fault if no remedy is applied.
 const UNTREATED_FAULT_DURATION_S: f64 = 600.0;
 
-/// The FinOps agent finds the waste shortly after this time.
-const WASTE_FOUND_AFTER_S: f64 = 290.0;
+/// The FinOps agent finds the waste between these times; a running demo is later than a run on
+/// virtual time. OOM kills before that would hide it.
+const WASTE_FOUND_S: (f64, f64) = (285.0, 330.0);
 /// Time that the containment of an intruder takes.
 const CONTAINED_AFTER_S: f64 = 15.0;
 /// The faults of a shorter demo leave no quiet time in which the FinOps agent could act.
@@ -220,7 +221,8 @@ pub fn plan_faults(
             planner.plan(FaultKind::OverRequested, first, "batch-scorer", 0.0);
             planner.plan(FaultKind::IdleService, first, "exporter", 0.0);
             planner.plan(FaultKind::OomKill, first, "stream", warmup_s);
-            planner.plan(FaultKind::LatencySpike, first, "reports", warmup_s + 60.0);
+            // This incident keeps the FinOps agent waiting until the other two want its workload.
+            planner.plan(FaultKind::LatencySpike, first, "reports", WASTE_FOUND_S.0);
             planner.plan_contested_workload(first, warmup_s);
         }
         Scenario::Demo => {
@@ -328,7 +330,7 @@ impl FaultPlanner {
     /// Plans an intruder and OOM kills on an over-requested service. SecOps then wants to
     /// quarantine one of its pods, SRE to raise its limit, and FinOps to lower its requests.
     fn plan_contested_workload(&mut self, cluster: &ClusterName, warmup_s: f64) {
-        let (service, at_s) = ("batch-scorer", WASTE_FOUND_AFTER_S.max(warmup_s));
+        let (service, at_s) = ("batch-scorer", WASTE_FOUND_S.1.max(warmup_s));
         self.plan(FaultKind::SuspiciousWorkload, cluster, service, at_s);
         self.plan(
             FaultKind::OomKill,
