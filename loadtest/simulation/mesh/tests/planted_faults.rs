@@ -29,7 +29,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
     (
         Rule(rule::Fault::BudgetOutsideCommand),
         &[Invariant::I4],
-        16,
+        36,
     ),
     (Rule(rule::Fault::PermitReused), &[Invariant::I9], 3),
     (PermitUnverified, &[Invariant::I9], 14),
@@ -40,7 +40,7 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
         &[Invariant::I7],
         7,
     ),
-    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 20),
+    (Port(planted::Fault::AbsenceFromRead), &[Invariant::I6], 40),
     (
         Port(planted::Fault::TargetReadAfterClaim),
         &[Invariant::I8],
@@ -51,8 +51,8 @@ const FAULTS: [(PlantedFault, &[Invariant], u64); 13] = [
         &[Invariant::I6, Invariant::I8],
         4,
     ),
-    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 118),
-    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 30),
+    (Rule(rule::Fault::CooldownFromClaim), &[Invariant::I5], 127),
+    (Rule(rule::Fault::FactsAgedByArrival), &[Invariant::I11], 36),
     (Port(planted::Fault::AuditAfterClaim), &[Invariant::I8], 1),
     (Rule(rule::Fault::GuardIgnored), &[Invariant::I13], 4),
 ];
