@@ -1,7 +1,7 @@
 """Enforces NetworkPolicies with nftables, because no network plugin that does so is packaged.
 
-It knows `matchLabels`, and peers that are pods of the same namespace or address blocks. Like the usual plugins, it
-keeps open connections and admits the node. It treats the observer as if it ran on another node.
+It knows `matchLabels`, numbered ports, and peers that are pods of the same namespace or address blocks. Like the usual
+plugins, it keeps open connections and admits the node. It treats the observer as if it ran on another node.
 """
 
 import threading
@@ -24,36 +24,46 @@ def selects(selector: Json, pod: Json) -> bool:
     return bool(selector.get("matchLabels", {}).items() <= pod["metadata"].get("labels", {}).items())
 
 
-def addresses(peer: Json, neighbours: list[Json]) -> list[str]:
+def addresses(peer: Json, namespace: str, pods: list[Json]) -> list[str]:
     if set(peer) == {"podSelector"}:
+        neighbours = (pod for pod in pods if pod["metadata"]["namespace"] == namespace)
         return [pod["status"]["podIP"] for pod in neighbours if selects(peer["podSelector"], pod)]
     if set(peer) == {"ipBlock"} and set(peer["ipBlock"]) == {"cidr"}:
         return [peer["ipBlock"]["cidr"]]
     raise Failure(f"the enforcer cannot read the peer {peer}")
 
 
-def drop_rules(pod: Json, pods: list[Json], policies: list[Json]) -> list[str]:
-    namespace = pod["metadata"]["namespace"]
-    neighbours = [one for one in pods if one["metadata"]["namespace"] == namespace]
-    specs = [one["spec"] for one in policies if one["metadata"]["namespace"] == namespace]
+def port_match(port: Json) -> str:
+    if not isinstance(port.get("port"), int):
+        raise Failure(f"the enforcer cannot read the port {port}")
+    return f"{port['protocol'].lower()} dport {port['port']}" + (f"-{port['endPort']}" if "endPort" in port else "")
+
+
+def chain(direction: str, pods: list[Json], policies: list[Json]) -> str:
+    """Returns rules that drop what no policy allows in this direction."""
+    key, peers, own, other = DIRECTIONS[direction]
     lines = []
-    for direction, (key, peers, own, other) in DIRECTIONS.items():
+    for pod in pods:
+        namespace, is_own = pod["metadata"]["namespace"], f"ip {own} {pod['status']['podIP']}"
+        specs = [one["spec"] for one in policies if one["metadata"]["namespace"] == namespace]
         in_force = [spec for spec in specs if direction in spec["policyTypes"] and selects(spec["podSelector"], pod)]
-        rules = [rule for spec in in_force for rule in spec.get(key, [])]
-        if any("ports" in rule for rule in rules):
-            raise Failure("the enforcer cannot read ports")
-        if in_force and all(rule.get(peers) for rule in rules):
-            allowed = (one for rule in rules for peer in rule[peers] for one in addresses(peer, neighbours))
-            exceptions = "".join(f" ip {other} != {one}" for one in allowed)
-            lines.append(f"ip {own} {pod['status']['podIP']}{exceptions} drop")
-    return lines
+        for rule in (rule for spec in in_force for rule in spec.get(key, [])):
+            allowed = [f"ip {other} {one}" for peer in rule.get(peers, []) for one in addresses(peer, namespace, pods)]
+            ports = [port_match(port) for port in rule.get("ports", [])] or [""]
+            lines += [
+                f"{is_own} {peer} {port} return" for peer in (allowed if rule.get(peers) else [""]) for port in ports
+            ]
+        if in_force:
+            lines.append(f"{is_own} drop")
+    return "\n".join(lines)
 
 
 def ruleset(pods: list[Json], policies: list[Json]) -> str:
     pods = [pod for pod in pods if pod["status"].get("podIP") and pod["status"]["phase"] == "Running"]
-    drops = "\n".join(line for pod in pods for line in drop_rules(pod, pods, policies))
     return f"""{REMOVAL}table {TABLE} {{
-        chain pods {{ ct state established,related accept\n{drops}\n}}
+        chain arriving {{\n{chain("Ingress", pods, policies)}\n}}
+        chain leaving {{\n{chain("Egress", pods, policies)}\n}}
+        chain pods {{ ct state established,related accept; jump arriving; jump leaving; }}
         chain between_pods {{ type filter hook forward priority 0; jump pods; }}
         chain to_node {{ type filter hook input priority 0; jump pods; }}
         chain from_node {{ type filter hook output priority 0; meta skgid {OBSERVER_GROUP} jump pods; }}
@@ -63,8 +73,8 @@ def ruleset(pods: list[Json], policies: list[Json]) -> str:
 class Enforcer:
     """Follows the cluster's pods and policies for the length of a `with` block."""
 
-    def __init__(self, kubernetes: Kubernetes) -> None:
-        self.kubernetes = kubernetes
+    def __init__(self, kubernetes: Kubernetes, interval_s: float = POLL_INTERVAL_S) -> None:
+        self.kubernetes, self.interval_s = kubernetes, interval_s
         self.ended = threading.Event()
         self.thread = threading.Thread(target=self.follow, daemon=True)
         self.error = ""
@@ -75,7 +85,7 @@ class Enforcer:
     def follow(self) -> None:
         loaded = ""
         try:
-            while not self.ended.wait(POLL_INTERVAL_S):
+            while not self.ended.wait(self.interval_s):
                 pods = self.kubernetes.get("/api/v1/pods")["items"]
                 wanted = ruleset(pods, self.kubernetes.get("/apis/networking.k8s.io/v1/networkpolicies")["items"])
                 if wanted != loaded:

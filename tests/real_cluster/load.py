@@ -26,9 +26,9 @@ class Request:
 
 
 class Load:
-    """Sends requests to one address at a given rate, however slowly they are answered."""
+    """Sends requests to one address at a given rate, however slowly they are answered. Without one, they fail."""
 
-    def __init__(self, address: str, requests_per_s: float, requests: list[Request]) -> None:
+    def __init__(self, address: str | None, requests_per_s: float, requests: list[Request]) -> None:
         self.address, self.requests_per_s, self.requests = address, requests_per_s, requests
         self.changed = (Traffic(), 0.0)
         self.has_ended = False
@@ -49,6 +49,8 @@ class Load:
     async def send(self, query: str) -> None:
         began = time.monotonic()
         try:
+            if not self.address:
+                raise ConnectionRefusedError
             async with asyncio.timeout(TIMEOUT_S):
                 reader, writer = await asyncio.open_connection(self.address, PORT)
                 try:

@@ -9,6 +9,7 @@ import ssl
 import subprocess
 import threading
 import urllib.request
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -110,9 +111,11 @@ class Mesh:
         except OSError:
             return False
 
-    def configure(self) -> None:
+    def configure(self, config_map_namespaces: Sequence[str] = ()) -> None:
         shipped = HERE.parent.parent / "deploy" / "kubernetes"
         run([*self.node.kubectl, "apply", "-f", shipped / "rbac.yaml", "-f", shipped / "admission.yaml"])
+        for namespace in config_map_namespaces:
+            run([*self.node.kubectl, "apply", "--namespace", namespace, "-f", shipped / "config-maps.yaml"])
         for account in ("observer", "actuator"):
             token = run([*self.node.kubectl, "-n", "picket", "create", "token", account, "--duration=24h"])
             (self.folder / f"{account}.token").write_text(token)
@@ -136,7 +139,8 @@ class Mesh:
             "page_url": receive_pages(self.pages),
             "clusters": [cluster],
         }
-        self.write("picket.yaml", {"mesh": mesh})
+        history = {"history": {"config_map_namespaces": config_map_namespaces}} if config_map_namespaces else {}
+        self.write("picket.yaml", {"mesh": mesh, **history})
         self.environment["PICKET_CONFIG"] = f"{self.folder}/picket.yaml"
         self.picket("config", "validate")
         self.tls = ssl.create_default_context(cafile=self.folder / "pki/ca.pem")
@@ -155,6 +159,11 @@ class Mesh:
         for _ in ("Assist", "Autonomous"):
             self.picket("phase", "promote", "sre")
         wait_until(lambda: self.succeeds("doctor"), START_TIMEOUT_S, "`picket doctor` to pass (doctor.log)")
+
+    def change_policy(self, changes: Json, limits: Json) -> None:
+        policy = json.loads(self.picket("policy", "show", "--json"))
+        self.write("policy.yaml", policy | changes | {"limits": policy["limits"] | limits})
+        self.picket("policy", "set", "policy.yaml")
 
     def succeeds(self, *arguments: str) -> bool:
         self.check_processes()

@@ -59,6 +59,7 @@ containerRuntimeEndpoint: unix://$dir/containerd.sock
 cgroupDriver: cgroupfs
 failCgroupV1: false
 oomScoreAdj: 0
+maxPods: 200
 volumePluginDir: $dir/volume-plugins
 clusterDNS: [$ip]
 clusterDomain: cluster.local

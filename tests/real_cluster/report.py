@@ -18,6 +18,10 @@ def print_table(results: list[Result]) -> None:
         times = map(seconds, (one.incident_s, one.action_s, one.good_requests_s))
         rest = [one.cause or "-", str(one.approvals), str(one.pages), ", ".join(one.actions) or "-"]
         rows.append([one.scenario, "FAILED" if one.problems else "passed", *times, *rest])
+    print_rows(rows)
+
+
+def print_rows(rows: list[list[str]]) -> None:
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
         print("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())

@@ -10,8 +10,10 @@ import sys
 import time
 from pathlib import Path
 
+import changes
 import images
 import installation
+import ordinary
 import rightsizing
 import secops
 import workloads
@@ -30,7 +32,7 @@ from node import (
 )
 from report import report
 from scenarios import SCENARIOS, Scenario
-from trial import Kubernetes, Trial
+from trial import Journal, Kubernetes, Trial, requests_csv
 from workloads import Json
 
 POLL_INTERVAL_S = 2
@@ -46,22 +48,12 @@ UNREADABLE_S_MAX = 60
 class Run:
     def __init__(self, node: Node, binary: Path, scenarios: list[Scenario], options: argparse.Namespace) -> None:
         self.folder: Path = options.output
-        self.warm_up_s, self.stagger_s = options.warm_up, options.stagger
-        self.began_at = time.time()
+        self.warm_up_s, self.stagger_s = options.warm_up, options.stagger or STAGGER_S
+        self.journal = Journal(self.folder)
+        self.say = self.journal.say
         self.kubernetes, self.mesh = Kubernetes(node), Mesh(node, binary, self.folder / "mesh")
         self.trials = [Trial(scenario, self.kubernetes, self.mesh, self.say) for scenario in scenarios]
-        self.incidents: dict[str, Json] = {}
         self.entries: list[Json] = []
-
-    def append(self, file: str, line: str) -> None:
-        with (self.folder / file).open("a") as log:
-            print(line, file=log)
-
-    def say(self, who: str, text: str) -> None:
-        minutes, seconds = divmod(int(time.time() - self.began_at), 60)
-        line = f"{minutes:2}:{seconds:02}  {who:17}  {text}"
-        self.append("events.log", f"{time.strftime('%H:%M:%S', time.gmtime())}  {line}")
-        print(line, flush=True)
 
     def delete_namespaces(self) -> None:
         self.kubernetes.kubectl("delete", "namespaces", "--selector", workloads.LABEL)
@@ -79,10 +71,7 @@ class Run:
     def look(self) -> None:
         deployments = self.kubernetes.get("/apis/apps/v1/deployments?resourceVersion=0")["items"]
         self.entries, records, now = self.mesh.entries(), self.mesh.incidents(), time.time()
-        for record in records:
-            if self.incidents.get(record["incident"]["id"]) != record:
-                self.incidents[record["incident"]["id"]] = record
-                self.append("incidents.jsonl", json.dumps({"seen_at": now, **record}))
+        self.journal.see_incidents(records, now)
         for trial in self.trials:
             trial.see_deployments(deployments, now)
             trial.see_incidents(records, now)
@@ -90,7 +79,7 @@ class Run:
             trial.judge(now)
         while not self.mesh.pages.empty():
             page = self.mesh.pages.get()
-            self.append("pages.jsonl", json.dumps({"seen_at": now, **page}))
+            self.journal.append("pages.jsonl", json.dumps({"seen_at": now, **page}))
             owners = (one for text in (page["key"], page["text"]) for one in self.trials if one.owns(text))
             if owner := next(owners, None):
                 owner.see_page(page)
@@ -126,10 +115,9 @@ class Run:
             time.sleep(POLL_INTERVAL_S)
 
     def save(self) -> None:
-        (self.folder / "ledger.json").write_text(json.dumps(self.entries, indent=2))
-        (self.folder / "incidents.json").write_text(json.dumps(list(self.incidents.values()), indent=2))
+        self.journal.save(self.entries)
         for trial in self.trials:
-            (self.folder / f"requests-{trial.name}.csv").write_text(trial.requests_csv())
+            (self.folder / f"requests-{trial.name}.csv").write_text(requests_csv(trial.record))
         self.kubernetes.save_state(self.folder)
 
     def run(self) -> bool:
@@ -147,19 +135,28 @@ class Run:
 
 
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
-    names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, *(scenario.name for scenario in SCENARIOS)]
+    names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, changes.NAME, ordinary.NAME]
+    names += [scenario.name for scenario in SCENARIOS]
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {', '.join(names)}")
+    choices = f"{', '.join(names)}, or single faults of `{changes.NAME}`"
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {choices}")
     add_number_option(parser)
     parser.add_argument("--output", type=Path, help="new folder for logs and results (default: one in the cache)")
     parser.add_argument("--warm-up", type=float, default=WARM_UP_S, metavar="SECONDS", help="time before the faults")
-    parser.add_argument("--stagger", type=float, default=STAGGER_S, metavar="SECONDS", help="time between two faults")
+    parser.add_argument("--stagger", type=float, metavar="SECONDS", help="time between two faults")
+    parser.add_argument("--hour", type=float, default=3600, metavar="SECONDS", help=f"length of `{ordinary.NAME}`")
+    parser.add_argument(
+        "--faults", type=Path, metavar="FILE", help="Python file whose FAULTS replace those of faults.py"
+    )
     parser.add_argument("--check", action="store_true", help="only check the arguments and the machine")
     parser.add_argument("--pause", action="store_true", help="keep a failed installation running until Ctrl-C")
     parser.add_argument("--needs-image", action="store_true", help="only exit with 0 if a test needs PICKET_IMAGE")
     options = parser.parse_intermixed_args()
-    for name in set(options.names) - set(names):
-        parser.error(f"there is no test {name}; choose from {', '.join(names)}")
+    faults = {fault.name: fault for fault in changes.faults_in(options.faults)}
+    for name in set(options.names) - {*names, *faults}:
+        parser.error(f"there is no test {name}; choose from {', '.join([*names, *faults])}")
+    options.chosen_faults = [faults[name] for name in faults if {name, changes.NAME} & set(options.names or names)]
+    options.ordinary = ordinary.NAME in (options.names or names)
     options.output = (options.output or CACHE / "runs" / time.strftime(f"%Y%m%d-%H%M%S-{options.number}")).resolve()
     if options.output.exists():
         parser.error(f"{options.output} exists; name a new folder")
@@ -194,7 +191,7 @@ def main() -> bool:
         copy = Path(shutil.copy(binary, options.output / "picket"))
         cleanup.callback(copy.unlink)
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
-        if not (scenarios or options.rightsizing or options.secops):
+        if not (scenarios or options.rightsizing or options.secops or options.chosen_faults or options.ordinary):
             return has_passed
         was_running = node.is_running()
         if not was_running:
@@ -209,6 +206,11 @@ def main() -> bool:
             has_passed = rightsizing.run_test(node, copy, options.output) and has_passed
         if options.secops:
             has_passed = secops.run_tests(options.secops, node, copy, options.output) and has_passed
+        if options.chosen_faults or options.ordinary:
+            changed = changes.Run(node, copy, options)
+            has_passed = changed.run() and has_passed
+            if was_running or scenarios:
+                changed.clear()
         if not scenarios:
             return has_passed
         run = Run(node, copy, scenarios, options)

@@ -100,12 +100,7 @@ class SecOps:
         self.mesh.start()
         for _ in ("Assist", "Autonomous"):
             self.mesh.picket("phase", "promote", "secops")
-        self.change_policy({"two_person_severities": []})
-
-    def change_policy(self, changes: Json) -> None:
-        policy = json.loads(self.mesh.picket("policy", "show", "--json"))
-        self.mesh.write("policy.yaml", policy | changes | {"limits": policy["limits"] | LIMITS})
-        self.mesh.picket("policy", "set", "policy.yaml")
+        self.mesh.change_policy({"two_person_severities": []}, LIMITS)
 
     def graded(self, namespace: str, kind: str) -> Json | None:
         """Approves what the SecOps agent asks for, and returns its action of this kind once it has a grade."""
@@ -207,7 +202,7 @@ class SecOps:
         load = Load(self.service_address(HARDENED), 4, requests)
         try:
             level = {"name": "hardening_level", "namespace": HARDENED, "value": 2}
-            self.change_policy({"agents": {"secops": {"settings": [level]}}})
+            self.mesh.change_policy({"agents": {"secops": {"settings": [level]}}}, LIMITS)
             entry = eventually(lambda: self.graded(HARDENED, "harden"), 2 * STAGE_S_MAX, "a graded hardening")
             print(f"hardening: {entry['outcome']['outcome']}: {entry['outcome']['why']}", flush=True)
             check(entry["id"] in self.approved, "the hardening ran without approval")

@@ -3,16 +3,19 @@
 A release changes the variables below. Faults that come without a release arrive in requests.
 """
 
+import functools
 import os
 import random
 import signal
 import socketserver
+import ssl
 import sys
 import threading
 import time
 import urllib.parse
 import urllib.request
 from collections.abc import Iterable
+from pathlib import Path
 from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
 from wsgiref.types import StartResponse, WSGIEnvironment
 
@@ -25,7 +28,16 @@ CPU_S = float(os.environ.get("CPU_S", 0))
 FAILING_SHARE = float(os.environ.get("FAILING_SHARE", 0))
 CRASH_AFTER_S = float(os.environ.get("CRASH_AFTER_S", 0))
 KNOWS_NEW_SCHEMA = "KNOWS_NEW_SCHEMA" in os.environ
+REQUESTS_PER_S_MAX = float(os.environ.get("REQUESTS_PER_S_MAX", 0))
+PASSWORD = os.environ.get("PASSWORD", "correct")
+# A file and an object of the pod's namespace that each request reads.
+FLAG_FILE = os.environ.get("FLAG_FILE")
+READS = os.environ.get("READS")
+# An object of the pod's namespace. With it, the program applies the JSON patch in PATCH and ends.
+PATCHES = os.environ.get("PATCHES")
 
+ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+BURST = 12
 MIB = 1 << 20
 # The leak reaches the pod's limit after about ten minutes.
 LEAK_BYTES_PER_S = MIB // 5
@@ -35,6 +47,7 @@ STUCK_DELAY_S = 1.5
 workers = threading.Semaphore(8)
 computing = threading.Lock()
 computed_until_s = 0.0
+booked_until = 0.0
 stuck = threading.Event()
 cache: dict[int, bytes] = {}
 
@@ -61,6 +74,40 @@ def call_upstream(query: str) -> str:
     return "200 OK"
 
 
+@functools.cache
+def cluster_tls() -> ssl.SSLContext:
+    tls = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
+    tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return tls
+
+
+def call_cluster(path: str, patch: bytes | None = None) -> None:
+    url = f"https://{os.environ['KUBERNETES_SERVICE_HOST']}/api/v1/namespaces/{os.environ['POD_NAMESPACE']}/{path}"
+    token = (ACCOUNT / "token").read_text()
+    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json-patch+json"}
+    request = urllib.request.Request(url, patch, headers, method="PATCH" if patch else "GET")
+    urllib.request.urlopen(request, timeout=10, context=cluster_tls()).close()
+
+
+def obstacle() -> str | None:
+    """Returns why the pod's surroundings keep it from serving a request."""
+    global booked_until
+    if REQUESTS_PER_S_MAX:
+        if booked_until > time.time() + BURST / REQUESTS_PER_S_MAX:
+            return "too many requests"
+        booked_until = max(booked_until, time.time()) + 1 / REQUESTS_PER_S_MAX
+    if PASSWORD != "correct":
+        return "the database refused the password"
+    if FLAG_FILE and Path(FLAG_FILE).read_text() == "on":
+        return "the new checkout is not implemented"
+    try:
+        if READS:
+            call_cluster(READS)
+    except OSError as error:
+        return f"cannot read {READS}: {error}"
+    return None
+
+
 def compute() -> None:
     """Uses what is left of CPU_S after the server's own work, so a request costs the same on every machine."""
     global computed_until_s
@@ -84,6 +131,9 @@ def work(query: dict[str, str]) -> str:
 def items(request: WSGIEnvironment, respond: StartResponse) -> Iterable[bytes]:
     if UPSTREAM:
         status = call_upstream(request["QUERY_STRING"])
+    elif why := obstacle():
+        print(f"ERROR {why}", file=sys.stderr)
+        status = "500 Internal Server Error"
     elif workers.acquire(blocking=False):
         status = work(dict(urllib.parse.parse_qsl(request["QUERY_STRING"])))
         workers.release()
@@ -104,6 +154,9 @@ class QuietHandler(WSGIRequestHandler):
 
 
 def main() -> None:
+    if PATCHES:
+        call_cluster(PATCHES, os.environ["PATCH"].encode())
+        return
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     # These imports are slow under a CPU limit, and count towards START_S.
     from opentelemetry import metrics, trace

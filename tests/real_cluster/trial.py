@@ -50,6 +50,39 @@ class Kubernetes:
                 (folder / f"{kind}.txt").write_text(self.kubectl("get", kind, "-A", "-o", "wide"))
 
 
+class Journal:
+    """Prints the events of a run, and keeps them in its folder together with each state of each incident."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.began_at = folder, time.time()
+        self.incidents: dict[str, Json] = {}
+
+    def append(self, file: str, line: str) -> None:
+        with (self.folder / file).open("a") as log:
+            print(line, file=log)
+
+    def say(self, who: str, text: str) -> None:
+        minutes, seconds = divmod(int(time.time() - self.began_at), 60)
+        line = f"{minutes:2}:{seconds:02}  {who:18}  {text}"
+        self.append("events.log", f"{time.strftime('%H:%M:%S', time.gmtime())}  {line}")
+        print(line, flush=True)
+
+    def see_incidents(self, records: list[Json], now: float) -> None:
+        for record in records:
+            if self.incidents.get(record["incident"]["id"]) != record:
+                self.incidents[record["incident"]["id"]] = record
+                self.append("incidents.jsonl", json.dumps({"seen_at": now, **record}))
+
+    def save(self, entries: list[Json]) -> None:
+        (self.folder / "ledger.json").write_text(json.dumps(entries, indent=2))
+        (self.folder / "incidents.json").write_text(json.dumps(list(self.incidents.values()), indent=2))
+
+
+def requests_csv(record: verdict.Record) -> str:
+    rows = map(dataclasses.astuple, list(record.requests))
+    return "ended_at,latency_s,status\n" + "".join("{:.3f},{:.3f},{}\n".format(*row) for row in rows)
+
+
 def action_of(entry: Json, undo_began_at: float | None) -> verdict.Action:
     began_at = {state: at_ms / 1000 for at_ms, state in reversed(entry["history"])}
     return verdict.Action(
@@ -192,7 +225,3 @@ class Trial:
     def result(self) -> verdict.Result:
         decided_at, missing = self.decision or (time.time(), ["the run ended before it was decided"])
         return verdict.result_of(self.scenario, self.record, decided_at, missing)
-
-    def requests_csv(self) -> str:
-        rows = map(dataclasses.astuple, list(self.record.requests))
-        return "ended_at,latency_s,status\n" + "".join("{:.3f},{:.3f},{}\n".format(*row) for row in rows)
