@@ -49,19 +49,6 @@ impl Revert {
         Digest::of(&serde_json::to_vec(self).expect("serialization cannot fail"))
     }
 
-    /// Returns the revert that makes the change again. `state` is the object's state after `self`.
-    #[must_use]
-    pub fn inverse(&self, state: String) -> Self {
-        let mut inverse = Self {
-            state,
-            ..self.clone()
-        };
-        for field in &mut inverse.fields {
-            std::mem::swap(&mut field.before, &mut field.after);
-        }
-        inverse
-    }
-
     /// Checks that Picket may write these fields: those under `spec` of a Service, an Ingress or an
     /// autoscaler, or under `data` of a ConfigMap, all with exact values.
     ///
