@@ -15,7 +15,7 @@ const TEXT_CHARS_MAX: usize = 120;
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Vulnerability<'a> {
     pub id: &'a str,
-    /// `None` if nobody has rated it.
+    /// `None` if it has no rating.
     pub severity: Option<FindingSeverity>,
     pub package: &'a str,
     /// The version that fixes it; empty if there is none.

@@ -31,7 +31,7 @@ pub(super) async fn release_field_ownership<O: VersionedStore>(
         Kind::from_name(&at.kind),
         Some(Kind::NetworkPolicy | Kind::ClusterNetworkPolicy | Kind::Pod)
     ) {
-        return made; // Nobody applies a manifest to these objects.
+        return made; // These objects have no manifest to patch.
     }
     let mut existing = made;
     for attempt in 1..=ATTEMPTS_MAX {
