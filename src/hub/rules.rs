@@ -6,6 +6,7 @@ use picket_core::action::Digest;
 use picket_core::facts::ServiceFacts;
 use picket_core::graph::GraphSnapshot;
 use picket_core::ids::{ClusterName, Principal, ServiceId};
+use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::ProblemPage;
 use picket_core::parts::{Part, PartReport};
@@ -115,7 +116,8 @@ fn is_observers_incident(cluster: &ClusterName, record: &IncidentRecord) -> bool
         && incident.service.cluster == *cluster
         && named.all(|service| service.cluster == *cluster)
         && record.entry.is_none()
-        && incident.merged_into.is_none()
+        // The observer resolves its incident when an agent's takes over, and names that one.
+        && (incident.merged_into.is_none() || incident.status == IncidentStatus::Resolved)
 }
 
 fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool {
