@@ -198,7 +198,13 @@ fn namespace(case: &Case<'_>) -> Option<Fit> {
 }
 
 fn refuses(case: &Case<'_>, webhook: &Value) -> bool {
-    case.target.says(&format!("webhook {}", webhook["name"]))
+    // Names are unique only within one configuration, and a webhook that fails open can only deny.
+    let how = if webhook["failurePolicy"] == "Ignore" {
+        " denied"
+    } else {
+        ""
+    };
+    (case.target).says(&format!("webhook {}{how}", webhook["name"]))
 }
 
 fn webhook(case: &Case<'_>) -> Option<Fit> {

@@ -315,8 +315,11 @@ fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Ca
             None if is_touched_since => (fit.support, true),
             _ => return None,
         };
-        // A repair looks like any other change of a value.
-        if support < Support::Certain && repeat::takes_back(past, step) {
+        // A repair looks like any other change of a value, and takes away a wrong port.
+        let may_be_repair = support < Support::Certain
+            || change.at >= scene.failing.since
+            || repeat::is_by_picket(change);
+        if may_be_repair && repeat::takes_back(past, step) {
             return None;
         }
         let fit = Fit { support, ..fit };

@@ -188,7 +188,14 @@ pub(super) fn policy(case: &Case<'_>) -> Option<Fit> {
         let loses = |fits: &dyn Fn(&Value) -> bool| {
             old.allows(case.before, "Egress", fits) && !new.allows(case.after, "Egress", fits)
         };
-        if loses(&|rule| has_port(rule, ("UDP", Some(53)), &Value::Null)) {
+        // A rule for all ports of some pods in this namespace does not lead to the DNS server.
+        let is_local = |rule: &Value| {
+            let is_pods =
+                |peer: &Value| peer["namespaceSelector"].is_null() && peer["ipBlock"].is_null();
+            let peers = array_at(rule, "/to");
+            rule["ports"].is_null() && !peers.is_empty() && peers.iter().all(is_pods)
+        };
+        if loses(&|rule| has_port(rule, ("UDP", Some(53)), &Value::Null) && !is_local(rule)) {
             let why = format!("NetworkPolicies no longer let {name} reach DNS on port 53");
             fits.push(Fit::new(Support::Likely, why));
         } else if loses(&|rule| array_at(rule, "/to").is_empty() && rule["ports"].is_null()) {

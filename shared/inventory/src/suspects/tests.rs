@@ -399,3 +399,16 @@ fn repeated_change_names_the_cron_job_that_may_write_the_object() {
     let suspect = only(shop.of_failing_calls(), Kind::Service);
     assert_eq!(suspect.repeated_by.as_deref(), Some("CronJob shop/sync"));
 }
+
+#[test]
+fn repair_of_a_port_is_no_suspect_while_the_symptom_lingers() {
+    let mut shop = Shop::new();
+    let mut moved = service(json!(8080));
+    moved["spec"]["ports"][0]["protocol"] = "UDP".into();
+    shop.put(Kind::Service, "api", moved);
+    let since = shop.now;
+    only(shop.of_failing_calls(), Kind::Service);
+    shop.put(Kind::Service, "api", service(json!(8080)));
+    shop.now = since;
+    assert_eq!(shop.of_failing_calls(), []);
+}
