@@ -187,7 +187,7 @@ impl History {
         );
         let mut version = Version {
             written: writer::latest_write(raw),
-            state: (is_revertible && !is_unread).then(|| picket_core::revert::state_of(raw)),
+            state: (is_revertible && !is_unread).then(|| tracked::state_as_read(raw)),
             content: is_unread.then(|| self.key.hash(&writer::writes_of_content(raw))),
             ..Version::default()
         };

@@ -3,6 +3,7 @@
 use crate::Kind;
 use crate::fields::array_at;
 use crate::reduce::credential::is_credential;
+use picket_core::revert::state_of;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
@@ -193,4 +194,17 @@ fn map_fields(object: &Value, copy: impl Fn(&str, &Value) -> Option<Value>) -> V
     let mut map = Map::with_capacity(copies.len());
     map.extend(copies);
     map.into()
+}
+
+/// Returns the state that the actuator finds when it reads the object. For an ExternalName Service,
+/// the API server leaves `internalTrafficPolicy` out of a read, but not out of a watch event.
+pub(super) fn state_as_read(raw: &Value) -> String {
+    let mut spec = raw["spec"].clone();
+    if spec["type"] == "ExternalName"
+        && let Some(fields) = spec.as_object_mut()
+        && fields.remove("internalTrafficPolicy").is_some()
+    {
+        return state_of(&serde_json::json!({ "spec": spec }));
+    }
+    state_of(raw)
 }
