@@ -45,8 +45,10 @@ impl WatchedAction {
         let failed: Vec<_> = all.filter(|(then, _)| do_requests_fail(then)).collect();
         let had_problem = matches!(before.api, ApiHealth::Problem(_));
         let has_problem = match now.api {
-            // The API lists a crash as a risk for long after the pods are ready again.
-            ApiHealth::Problem(impact) => impact != Impact::AtRisk || before.api == now.api,
+            // The API lists a crash as a risk for long after the pods are ready again, and a risk
+            // that fails no request may have nothing to do with the change.
+            ApiHealth::Problem(Impact::AtRisk) => before.api == now.api && failed.is_empty(),
+            ApiHealth::Problem(_) => true,
             ApiHealth::Well | ApiHealth::Unknown => false,
         };
         let healthy = !has_problem
@@ -67,7 +69,7 @@ impl WatchedAction {
             ratios.is_some_and(|(then, now)| now < then * IMPROVEMENT_RATIO)
         });
         let can_tell = now.target.at.since_ms(self.effective_at(rollout)) >= FAULT_SHOWS_FOR_MS;
-        let harm = (can_tell && !has_helped).then(|| find_harm(before, now));
+        let harm = (can_tell && !has_helped).then(|| find_harm(rollout, before, now));
         let (harm, report) = match harm.flatten() {
             Some((why, report)) => (Some(why), report),
             None => (None, report),
@@ -117,6 +119,7 @@ fn is_well(health: &ServiceHealth) -> bool {
 /// Describes what is worse than before, with the report that shows it. Latency does not count,
 /// because a request that is refused ends sooner than one that is served.
 fn find_harm(
+    rollout: Rollout,
     before: &HealthSample,
     now: &HealthSample,
 ) -> Option<(String, Option<(Timestamp, i64)>)> {
@@ -128,6 +131,10 @@ fn find_harm(
     if is_problem_worse {
         let why = "the cluster's API shows a worse problem than before the action";
         return Some((why.to_owned(), None));
+    }
+    // The old pods still have the harmful configuration.
+    if matches!(rollout, Rollout::InProgress { .. }) {
+        return None;
     }
     let more_errors = |place: String, then: &ServiceHealth, now: &ServiceHealth| {
         let (was, is) = then.error_ratio.zip(now.error_ratio)?;
