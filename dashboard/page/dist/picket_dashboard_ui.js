@@ -475,7 +475,7 @@ function __wbg_get_imports() {
                     const a = state0.a;
                     state0.a = 0;
                     try {
-                        return __wasm_bindgen_func_elem_7781(a, state0.b, arg0, arg1);
+                        return __wasm_bindgen_func_elem_7828(a, state0.b, arg0, arg1);
                     } finally {
                         state0.a = a;
                     }
@@ -572,6 +572,9 @@ function __wbg_get_imports() {
         __wbg_respond_d97c023ee981d1f5: function() { return handleError(function (arg0, arg1) {
             arg0.respond(arg1 >>> 0);
         }, arguments); },
+        __wbg_scrollIntoView_168afe76e10ce285: function(arg0, arg1) {
+            arg0.scrollIntoView(arg1 !== 0);
+        },
         __wbg_scrollTo_8447b4fdf830d055: function(arg0, arg1, arg2) {
             arg0.scrollTo(arg1, arg2);
         },
@@ -698,28 +701,28 @@ function __wbg_get_imports() {
             return isLikeNone(ret) ? 0 : addToExternrefTable0(ret);
         },
         __wbindgen_generic_0000000000000001: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1063, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7768);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1007, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_5744);
             return ret;
         },
         __wbindgen_generic_0000000000000002: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 996, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_5698);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [Externref], shim_idx: 1074, ret: Result(Unit), inner_ret: Some(Result(Unit)) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_7815);
             return ret;
         },
         __wbindgen_generic_0000000000000003: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 996, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_5698_14);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("Event")], shim_idx: 1007, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_5744_14);
             return ret;
         },
         __wbindgen_generic_0000000000000004: function(arg0, arg1) {
             // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [NamedExternref("MessageEvent")], shim_idx: 42, ret: Unit, inner_ret: Some(Unit) }, mutable: false }) -> Externref`.
-            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_1328);
+            const ret = makeClosure(arg0, arg1, __wasm_bindgen_func_elem_1333);
             return ret;
         },
         __wbindgen_generic_0000000000000005: function(arg0, arg1) {
-            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 997, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
-            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_5697);
+            // Cast intrinsic for `Closure(Closure { owned: true, function: Function { arguments: [], shim_idx: 1008, ret: Unit, inner_ret: Some(Unit) }, mutable: true }) -> Externref`.
+            const ret = makeMutClosure(arg0, arg1, __wasm_bindgen_func_elem_5743);
             return ret;
         },
         __wbindgen_generic_0000000000000006: function(arg0) {
@@ -747,30 +750,30 @@ function __wbg_get_imports() {
     };
 }
 
-function __wasm_bindgen_func_elem_5697(arg0, arg1) {
-    wasm.__wasm_bindgen_func_elem_5697(arg0, arg1);
+function __wasm_bindgen_func_elem_5743(arg0, arg1) {
+    wasm.__wasm_bindgen_func_elem_5743(arg0, arg1);
 }
 
-function __wasm_bindgen_func_elem_5698(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_5698(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_5744(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_5744(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_5698_14(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_5698_14(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_5744_14(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_5744_14(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_1328(arg0, arg1, arg2) {
-    wasm.__wasm_bindgen_func_elem_1328(arg0, arg1, arg2);
+function __wasm_bindgen_func_elem_1333(arg0, arg1, arg2) {
+    wasm.__wasm_bindgen_func_elem_1333(arg0, arg1, arg2);
 }
 
-function __wasm_bindgen_func_elem_7781(arg0, arg1, arg2, arg3) {
-    wasm.__wasm_bindgen_func_elem_7781(arg0, arg1, arg2, arg3);
+function __wasm_bindgen_func_elem_7828(arg0, arg1, arg2, arg3) {
+    wasm.__wasm_bindgen_func_elem_7828(arg0, arg1, arg2, arg3);
 }
 
-function __wasm_bindgen_func_elem_7768(arg0, arg1, arg2) {
+function __wasm_bindgen_func_elem_7815(arg0, arg1, arg2) {
     try {
         const retptr = wasm.__wbindgen_add_to_stack_pointer(-16) >>> 0;
-        wasm.__wasm_bindgen_func_elem_7768(retptr, arg0, arg1, arg2);
+        wasm.__wasm_bindgen_func_elem_7815(retptr, arg0, arg1, arg2);
         var r0 = getDataViewMemory0().getInt32(retptr + 4 * 0, true);
         var r1 = getDataViewMemory0().getInt32(retptr + 4 * 1, true);
         if (r1) {
