@@ -162,7 +162,7 @@ async fn errors_match_kubernetes_and_change_nothing() {
         (
             "writes",
             "PATCH",
-            "/api/v1/namespaces/lab/services/p".into(),
+            "/api/v1/namespaces/lab/resourcequotas/p".into(),
             MERGE_PATCH,
             json!({}),
             403,
