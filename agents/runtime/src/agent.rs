@@ -414,7 +414,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             // The coordinator requires approval for severity 2 in every phase (I7).
             severity = severity.more_severe(Severity::Two);
         }
-        // By default a revert waits for an approval in every phase, so somebody must be told.
+        // By default a revert waits for an approval in every phase, so the agent pages for it.
         let is_offer = is_offer || action.remediation.revert().is_some();
         let proposal = Proposal {
             id: format!("{id}-{}-{}", self.nonce, case.proposals + 1).into(),
