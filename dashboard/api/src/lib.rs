@@ -9,6 +9,7 @@
 pub mod access;
 pub mod agents;
 pub mod approvals;
+pub mod ask;
 pub mod audit;
 pub mod findings;
 pub mod incidents;

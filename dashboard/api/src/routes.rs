@@ -19,9 +19,11 @@ pub enum Role {
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// The path. `{id}` stands for the incident, entry, finding, cluster or agent.
+    /// The path. `{id}` stands for the incident, entry, finding, cluster, agent or tool.
     pub path: &'static str,
     pub is_post: bool,
+    /// True if it can change something. A POST may also only carry the arguments of a read.
+    pub is_write: bool,
     /// The least role. It must also cover what the request concerns.
     pub role: Role,
 }
@@ -38,6 +40,7 @@ const fn get(path: &'static str) -> Route {
     Route {
         path,
         is_post: false,
+        is_write: false,
         role: Role::Viewer,
     }
 }
@@ -46,7 +49,15 @@ const fn post(path: &'static str, role: Role) -> Route {
     Route {
         path,
         is_post: true,
+        is_write: true,
         role,
+    }
+}
+
+const fn read_by_post(path: &'static str) -> Route {
+    Route {
+        is_post: true,
+        ..get(path)
     }
 }
 
@@ -68,6 +79,12 @@ pub const INCIDENTS: Route = get("/api/incidents");
 pub const INCIDENT: Route = get("/api/incidents/{id}");
 /// Takes a [`crate::incidents::JudgeRequest`].
 pub const JUDGE: Route = post("/api/incidents/{id}/judge", Role::Approver);
+/// Returns an array of [`crate::ask::Tool`]s.
+pub const TOOLS: Route = get("/api/tools");
+/// Takes the tool's arguments as a JSON object and returns a [`crate::ask::ToolResult`].
+pub const CALL_TOOL: Route = read_by_post("/api/tools/{id}");
+/// Takes a [`crate::ask::Question`] and returns an [`crate::ask::Answer`].
+pub const ASK: Route = read_by_post("/api/ask");
 /// Lists [`crate::wire::Entry`]s, newest first.
 pub const ENTRIES: Route = get("/api/entries");
 /// Returns an [`crate::wire::Entry`].
@@ -110,9 +127,9 @@ pub const SECURITY: Route = get("/api/agents/{id}/security");
 /// Returns a [`crate::policy::PolicyPage`].
 pub const POLICY: Route = get("/api/agents/{id}/policy");
 /// Takes a [`crate::policy::PolicyRequest`] and returns a [`crate::policy::Validation`].
-pub const VALIDATE_POLICY: Route = post("/api/agents/{id}/policy/validate", Role::Viewer);
+pub const VALIDATE_POLICY: Route = read_by_post("/api/agents/{id}/policy/validate");
 /// Takes a [`crate::policy::PolicyRequest`] and returns a [`crate::policy::Preview`].
-pub const PREVIEW_POLICY: Route = post("/api/agents/{id}/policy/preview", Role::Viewer);
+pub const PREVIEW_POLICY: Route = read_by_post("/api/agents/{id}/policy/preview");
 /// Takes a [`crate::policy::PolicyRequest`]. Only an admin may loosen the policy.
 pub const SAVE_POLICY: Route = post("/api/agents/{id}/policy/save", Role::Operator);
 /// Returns an array of [`crate::policy::PolicyVersion`]s, newest first.
@@ -149,6 +166,9 @@ pub const ROUTES: &[Route] = &[
     INCIDENTS,
     INCIDENT,
     JUDGE,
+    TOOLS,
+    CALL_TOOL,
+    ASK,
     ENTRIES,
     ENTRY,
     APPROVE,
