@@ -149,7 +149,7 @@ pub(crate) fn approval_reason(
             Some("the change fits the failure, but nothing proves that it is the cause")
         }
         Remediation::Rollback { .. } if cause == BAD_CHANGE => {
-            Some("the new revision has not failed any request itself")
+            Some("the evidence against the new revision is what it changed, not its requests")
         }
         Remediation::Rollback { .. } if suspects.any(|s| s.way_back != WayBack::OwnRemedy) => {
             Some("another change fits the failure too")

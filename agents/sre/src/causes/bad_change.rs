@@ -64,9 +64,12 @@ fn explaining_change<'a>(
     };
     let is_stuck = failure.problem.iter().any(|problem| !problem.has_ended)
         || signs.incident.anomalies.iter().any(does_not_arrive);
+    // The limit before the release is known to be enough. A step up from the new one is a guess.
+    let is_starved =
+        best.is_certain && (signs.anomalies_of(signs.service)).any(|a| a.symptom == S::OomKilled);
     (best.way_back != WayBack::OwnRemedy
         || best.repeated_by.is_some()
-        || (is_release(best) && is_stuck && !runs_badly))
+        || (is_release(best) && (is_starved || (is_stuck && !runs_badly))))
         .then_some((failure, best))
 }
 

@@ -268,7 +268,13 @@ async fn chooses_the_remedy_by_the_suspects() {
     };
     let rollback = |to_revision| Remediation::Rollback { to_revision };
     let stuck = failing(vec![release.clone()], Some(Symptom::ReplicasUnavailable));
+    let mut starved = crashing(vec![Suspect {
+        is_certain: true,
+        ..release.clone()
+    }]);
+    starved.pods.as_mut().unwrap().current.oom_killed_at = Some(CHANGED_AT.plus_ms(4_000));
     for (readings, expected) in [
+        (starved, Some((BAD_CHANGE, rollback(1)))),
         (
             crashing(vec![release]),
             Some((Cause::CrashLoop, rollback(2))),
