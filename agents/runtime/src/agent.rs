@@ -236,6 +236,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             needs_person_since: case.needs_person_since.filter(|_| case.is_open()),
             was_there_before: false,
             suspects: case.suspicion.suspects.clone(),
+            investigation: None,
         };
         let value = serde_json::to_vec(&record).expect("serialization cannot fail");
         self.ports.bus.put(&IncidentRecord::topic(id), value).await

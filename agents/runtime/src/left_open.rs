@@ -223,6 +223,7 @@ mod tests {
                 needs_person_since: Some(Timestamp(5)),
                 was_there_before: false,
                 suspects: Vec::new(),
+                investigation: None,
             };
             bus.put(
                 &IncidentRecord::topic(&id.into()),

@@ -143,6 +143,7 @@ fn incident_record(incident: Incident, diagnosis: Option<Diagnosis>) -> Incident
         needs_person_since: None,
         was_there_before: false,
         suspects: Vec::new(),
+        investigation: None,
     }
 }
 

@@ -4,6 +4,7 @@ use crate::change::Suspect;
 use crate::diagnosis::Diagnosis;
 use crate::ids::{EntryId, IncidentId};
 use crate::incident::Incident;
+use crate::investigation::Investigation;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +32,9 @@ pub struct IncidentRecord {
     /// The changes that may have caused the incident, the most likely first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspects: Vec<Suspect>,
+    /// What a model found after the built-in reasoner had abstained.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub investigation: Option<Box<Investigation>>,
 }
 
 impl IncidentRecord {

@@ -34,6 +34,7 @@ pub mod incident;
 pub mod incident_curves;
 pub mod incident_record;
 pub mod invariants;
+pub mod investigation;
 pub mod isolation;
 pub mod knowledge;
 pub mod ledger;

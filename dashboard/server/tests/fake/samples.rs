@@ -116,6 +116,7 @@ pub fn undiagnosed_incident(id: &str, name: &str) -> IncidentRecord {
         needs_person_since: None,
         was_there_before: false,
         suspects: Vec::new(),
+        investigation: None,
     }
 }
 

@@ -416,6 +416,7 @@ fn incident_for_problem(
             .then_some(asks_since),
         was_there_before,
         suspects: Vec::new(),
+        investigation: None,
     }
 }
 
