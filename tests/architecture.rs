@@ -117,6 +117,15 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-manifests", &["picket-inventory", "picket-files"]),
     ("picket-embedding", &["picket-core"]),
     ("picket-store", &["picket-core", "picket-knowledge"]),
+    (
+        "picket-investigation",
+        &[
+            "picket-core",
+            "picket-inventory",
+            "picket-knowledge",
+            "picket-store",
+        ],
+    ),
     ("picket-state-machine", &["picket-core"]),
     ("picket-rules", &["picket-core"]),
     ("picket-executor-conformance", &["picket-core"]),
