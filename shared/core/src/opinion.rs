@@ -6,17 +6,72 @@ use crate::ids::ServiceId;
 use serde::{Deserialize, Serialize};
 
 /// A question to a model. Secrets were removed from it.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct ModelRequest {
+    /// The id of the incident or question whose spending cap the call counts against.
+    pub account: String,
     /// The task for the model. Only Picket writes it; it contains no telemetry and no text of
     /// runbooks.
     pub instructions: String,
-    /// The incident as JSON. It is marked as data.
+    /// The first message: the incident or question as JSON. It is marked as data.
     pub data: String,
-    /// JSON schema of the answer. It allows only values from fixed lists, such as the known causes.
+    /// JSON schema of the answer. Objects must require all their fields and allow no others. Some
+    /// servers enforce it only when no tool can be called, so the instructions must describe it.
     pub schema: serde_json::Value,
     /// Maximum number of tokens in the answer, including those that the model uses for thinking.
     pub output_tokens_max: u32,
+    /// The tools that the model may call.
+    pub tools: Vec<ToolDefinition>,
+    /// The conversation so far. It may only grow: providers refuse earlier reasoning if the
+    /// instructions, the tools or a message before it have changed.
+    pub exchanges: Vec<Exchange>,
+    /// Forbids further tool calls.
+    pub must_answer: bool,
+}
+
+/// A tool as a model sees it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ToolDefinition {
+    pub name: String,
+    pub description: String,
+    /// JSON schema of the arguments.
+    pub schema: serde_json::Value,
+}
+
+/// A model's request to run a tool. Nothing in it has been checked.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ToolCall {
+    pub id: String,
+    pub name: String,
+    /// A string if the model wrote something that is not JSON.
+    pub arguments: serde_json::Value,
+}
+
+/// What a tool returned.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ToolResult {
+    /// The id of the [`ToolCall`].
+    pub call: String,
+    pub text: String,
+    pub is_error: bool,
+}
+
+/// One message of a model.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ModelTurn {
+    pub calls: Vec<ToolCall>,
+    /// The message in the provider's format, with its reasoning. It is sent back unchanged.
+    pub blocks: serde_json::Value,
+}
+
+/// A message of the model, and Picket's response.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Exchange {
+    pub turn: ModelTurn,
+    /// Exactly one result for each call of `turn`.
+    pub results: Vec<ToolResult>,
+    /// Picket's own words after the results. It may be empty only if there are results.
+    pub note: String,
 }
 
 /// The tokens that a call was billed for.
@@ -39,11 +94,29 @@ impl TokenUsage {
 /// The result of a call to a model.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ModelReply {
-    /// The complete text of the answer, or why there is none.
+    /// The complete text of the answer, or why there is none. It may be empty if the model calls
+    /// tools.
     pub text: Result<String, UnusableReason>,
     /// The tokens billed for the call, including a failed call if the server reports them. `None`
     /// if the server did not respond.
     pub usage: Option<TokenUsage>,
+    /// What the call counts against the spending caps, in millionths of a US dollar.
+    pub cost_micro_usd: u64,
+    /// The model's message. It is empty if `text` is an error.
+    pub turn: ModelTurn,
+}
+
+impl ModelReply {
+    /// Returns a reply without tool calls and without cost.
+    #[must_use]
+    pub fn new(text: Result<String, UnusableReason>, usage: Option<TokenUsage>) -> Self {
+        Self {
+            text,
+            usage,
+            cost_micro_usd: 0,
+            turn: ModelTurn::default(),
+        }
+    }
 }
 
 /// Why a model's answer is not used. The diagnosis is then left to the built-in reasoner.

@@ -20,7 +20,7 @@ use crate::graph::ServiceGraph;
 use crate::ids::{EntryId, RequestId, ServiceId};
 use crate::incident::{ChangeEvent, Incident};
 use crate::limits::Violation;
-use crate::opinion::{ModelReply, ModelRequest};
+use crate::opinion::{ModelReply, ModelRequest, UnusableReason};
 use crate::outcome::{Receipt, Report};
 use crate::pod_inspection::PodInspection;
 use crate::proposal::{Proposal, Work};
@@ -84,6 +84,17 @@ pub trait Bus: Send + Sync {
     ) -> impl Future<Output = PortResult<()>> + Send;
     /// Replaces the value of a topic (`graph.east`, `incident.inc-1`).
     fn put(&self, topic: &str, value: Vec<u8>) -> impl Future<Output = PortResult<()>> + Send;
+    /// Like [`Self::put`], but MUST fail with `Conflict` unless the topic's value is still the one
+    /// with this `revision`. Revision 0 stands for no value.
+    fn put_if_unchanged(
+        &self,
+        topic: &str,
+        _value: Vec<u8>,
+        _revision: u64,
+    ) -> impl Future<Output = PortResult<()>> + Send {
+        let why = "this bus has no conditional writes";
+        std::future::ready(Err(PortError::refused(topic, why)))
+    }
     /// Returns the latest values of the topics that start with `prefix` and changed after revision
     /// `since`.
     fn latest(
@@ -377,7 +388,8 @@ pub trait PassageReranker: Send + Sync {
 
 /// A language model. Calls run in the background, and the caller collects the reply later.
 ///
-/// Each key identifies one call. Every call MUST end within the implementation's deadline.
+/// Each key identifies one call. Every call MUST end within the implementation's deadline. An
+/// implementation whose calls cost money MUST enforce the spending caps.
 pub trait ModelClient: Send + Sync {
     /// The model's name, as configured.
     fn model(&self) -> &str;
@@ -391,6 +403,14 @@ pub trait ModelClient: Send + Sync {
         key: &Digest,
         wait_ms: u64,
     ) -> impl Future<Output = Option<ModelReply>> + Send;
+    /// Starts a call and waits for its reply.
+    fn ask(&self, key: &Digest, request: ModelRequest) -> impl Future<Output = ModelReply> + Send {
+        self.begin(key, request);
+        async move {
+            let reply = self.collect(key, u64::MAX).await;
+            reply.unwrap_or_else(|| ModelReply::new(Err(UnusableReason::TimedOut), None))
+        }
+    }
 }
 
 /// Append-only, hash-chained record.

@@ -8,10 +8,8 @@ use super::consultation::{
     diagnosed_cause,
 };
 use super::judge::check_answer;
-use super::prices::ModelPrice;
 use super::prompt::build_model_request;
 use super::question::ModelQuestion;
-use super::spend::{SpendTracker, SpendingLimits};
 use crate::compress::Compressor;
 use crate::engine::{EvidenceEngine, IncidentAnalysis, knowledge_base_query};
 use crate::reason::ScoredCause;
@@ -40,16 +38,14 @@ const CANDIDATES_WITH_PASSAGES: usize = 3;
 const CONSECUTIVE_FAILURES_MAX: u32 = 3;
 const FAILING_MODEL_BACKOFF_MS: i64 = 60_000;
 
-/// The configured language models, with their token and spending limits.
+/// The configured language models, with their token limit.
 #[derive(Clone, Debug)]
 pub struct ModelPanel<M> {
-    /// The models with their prices: the main model and the one for a second opinion. They do not
+    /// The main model and the one for a second opinion. They do not
     /// see each other's answers.
-    pub models: Vec<(M, ModelPrice)>,
+    pub models: Vec<M>,
     /// Maximum number of tokens of one answer.
     pub output_tokens_max: u32,
-    /// The limits on the cost of model calls, per hour and per incident.
-    pub caps: SpendingLimits,
     /// How long `diagnose` waits for the models, in ms of real time. With 0, it returns at once and
     /// a later diagnosis includes the answers. No action is proposed until the models answer or
     /// their [`ModelClient`]s time out.
@@ -59,7 +55,6 @@ pub struct ModelPanel<M> {
 }
 
 struct ModelPanelState {
-    spend: SpendTracker,
     consultations: BTreeMap<IncidentId, ModelConsultation>,
     /// For each model: the number of its server's failures in a row, and the time of the last one.
     failures: Vec<(u32, Timestamp)>,
@@ -87,7 +82,6 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
     pub fn new(evidence: EvidenceEngine, panel: ModelPanel<M>) -> Self {
         let failures = vec![(0, Timestamp(0)); panel.models.len()];
         let state = ModelPanelState {
-            spend: SpendTracker::new(panel.caps),
             consultations: BTreeMap::new(),
             failures,
         };
@@ -149,7 +143,7 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
         );
         let calls = (0..self.panel.models.len())
             .map(|place| {
-                self.start_model_call(&mut state, place, incident, &question, rounds, context.now)
+                self.start_model_call(&state, place, incident, &question, rounds, context.now)
             })
             .collect();
         let consultation = ModelConsultation {
@@ -199,14 +193,14 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
 
     fn start_model_call(
         &self,
-        state: &mut ModelPanelState,
+        state: &ModelPanelState,
         place: usize,
         incident: &Incident,
         question: &ModelQuestion,
         round: u32,
         now: Timestamp,
     ) -> ModelCallState {
-        let (model, price) = &self.panel.models[place];
+        let model = &self.panel.models[place];
         let (failures, last) = state.failures[place];
         if failures >= CONSECUTIVE_FAILURES_MAX && now.since_ms(last) < FAILING_MODEL_BACKOFF_MS {
             let why = format!(
@@ -214,27 +208,16 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
             );
             return ModelCallState::Finished(Err(UnusableReason::Unavailable { why }));
         }
-        let request = build_model_request(question, self.panel.output_tokens_max);
-        match state.spend.reserve(
-            &incident.id,
-            price.cost_micro_usd(price.max_usage(&request)),
-            now,
-        ) {
-            Err(why) => ModelCallState::Finished(Err(why)),
-            Ok(reservation) => {
-                let key = Digest::of(
-                    format!(
-                        "{}\n{round}\n{place}\n{}\n{}",
-                        incident.id,
-                        model.model(),
-                        now.0
-                    )
-                    .as_bytes(),
-                );
-                model.begin(&key, request);
-                ModelCallState::Running { key, reservation }
-            }
-        }
+        let name = format!(
+            "{}\n{round}\n{place}\n{}\n{}",
+            incident.id,
+            model.model(),
+            now.0
+        );
+        let key = Digest::of(name.as_bytes());
+        let request = build_model_request(&incident.id, question, self.panel.output_tokens_max);
+        model.begin(&key, request);
+        ModelCallState::Running { key }
     }
 
     /// Collects the answers that have arrived, and waits for the others as
@@ -247,24 +230,23 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
                 .iter()
                 .enumerate()
                 .filter_map(|(place, call)| match call {
-                    ModelCallState::Running { key, reservation } => {
-                        Some((place, key.clone(), *reservation))
-                    }
+                    ModelCallState::Running { key } => Some((place, key.clone())),
                     ModelCallState::Finished(_) => None,
                 })
                 .collect(),
         };
-        for (place, key, reservation) in running {
-            let (model, price) = &self.panel.models[place];
-            let Some(ModelReply { text, usage }) = model.collect(&key, self.panel.wait_ms).await
+        for (place, key) in running {
+            let model = &self.panel.models[place];
+            let Some(ModelReply {
+                text,
+                usage,
+                cost_micro_usd,
+                ..
+            }) = model.collect(&key, self.panel.wait_ms).await
             else {
                 continue;
             };
             let mut state = self.lock_state();
-            let cost = usage.map(|u| price.cost_micro_usd(u));
-            if let Some(micro_usd) = cost {
-                state.spend.record_actual_cost(reservation, micro_usd);
-            }
             let failed = matches!(
                 text,
                 Err(UnusableReason::TimedOut
@@ -280,11 +262,11 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
                 continue;
             };
             // Another call of `diagnose` may already have stored this answer.
-            if matches!(&consultation.calls[place], ModelCallState::Running { key: running, .. } if *running == key)
+            if matches!(&consultation.calls[place], ModelCallState::Running { key: running } if *running == key)
             {
                 let bill = &mut consultation.bills[place];
                 bill.tokens += usage.map_or(0, picket_core::opinion::TokenUsage::tokens);
-                bill.micro_usd += cost.unwrap_or(0);
+                bill.micro_usd += cost_micro_usd;
                 let answer = text.and_then(|text| parse_answer(&text, &consultation.question));
                 consultation.calls[place] = ModelCallState::Finished(answer);
             }
@@ -306,7 +288,7 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
         };
         let subject: DiagnosedCause = diagnosed_cause(&analysis.diagnosis);
         let opinion = |(place, call): (usize, &ModelCallState)| {
-            let model = self.panel.models[place].0.model().to_owned();
+            let model = self.panel.models[place].model().to_owned();
             let (stance, citations) = match call {
                 ModelCallState::Running { .. } => (ModelAgreement::Pending, Vec::new()),
                 ModelCallState::Finished(Err(why)) => {

@@ -3,7 +3,6 @@
 use super::answer::ModelAnswer;
 use super::judge::find_scored_cause;
 use super::question::ModelQuestion;
-use super::spend::CostReservation;
 use crate::reason::ScoredCause;
 use picket_core::action::Digest;
 use picket_core::cause::Cause;
@@ -19,11 +18,8 @@ pub(super) type DiagnosedCause = Option<(Cause, ServiceId)>;
 /// The state of a call to one model.
 #[derive(Clone, Debug)]
 pub(super) enum ModelCallState {
-    /// The call is running; `reservation` holds the money that is reserved for it.
-    Running {
-        key: Digest,
-        reservation: CostReservation,
-    },
+    /// The call is running.
+    Running { key: Digest },
     /// The call is finished. The answer is checked again at each diagnosis, because the
     /// incident may have changed.
     Finished(Result<ModelAnswer, UnusableReason>),

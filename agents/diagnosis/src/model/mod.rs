@@ -1,5 +1,5 @@
-//! Language models that comment on the built-in reasoner's result: the questions, checking
-//! the answers, and the costs.
+//! Language models that comment on the built-in reasoner's result: the questions, and
+//! checking the answers.
 //!
 //! Architecture invariant: a model never decides an action. It gets evidence that is redacted and
 //! quoted as data, and answers from fixed catalogues. Its answer is validated like any hypothesis
@@ -11,12 +11,8 @@ mod answer;
 mod combine;
 mod consultation;
 mod judge;
-mod prices;
 mod prompt;
 mod question;
-mod spend;
 
 pub use advised::{ModelAssistedEngine, ModelPanel};
-pub use prices::{ModelPrice, price_of};
 pub use question::ModelQuestion;
-pub use spend::SpendingLimits;

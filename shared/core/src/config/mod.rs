@@ -20,7 +20,7 @@ pub use locks::{
     DistributedLocks, EtcdClient, EtcdServers, LockProvider, RedisServer, ServerAccess,
 };
 pub use mesh::{Cluster, Mesh, SeparableRole};
-pub use models::{ModelPrice, ModelServer, Models, provider_of};
+pub use models::{InvestigationSettings, ModelPrice, ModelServer, Models, provider_of};
 pub use nats::NatsSettings;
 pub use protected::Protected;
 pub use reference::render_reference_page;
@@ -152,6 +152,8 @@ section! {
         validation: Validation = Validation::default(),
         /// Endpoints and spending limits of language models.
         models: Models = Models::default(),
+        /// How far a model may look with read-only tools.
+        investigation: InvestigationSettings = InvestigationSettings::default(),
     }
 }
 

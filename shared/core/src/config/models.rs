@@ -11,17 +11,20 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Models {
-    /// Total time allowed for both models to answer about one incident; at most 30s.
+    /// Time allowed for one answer of a model, including retries; at most 5m.
     pub deadline: Span,
     /// Maximum number of tokens per answer, including reasoning tokens.
     pub max_output_tokens: u32,
-    /// Spending cap per agent in any hour, in US dollars.
+    /// Spending cap of all processes together in any hour, in US dollars.
     pub hour_cap_usd: f64,
-    /// Spending cap per incident, in US dollars.
+    /// Spending cap per incident or question, in US dollars.
     pub incident_cap_usd: f64,
     /// Prices by model name. A trailing `*` matches any suffix. A model without a configured or
     /// built-in price is assumed to be expensive.
     pub prices: BTreeMap<String, ModelPrice>,
+    /// Reasoning effort by model name, such as `low`; an empty value sends none. Defaults to `low`
+    /// for the reasoning models that have a built-in price.
+    pub effort: BTreeMap<String, String>,
     /// Connection to Anthropic's API.
     pub anthropic: ModelServer,
     /// Connection to OpenAI's API or a compatible server.
@@ -31,13 +34,50 @@ pub struct Models {
 impl Default for Models {
     fn default() -> Self {
         Self {
-            deadline: Span::from_s(30),
-            max_output_tokens: 2048,
+            deadline: Span::from_s(60),
+            max_output_tokens: 4096,
             hour_cap_usd: 5.0,
-            incident_cap_usd: 0.5,
+            incident_cap_usd: 1.0,
             prices: BTreeMap::new(),
+            effort: BTreeMap::new(),
             anthropic: ModelServer::default(),
             openai: ModelServer::default(),
+        }
+    }
+}
+
+/// Limits of one investigation or question. `diagnostics.models` limits its cost.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct InvestigationSettings {
+    /// Whether the configured model investigates incidents that the reasoner cannot explain, and
+    /// answers questions.
+    pub enabled: bool,
+    /// Maximum number of tool calls; 1 to 50.
+    pub max_tool_calls: u32,
+    /// Maximum duration; at most 30m.
+    pub deadline: Span,
+}
+
+impl Default for InvestigationSettings {
+    fn default() -> Self {
+        Self {
+            enabled: true,
+            max_tool_calls: 12,
+            deadline: Span::from_s(180),
+        }
+    }
+}
+
+impl InvestigationSettings {
+    pub(super) fn check(&self, found: &mut Vec<ConfigProblem>) {
+        if !(1..=50).contains(&self.max_tool_calls) {
+            let key = "diagnostics.investigation.max_tool_calls";
+            found.push(ConfigProblem::new(key, "must be between 1 and 50"));
+        }
+        if !(DEADLINE_MIN_MS..=30 * 60_000).contains(&self.deadline.ms()) {
+            let key = "diagnostics.investigation.deadline";
+            found.push(ConfigProblem::new(key, "must be between 1s and 30m"));
         }
     }
 }
@@ -68,6 +108,9 @@ pub struct ModelServer {
     pub api_key_file: String,
     /// PEM file of the server's CA; empty to use the system trust store.
     pub ca_file: String,
+    /// For `openai` only: `max_tokens` or `max_completion_tokens`. Defaults to the second for
+    /// OpenAI's own hosts, and to the first for other servers.
+    pub token_limit_parameter: String,
 }
 
 impl ModelServer {
@@ -84,7 +127,12 @@ impl ModelServer {
     /// Returns true if the server requires a key. The providers' own servers do, others may not.
     #[must_use]
     pub fn needs_key(&self, provider: ReasonerProvider) -> bool {
-        matches!(self.address(provider), ANTHROPIC_URL | OPENAI_URL)
+        let address = self.address(provider);
+        let region = address
+            .strip_prefix("https://")
+            .and_then(|rest| rest.strip_suffix(".api.openai.com/v1"));
+        matches!(address, ANTHROPIC_URL | OPENAI_URL)
+            || region.is_some_and(|name| name.bytes().all(|b| b.is_ascii_alphanumeric()))
     }
 
     /// Returns the environment variable that contains the key; empty if there is none.
@@ -108,8 +156,8 @@ pub fn provider_of(model: &str) -> ReasonerProvider {
     }
 }
 
-/// Maximum duration of the diagnosis of one incident, including two calls.
-const DEADLINE_MAX_MS: i64 = 30_000;
+/// An agent proposes nothing for an incident while it waits for a model.
+const DEADLINE_MAX_MS: i64 = 300_000;
 const DEADLINE_MIN_MS: i64 = 1_000;
 /// A higher spending limit is rejected, because it is probably a typing error.
 const SPENDING_CAP_MAX_USD: f64 = 10_000.0;
@@ -128,7 +176,7 @@ impl Models {
         must(
             (DEADLINE_MIN_MS..=DEADLINE_MAX_MS).contains(&self.deadline.ms()),
             "deadline",
-            "must be between 1s and 30s",
+            "must be between 1s and 5m",
         );
         must(
             (256..=32_768).contains(&self.max_output_tokens),
@@ -151,6 +199,12 @@ impl Models {
                 .all(|p| money(p.input_usd_per_million) && money(p.output_usd_per_million)),
             "prices",
             "must be between 0 and 10000 US dollars a million tokens",
+        );
+        must(
+            ["", "max_tokens", "max_completion_tokens"]
+                .contains(&self.openai.token_limit_parameter.as_str()),
+            "openai.token_limit_parameter",
+            "must be max_tokens or max_completion_tokens",
         );
         for (name, server) in [("anthropic", &self.anthropic), ("openai", &self.openai)] {
             let url = &server.base_url;
@@ -177,7 +231,7 @@ mod tests {
     fn rejects_invalid_deadline_spending_limits_and_url() {
         assert_eq!(invalid_keys(&Models::default()), Vec::<String>::new());
         let bad = Models {
-            deadline: Span::from_s(31),
+            deadline: Span::from_s(301),
             hour_cap_usd: f64::NAN,
             incident_cap_usd: -1.0,
             ..Models::default()
@@ -198,6 +252,21 @@ mod tests {
             }),
             ["diagnostics.models.openai.base_url"]
         );
+    }
+
+    #[test]
+    fn only_openais_own_hosts_get_its_key() {
+        for (url, variable) in [
+            ("https://eu.api.openai.com/v1/", "OPENAI_API_KEY"),
+            ("https://models.test/eu.api.openai.com/v1", ""),
+            ("https://eu.api.openai.com.test/v1", ""),
+        ] {
+            let server = ModelServer {
+                base_url: url.into(),
+                ..ModelServer::default()
+            };
+            assert_eq!(server.key_variable(ReasonerProvider::Openai), variable);
+        }
     }
 
     #[test]

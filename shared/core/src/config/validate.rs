@@ -231,6 +231,7 @@ impl Config {
         found.extend(self.hub.problems(&self.mesh));
         found.extend(self.sign_in.problems(&self.mesh));
         self.diagnostics.models.check(&mut found);
+        self.diagnostics.investigation.check(&mut found);
         self.timing.check(
             i64::from(locks.ttl_seconds) * 1000,
             locks.outer_lock_timeout_ms(),
