@@ -120,7 +120,7 @@ pub fn describe_abstention(
         Abstention::AwaitingOpinion => "models are still reviewing the diagnosis".to_owned(),
         Abstention::TooEarly { why } => why.clone(),
         Abstention::LeftToPerson => "there is no remedy for it in the catalogue".to_owned(),
-        Abstention::Offered { cause, action } => {
+        Abstention::Offered { cause, action, .. } => {
             let cause = catalogue.get(*cause).map_or_else(
                 || cause.to_string(),
                 |known| (known.clause)(&action.service.name),

@@ -75,9 +75,14 @@ pub enum Abstention {
     },
     /// The problem is known, but Picket has no remedy for it.
     LeftToPerson,
-    /// One cause leads, but is too uncertain to act on. Its remedy is cheap, so Picket offers it
-    /// for approval.
-    Offered { cause: Cause, action: Action },
+    /// The cause is too uncertain to act on, so Picket offers its remedy for approval. Either the
+    /// cause leads and its remedy is cheap, or two models have named it.
+    Offered {
+        cause: Cause,
+        action: Action,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        by_model: bool,
+    },
 }
 
 /// A validated diagnosis or an abstention with its reason.
@@ -151,7 +156,7 @@ impl Verdict {
                 ..
             }
             | Self::Abstained {
-                why: Abstention::Offered { cause, action },
+                why: Abstention::Offered { cause, action, .. },
             } => Some((*cause, action)),
             _ => None,
         }

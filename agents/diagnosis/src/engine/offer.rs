@@ -94,7 +94,11 @@ impl EvidenceEngine {
         }
         let warnings = warnings_for_approver(&action, context);
         let cause = best.cause;
-        let mut offer = abstain(Abstention::Offered { cause, action });
+        let mut offer = abstain(Abstention::Offered {
+            cause,
+            action,
+            by_model: false,
+        });
         offer.sentence += &warnings;
         offer.documents = documents;
         Ok(Some(offer))
