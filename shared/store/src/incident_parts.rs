@@ -3,6 +3,7 @@
 use crate::backend::SqlBackend;
 use crate::decision::Decision;
 use crate::documents;
+use crate::post_mortems::ConfirmedPostMortem;
 use crate::redacted::redacted;
 use crate::sql::{Cell, KEY_BYTES_MAX, Statement, json_cell, parse_records, text_cell};
 use crate::tables::INCIDENT_CURVES;
@@ -27,6 +28,8 @@ const SELECT_GRADE: &str =
     "SELECT body FROM grades WHERE incident = $1 AND at >= $2 ORDER BY at DESC LIMIT 1";
 const SELECT_POD_EVIDENCE: &str =
     "SELECT body FROM pod_evidence WHERE incident = $1 AND at >= $2 ORDER BY at DESC LIMIT 5";
+const SELECT_POST_MORTEM: &str =
+    "SELECT body FROM post_mortems WHERE incident = $1 AND opened_at = $2";
 /// The coordinator's clock may be this far behind that of telemetry.
 const CLOCK_SKEW_MS: i64 = 3_600_000;
 const TEAM_DOCUMENTS_MAX: usize = 3;
@@ -43,6 +46,8 @@ pub struct IncidentParts {
     /// Newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pod_evidence: Vec<PodEvidence>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub post_mortem: Option<ConfirmedPostMortem>,
 }
 
 async fn select<T: DeserializeOwned>(
@@ -113,11 +118,15 @@ pub async fn read_parts(
     let decisions = select(store, SELECT_DECISIONS, id, since).await?;
     let pod_evidence = select(store, SELECT_POD_EVIDENCE, id, since).await?;
     let grade = select(store, SELECT_GRADE, id, opened_at).await?.pop();
+    let post_mortem = select(store, SELECT_POST_MORTEM, id, opened_at)
+        .await?
+        .pop();
     Ok(IncidentParts {
         record,
         curves,
         decisions,
         grade,
         pod_evidence,
+        post_mortem,
     })
 }

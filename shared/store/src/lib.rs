@@ -25,6 +25,7 @@ mod migrations;
 mod owner;
 mod paging;
 mod port;
+mod post_mortems;
 mod postgres;
 mod question;
 mod records;
@@ -61,6 +62,7 @@ pub use migrations::NEWEST_SCHEMA_VERSION;
 pub use owner::{StoreService, StoreServiceStatus};
 pub use paging::{AuditEvent, ListedIncident, PageKey, PageQuery, RecordPage};
 pub use port::{DecisionQuery, IncidentQuery, Store, StoredDecision};
+pub use post_mortems::ConfirmedPostMortem;
 pub use postgres::{PostgresSettings, PostgresStore, RolePrivileges};
 pub use question::{QUERY_SUBJECT, StoreRequest, StoreResponse};
 pub use restrict::{

@@ -13,13 +13,14 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 6] = [
+const MIGRATIONS: [Migration; 7] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
     ADD_FINDINGS,
     ADD_DASHBOARD_TABLES,
     ADD_POD_EVIDENCE,
+    ADD_POST_MORTEMS,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -172,6 +173,17 @@ const ADD_POD_EVIDENCE: Migration = Migration {
             PRIMARY KEY (incident, entry)
         );",
     down: "DROP TABLE pod_evidence;",
+};
+
+const ADD_POST_MORTEMS: Migration = Migration {
+    name: "confirmed post-mortems",
+    up: "
+        CREATE TABLE post_mortems (
+            incident TEXT NOT NULL, opened_at BIGINT NOT NULL, at BIGINT NOT NULL,
+            agent TEXT NOT NULL, service TEXT NOT NULL, body TEXT NOT NULL,
+            PRIMARY KEY (incident, opened_at)
+        );",
+    down: "DROP TABLE post_mortems;",
 };
 
 /// The schema version that this program requires.

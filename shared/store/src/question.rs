@@ -6,9 +6,9 @@ use crate::documents::RunbookMetadata;
 use crate::owner::StoreServiceStatus;
 use crate::shadow::ShadowedAction;
 use crate::{
-    AuditEvent, Baselines, Decision, FindingQuery, IncidentOccurrence, IncidentParts,
-    ListedIncident, MetricSummary, MetricSummaryQuery, PageQuery, PrunedCounts, RecordPage,
-    RecurrenceSummary, RedactedAuditRecord, TrackRecordPoint,
+    AuditEvent, Baselines, ConfirmedPostMortem, Decision, FindingQuery, IncidentOccurrence,
+    IncidentParts, ListedIncident, MetricSummary, MetricSummaryQuery, PageQuery, PrunedCounts,
+    RecordPage, RecurrenceSummary, RedactedAuditRecord, TrackRecordPoint,
 };
 use picket_core::action::Digest;
 use picket_core::finding_record::FindingRecord;
@@ -116,6 +116,14 @@ pub enum StoreRequest {
         id: IncidentId,
         opened_since: Timestamp,
     },
+    /// Adds or replaces the post-mortem of an incident.
+    PutPostMortem {
+        post_mortem: Box<ConfirmedPostMortem>,
+    },
+    /// Searches the newest post-mortems that a caller sees for any of the words in `query.search`.
+    PostMortems {
+        query: PageQuery,
+    },
     /// Reads the latest decision with this id. The answer is a page.
     Decision {
         id: EntryId,
@@ -200,6 +208,10 @@ pub enum StoreResponse {
     },
     IncidentParts {
         parts: Box<IncidentParts>,
+    },
+    /// The best matches, with only their matching lines.
+    PostMortems {
+        found: Vec<ConfirmedPostMortem>,
     },
     IncidentPage {
         page: RecordPage<ListedIncident>,

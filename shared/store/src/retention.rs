@@ -72,6 +72,7 @@ pub async fn prune(
     older(&tables::SERIES, "used_until", longest_ms).await?;
     older(&tables::DECISION_INPUTS, "seen_at", keep.decisions_ms).await?;
     older(&tables::TRACK_RECORDS, "at", keep.decisions_ms).await?;
+    older(&tables::POST_MORTEMS, "at", keep.decisions_ms).await?;
     older(&tables::INCIDENT_CURVES, "updated_at", keep.incidents_ms).await?;
     older(&tables::POD_EVIDENCE, "at", keep.incidents_ms).await?;
     let commands = older(&tables::ACTIVITY, "at", keep.audit_ms).await?;

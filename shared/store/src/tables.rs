@@ -118,9 +118,15 @@ pub const ACTIVITY: Table = Table::new("activity", 2, "at, id, body");
 pub const TRACK_RECORDS: Table = Table::new("track_records", 2, "agent, at, body");
 pub const POD_EVIDENCE: Table = Table::new("pod_evidence", 2, "incident, entry, at, body")
     .replaced_if("excluded.at > known.at");
+pub const POST_MORTEMS: Table = Table::new(
+    "post_mortems",
+    2,
+    "incident, opened_at, at, agent, service, body",
+)
+.replaced_if("excluded.body <> known.body");
 
 /// All tables but the one of migrations. A test compares them with the schema.
-pub const TABLES: [Table; 20] = [
+pub const TABLES: [Table; 21] = [
     DECISIONS,
     DECISION_INPUTS,
     INCIDENTS,
@@ -143,4 +149,5 @@ pub const TABLES: [Table; 20] = [
     ACTIVITY,
     TRACK_RECORDS,
     POD_EVIDENCE,
+    POST_MORTEMS,
 ];

@@ -8,7 +8,8 @@ use crate::sql::text_cell;
 use crate::{
     DecisionQuery, IncidentQuery, PageQuery, RecordBatch, RecordPage, RedactedAuditRecord,
     RunbookConfirmation, RunbookMetadata, ShadowedAction, Store, audit, baselines,
-    incident_matches_search, incident_parts, measures, paging, remedies_by_cause, track_record,
+    incident_matches_search, incident_parts, measures, paging, post_mortems, remedies_by_cause,
+    track_record,
 };
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, EntryId, Principal};
@@ -132,6 +133,15 @@ impl<S: Store> StoreService<S> {
                 let parts = incident_parts::read_parts(store, id, *opened_since).await?;
                 let parts = Box::new(parts);
                 StoreResponse::IncidentParts { parts }
+            }
+            StoreRequest::PutPostMortem { post_mortem } => {
+                post_mortems::put(store, post_mortem).await?;
+                StoreResponse::Accepted
+            }
+            StoreRequest::PostMortems { query } => {
+                let all = paging::list_post_mortems(store, query).await?;
+                let found = post_mortems::best_matches(all, &query.search);
+                StoreResponse::PostMortems { found }
             }
             StoreRequest::Decision { id } => {
                 let mut items = paging::decisions_with_ids(store, vec![text_cell(id)]).await?;

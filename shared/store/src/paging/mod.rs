@@ -11,7 +11,7 @@ use crate::decision::Decision;
 use crate::port::StoredDecision;
 use crate::restrict::restrict_incident;
 use crate::sql::{Cell, Statement, parse_records, text_cell};
-use crate::{incident_matches_search, records};
+use crate::{ConfirmedPostMortem, incident_matches_search, records};
 use picket_core::access::{Access, Target};
 use picket_core::ids::AgentKind;
 use picket_core::incident_record::IncidentRecord;
@@ -156,6 +156,29 @@ pub async fn list_incidents(
     };
     let items = items.into_iter().map(with_decision).collect();
     Ok(RecordPage { items, next })
+}
+
+/// Returns the newest post-mortems as the caller sees them, as many as a page can hold.
+pub async fn list_post_mortems(
+    store: &impl SqlBackend,
+    query: &PageQuery,
+) -> PortResult<Vec<ConfirmedPostMortem>> {
+    let query = PageQuery {
+        state: String::new(),
+        max: u32::MAX,
+        ..query.clone()
+    };
+    let conditions = Conditions::on_workloads(&query, "");
+    let mut scan = Scan::new(&[Source::POST_MORTEMS], conditions, &query, true);
+    while let Some(rows) = scan.next_rows(store).await? {
+        for row in rows {
+            scan.offer(row, |body| {
+                let one: ConfirmedPostMortem = body.parse_json()?;
+                Ok(one.shown_to(&query.access))
+            })?;
+        }
+    }
+    Ok(scan.finish().items)
 }
 
 /// The search covers the id and the workload.

@@ -44,6 +44,7 @@ pub struct Source {
 impl Source {
     pub const DECISIONS: Self = Self::new("decisions", "made_at", "id");
     pub const INCIDENTS: Self = Self::new("incidents", "opened_at", "id");
+    pub const POST_MORTEMS: Self = Self::new("post_mortems", "opened_at", "incident");
     pub const AUDIT: Self = Self::new("audit", "at", "hash");
     pub const ACTIVITY: Self = Self::new("activity", "at", "id");
 

@@ -164,7 +164,7 @@ fn evidence(after_ms: i64, line: &str) -> PodEvidence {
     }
 }
 
-/// Writes curves, evidence, commands of users and a track record.
+/// Writes curves, evidence, a post-mortem, commands of users and a track record.
 pub async fn write_oversight_records<S: Store>(owner: &StoreService<S>) {
     for one in [evidence(2, "token=hunter2"), evidence(1, "older")] {
         let batch = RecordBatch::from_pod_evidence(&[one]);
@@ -172,6 +172,21 @@ pub async fn write_oversight_records<S: Store>(owner: &StoreService<S>) {
     }
     let curves = vec![recording(0..10), recording(5..20)];
     let answer = owner.answer(&StoreRequest::PutCurves { curves }).await;
+    assert_eq!(answer, StoreResponse::Accepted);
+    let incident = sample_incident(1).incident;
+    let post_mortem = Box::new(crate::ConfirmedPostMortem {
+        incident: incident.id,
+        opened_at: incident.opened_at,
+        agent: incident.agent,
+        service: incident.service,
+        services: [picket_core::ids::ServiceId::new("east", "bank", "vault")].into(),
+        text: "# Cart\nThe cache leaked token=hunter2\nvault leaked, too".to_owned(),
+        by: "user:kim@example.com".to_owned(),
+        at: incident.opened_at,
+    });
+    let answer = owner
+        .answer(&StoreRequest::PutPostMortem { post_mortem })
+        .await;
     assert_eq!(answer, StoreResponse::Accepted);
     let command = |number: u64, kind: &str, target| Activity {
         number,
@@ -240,6 +255,27 @@ async fn curves_and_track_record_are_read_back<S: Store>(owner: &StoreService<S>
         [evidence(2, "token=[redacted: secret]")]
     );
     assert_eq!(parts.decisions[0].id, sample_entry(1).id);
+    assert_eq!(parts.post_mortem.unwrap().by, "user:kim@example.com");
+    for (namespace, search, expected) in [
+        (
+            "shop",
+            "what leaks?",
+            "The cache leaked token=[redacted: secret]",
+        ),
+        ("shop", "vault", ""),
+        ("bank", "what leaks?", ""),
+    ] {
+        let query = PageQuery {
+            search: search.to_owned(),
+            ..PageQuery::new(viewer_of(&[], &[namespace]), 1)
+        };
+        let answer = owner.answer(&StoreRequest::PostMortems { query }).await;
+        let StoreResponse::PostMortems { found } = answer else {
+            panic!("{answer:?}");
+        };
+        let texts: String = found.into_iter().map(|one| one.text).collect();
+        assert_eq!(texts, expected, "{namespace} {search}");
+    }
     let question = StoreRequest::TrackRecord {
         agent: AgentKind::Sre,
         since: Timestamp(FIRST_RECORD_MS),
