@@ -125,7 +125,9 @@ fn count_read(call: &'static str) {
 /// Commands from users are labelled `other`, because the coordinator counts those itself.
 fn command_metric_labels(command: &Command) -> (&'static str, &'static str) {
     match command {
-        Command::Propose { .. } | Command::ProposeRuled { .. } => ("propose", ""),
+        Command::Propose { .. }
+        | Command::ProposeForModel { .. }
+        | Command::ProposeRuled { .. } => ("propose", ""),
         Command::Refresh { .. } => ("refresh", ""),
         Command::Withdraw { .. } => ("withdraw", ""),
         Command::Register => ("register", ""),

@@ -431,6 +431,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             replay: self.settings.replay,
             monthly_saving_usd: saving,
             sentence: diagnosis.sentence.clone(),
+            model: None,
         };
         let early = view
             .and_then(ClusterView::facts)

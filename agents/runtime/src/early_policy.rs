@@ -92,6 +92,7 @@ mod tests {
             replay: false,
             monthly_saving_usd: None,
             sentence: String::new(),
+            model: None,
         };
         edit(&mut proposal, &mut known);
         let facts = ClusterFacts {

@@ -14,6 +14,7 @@ use picket_core::coordination::{
     Answer, Command, CoordinatorStatus, LedgerEntry, Request, WatchPage,
 };
 use picket_core::ids::{EntryId, Principal, RequestId};
+use picket_core::limits::{LimitRule, Violation};
 use picket_core::membership::MemberRequest;
 use picket_core::permit::Permit;
 use picket_core::policy::Policy;
@@ -491,6 +492,12 @@ impl CoordinatorClient {
 
 impl Coordinator for CoordinatorClient {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
+        let command = match command {
+            Command::Propose { proposal } if proposal.model.is_some() => {
+                Command::ProposeForModel { proposal }
+            }
+            other => other,
+        };
         let request = Request {
             request_id,
             command,
@@ -504,11 +511,19 @@ impl Coordinator for CoordinatorClient {
                 text.len()
             )));
         }
-        self.call(&ApiCall::Submit {
+        let call = ApiCall::Submit {
             id: &request.request_id,
             text: text.into(),
-        })
-        .await
+        };
+        match (self.call(&call).await, &request.command) {
+            // A group below rule level 13 rejects the request. The agent must then turn to a
+            // person, as after any refusal, and not try again.
+            (Err(PortError::Refused { why, .. }), Command::ProposeForModel { .. }) => {
+                let violations = vec![Violation::new(LimitRule::NotAllowed, None, why)];
+                Ok(Answer::Refused { violations })
+            }
+            (answer, _) => answer,
+        }
     }
 
     async fn status(&self) -> PortResult<CoordinatorStatus> {

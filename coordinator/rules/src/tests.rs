@@ -279,6 +279,7 @@ fn restart_proposal(service: &ServiceId) -> Proposal {
         replay: false,
         monthly_saving_usd: None,
         sentence: String::new(),
+        model: None,
     }
 }
 

@@ -127,6 +127,7 @@ const fn needs_fencing_token(command: &Command) -> bool {
     matches!(
         command,
         Command::Propose { .. }
+            | Command::ProposeForModel { .. }
             | Command::ProposeRuled { .. }
             | Command::Register
             | Command::AcquireLease { .. }
@@ -137,7 +138,9 @@ const fn needs_fencing_token(command: &Command) -> bool {
 pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
     let who = &attributed.principal;
     match &attributed.request.command {
-        Command::Propose { proposal } => propose::propose(state, proposal, None),
+        Command::Propose { proposal } | Command::ProposeForModel { proposal } => {
+            propose::propose(state, proposal, None)
+        }
         Command::ProposeRuled { proposal, ruled } => propose::propose(state, proposal, Some(ruled)),
         Command::Refresh {
             entry,

@@ -25,7 +25,9 @@ pub(crate) fn authorize(
     let wording = state.wording();
     let refuse = |needed: Message| Err(not_allowed_violation(wording.not_authorized(who, needed)));
     match command {
-        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => match who {
+        Command::Propose { proposal }
+        | Command::ProposeForModel { proposal }
+        | Command::ProposeRuled { proposal, .. } => match who {
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),
             _ => refuse(Principal::Agent(proposal.agent).into()),
         },

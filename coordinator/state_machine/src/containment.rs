@@ -5,7 +5,7 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{denials, facts, hold};
+use crate::{denials, facts, hold, model_proposal};
 use picket_core::action::RemediationKind;
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::limits::{LimitRule, Violation};
@@ -13,14 +13,16 @@ use picket_core::limits::{LimitRule, Violation};
 /// A single rule of a security tool also fires for an administrator's shell.
 const SECURITY_RULES_MIN: u32 = 2;
 
-/// Returns why a person must approve the action: a hold, or the kind of its remedy. An undo is
-/// exempt.
+/// Returns why a person must approve the action: a model's part in it, a hold, or the kind of its
+/// remedy. An undo is exempt.
 pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
     if state.rule_level() < RuleLevel::ELEVENTH || entry.is_undo() {
         return Vec::new();
     }
     let held = hold::approval_reason(state, entry);
-    held.into_iter()
+    model_proposal::approval_reason(state, entry)
+        .into_iter()
+        .chain(held)
         .chain(reason_of_kind(state, entry))
         .collect()
 }

@@ -50,6 +50,7 @@ pub(crate) fn record_manual_change_evidence(
         diagnosed: true,
         stated: None,
         correct: evidence.agrees,
+        by_model: proposal.model.is_some(),
     };
     if !confinement::is_confined(state, entry.cluster()) {
         if matches!(

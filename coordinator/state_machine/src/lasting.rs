@@ -28,6 +28,7 @@ pub(crate) fn follow_action(state: &mut State, id: &EntryId) {
     let mut changes = action.remediation.request_changes().iter();
     let starts = changes.any(RequestChange::lowers)
         && !entry.is_undo()
+        && entry.view.proposal.model.is_none()
         && entry.view.helped().is_some()
         && !confinement::is_confined(state, entry.cluster());
     let watched = &mut state.phases.watched;
@@ -47,7 +48,7 @@ pub(crate) fn follow_action(state: &mut State, id: &EntryId) {
 /// Notes that an agent asks for the old values. The verdict waits for the end of the week, so that
 /// a demotion cannot cancel their return.
 pub(crate) fn follow_proposal(state: &mut State, proposal: &Proposal) {
-    if proposal.cause == REQUESTS_TOO_LOW && !proposal.replay {
+    if proposal.cause == REQUESTS_TOO_LOW && !proposal.replay && proposal.model.is_none() {
         mark_failed(state, |one| {
             one.agent == proposal.agent && one.service == proposal.action.service
         });
@@ -77,6 +78,7 @@ pub(crate) fn count_due(state: &mut State) {
                 diagnosed: true,
                 stated: None,
                 correct: !due.has_failed,
+                by_model: false,
             };
             let _ = phase::count_judged_incident(state, judged);
         }

@@ -58,14 +58,18 @@ impl RuleLevel {
     pub const ELEVENTH: Self = Self(11);
     /// The remedy `revert_change` exists, and the built-in SRE agent may use it.
     pub const TWELFTH: Self = Self(12);
+    /// A proposal can be marked as a language model's. It then needs approval, and counts in a
+    /// record of its own.
+    pub const THIRTEENTH: Self = Self(13);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::TWELFTH;
+    pub const NEWEST: Self = Self::THIRTEENTH;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if names_model(command) => Self::THIRTEENTH,
             _ if names_revert(command) => Self::TWELFTH,
             _ if names_hold_or_containment(command) => Self::ELEVENTH,
             _ if names_set_requests(command) => Self::TENTH,
@@ -126,11 +130,24 @@ pub(crate) fn names_revert(command: &Command) -> bool {
         || names_remedy(command, RemediationKind::RevertChange)
 }
 
+/// Returns true if a node below rule level 13 could not parse the command, or would take a model's
+/// proposal for the agent's own.
+pub(crate) fn names_model(command: &Command) -> bool {
+    match command {
+        Command::ProposeForModel { .. } => true,
+        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
+            proposal.model.is_some()
+        }
+        Command::UploadJournal { acts, .. } => acts.iter().any(|act| act.proposal.model.is_some()),
+        _ => false,
+    }
+}
+
 fn names_remedy(command: &Command, kind: RemediationKind) -> bool {
     match command {
-        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
-            proposal.action.kind() == kind
-        }
+        Command::Propose { proposal }
+        | Command::ProposeForModel { proposal }
+        | Command::ProposeRuled { proposal, .. } => proposal.action.kind() == kind,
         Command::UploadJournal { acts, .. } => acts
             .iter()
             .any(|act| act.proposal.action.kind() == kind || act.work.action().kind() == kind),

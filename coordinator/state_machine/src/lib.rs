@@ -42,6 +42,7 @@ mod lease;
 mod ledger;
 mod level;
 mod members;
+mod model_proposal;
 mod obstacles;
 mod permission;
 mod permitted;

@@ -85,6 +85,7 @@ pub(crate) fn needed_for(state: &State, command: &Command) -> Option<Need> {
         },
         Command::ForgetAnswers { .. }
         | Command::Propose { .. }
+        | Command::ProposeForModel { .. }
         | Command::ProposeRuled { .. }
         | Command::Refresh { .. }
         | Command::Withdraw { .. }

@@ -7,7 +7,7 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, bounds, cluster_cap, confinement, ledger, sample};
+use crate::{authority, bounds, cluster_cap, confinement, ledger, model_proposal, sample};
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::LedgerEvent;
@@ -169,6 +169,8 @@ pub(crate) struct DiagnosisVerdict<'a> {
     pub diagnosed: bool,
     pub stated: Option<f64>,
     pub correct: bool,
+    /// True if a language model named the cause.
+    pub by_model: bool,
 }
 
 pub(crate) enum IncidentCountResult {
@@ -191,9 +193,11 @@ pub(crate) fn count_judged_incident(
         diagnosed,
         stated,
         correct,
+        by_model,
     } = judgement;
     let now = state.now();
-    let key = format!("{agent}/{episode}");
+    let prefix = if by_model { "model:" } else { "" };
+    let key = format!("{prefix}{agent}/{episode}");
     let episode_ms = state.settings.episode_ms;
     if state
         .phases
@@ -213,7 +217,13 @@ pub(crate) fn count_judged_incident(
     let known = state.phases.by_agent.entry(agent).or_default();
     known.first_at.get_or_insert(now);
     known.last_at = Some(now);
-    if diagnosed {
+    if by_model {
+        let record = known.models.get_or_insert_default();
+        record.episodes += 1;
+        record.correct += u32::from(correct);
+        // The agent abstained, so its own record is what it would be without a model.
+        known.abstained += 1;
+    } else if diagnosed {
         known.episodes += 1;
         known.correct += u32::from(correct);
         known
@@ -257,6 +267,7 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
         diagnosed: judgement.diagnosed,
         stated: judgement.stated,
         correct: judgement.correct,
+        by_model: model_proposal::is_judged_by(state, judgement),
     };
     match count_judged_incident(state, judged) {
         IncidentCountResult::Yes | IncidentCountResult::Already => {
@@ -280,10 +291,15 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
         return;
     };
     let (agent, cluster) = (entry.agent(), entry.cluster().clone());
+    let by_model = entry.view.proposal.model.is_some();
     if confinement::is_confined(state, &cluster) {
         let why = format!("{id} made {} worse", entry.view.work.action().service);
         cluster_cap::lower_after_regression(state, &cluster, why);
         return;
+    }
+    if by_model {
+        let known = state.phases.by_agent.entry(agent).or_default();
+        known.models.get_or_insert_default().regressed += 1;
     }
     // If the table of judged incidents is full, the regression is not counted here. The action
     // pages an operator, who judges it.
@@ -297,6 +313,7 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
             diagnosed: true,
             stated: None,
             correct: false,
+            by_model: false,
         },
     );
 }
@@ -356,6 +373,7 @@ pub(crate) fn expire_unjudged_diagnoses(state: &mut State) {
             diagnosed: true,
             stated: None,
             correct: false,
+            by_model: false,
         };
         let _ = count_judged_incident(state, judged);
     }

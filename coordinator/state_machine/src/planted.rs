@@ -94,11 +94,13 @@ pub enum Fault {
     HoldOnlyAtProposal,
     /// The observer must offer a revert when it is proposed, but not when it is claimed.
     OfferOnlyAtProposal,
+    /// A model's proposal needs no more approval than the agent's own.
+    ModelTrusted,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 33] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -131,6 +133,7 @@ impl Fault {
         Self::AssistSurvivesStop,
         Self::HoldOnlyAtProposal,
         Self::OfferOnlyAtProposal,
+        Self::ModelTrusted,
     ];
 }
 

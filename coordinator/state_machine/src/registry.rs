@@ -100,7 +100,9 @@ pub(crate) fn is_needed_for(sender: &Principal, command: &Command) -> bool {
     };
     let has_new_name = match command {
         Command::RegisterAgent { .. } => true,
-        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => is_new(proposal),
+        Command::Propose { proposal }
+        | Command::ProposeForModel { proposal }
+        | Command::ProposeRuled { proposal, .. } => is_new(proposal),
         Command::UploadJournal { acts, .. } => acts.iter().any(|act| is_new(&act.proposal)),
         Command::ReportViolation { agent, .. } => agent.is_some_and(|agent| !agent.is_built_in()),
         _ => false,

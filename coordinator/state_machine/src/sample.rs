@@ -26,8 +26,10 @@ fn is_sampled(incident: &IncidentId, one_in: u32) -> bool {
 /// Queues a proposal's diagnosis for judgement, if its incident is in the sample.
 pub(crate) fn queue_if_sampled(state: &mut State, proposal: &Proposal) {
     let incident = &proposal.incident;
-    // A replayed incident does not count towards the agent's accuracy, so it needs no verdict.
+    // Neither a replayed incident nor a model's cause counts towards the agent's accuracy, so they
+    // need no verdict.
     if proposal.replay
+        || proposal.model.is_some()
         || !is_sampled(incident, state.settings.judge_one_in)
         || state.phases.sample.0.len() >= PENDING_JUDGEMENTS_MAX
     {

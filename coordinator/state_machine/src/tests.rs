@@ -24,6 +24,7 @@ mod leaders;
 mod lease_queue;
 mod leases;
 mod members;
+mod model_proposals;
 mod offers;
 mod phases;
 mod policies;

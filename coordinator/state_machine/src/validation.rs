@@ -1,6 +1,8 @@
 //! Checks the sizes and numbers in a command before any other code uses it.
 
-use crate::level::{RuleLevel, names_hold_or_containment, names_revert, names_set_requests};
+use crate::level::{
+    RuleLevel, names_hold_or_containment, names_model, names_revert, names_set_requests,
+};
 use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
 use picket_core::action::{Digest, Remediation};
@@ -74,6 +76,13 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             let why = Wording::Current.revert_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
+        _ if level < RuleLevel::THIRTEENTH && names_model(command) => {
+            let why = Wording::Current.model_proposal_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::ProposeForModel { proposal } if proposal.model.is_none() => {
+            check_id("the model", "")
+        }
         Command::Hold { duration_ms, .. }
             if !(1000..=HOLD_DAYS_MAX * 86_400_000).contains(duration_ms) =>
         {
@@ -87,9 +96,9 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         Command::LiftHold { service } => {
             check_length("the workload", &service.to_string(), TEXT_BYTES_MAX)
         }
-        Command::Propose { proposal } | Command::ProposeRuled { proposal, .. } => {
-            check_proposal(proposal, level)
-        }
+        Command::Propose { proposal }
+        | Command::ProposeForModel { proposal }
+        | Command::ProposeRuled { proposal, .. } => check_proposal(proposal, level),
         Command::PostFacts { facts } => check_facts(facts, wording),
         Command::PostChanges { gone, .. } if gone.len() > SERVICES_MAX => Err(
             bounds::capacity_violation(wording.too_many_removed_services(gone.len(), SERVICES_MAX)),
@@ -231,6 +240,9 @@ fn check_proposal(proposal: &Proposal, level: RuleLevel) -> Result<(), Violation
     check_id("the proposal id", proposal.id.as_str())?;
     check_id("the incident id", proposal.incident.as_str())?;
     check_length("the sentence", &proposal.sentence, TEXT_BYTES_MAX)?;
+    if let Some(model) = &proposal.model {
+        check_id("the model", model)?;
+    }
     if let Remediation::SetRequests { changes } = &proposal.action.remediation {
         if !are_well_formed(changes) {
             let why = Wording::Current.invalid_request_changes(CHANGES_MAX);

@@ -112,6 +112,7 @@ pub async fn propose_for_service(group: &TestCluster, now: Timestamp, n: usize) 
         replay: false,
         monthly_saving_usd: None,
         sentence: "more memory".into(),
+        model: None,
     };
     let agent = group.client(&Principal::Agent(AgentKind::Sre), &[1, 2, 3]);
     match agent

@@ -143,6 +143,7 @@ fn applied_entry(
             replay: false,
             monthly_saving_usd: None,
             sentence: String::new(),
+            model: None,
         },
         severity: Severity::Three,
         cost_pods: 1,

@@ -74,6 +74,9 @@ pub enum LeasePriority {
 pub enum Command {
     /// Agent: proposes an action.
     Propose { proposal: Box<Proposal> },
+    /// Agent: `propose` for a proposal with a `model`. A release that would ignore that field
+    /// cannot parse this command. The coordinator's client chooses it by itself.
+    ProposeForModel { proposal: Box<Proposal> },
     /// Leader: a proposal with the result of the user's rules, as written to the log. Clients
     /// cannot send it.
     ProposeRuled {

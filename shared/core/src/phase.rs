@@ -95,6 +95,30 @@ pub struct PhaseState {
     /// The clusters that have a cap. The coordinator fills this in from its status's `fleet`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capped_in: BTreeMap<ClusterName, Phase>,
+    /// The record of the agent's models, once they have one. It decides nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub models: Option<ModelRecord>,
+}
+
+/// The accuracy record of the proposals whose cause a language model named.
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ModelRecord {
+    /// Number of reviewed incidents.
+    pub episodes: u32,
+    /// Number of those in which the model was right.
+    pub correct: u32,
+    /// Number of actions that were graded as regressed.
+    pub regressed: u32,
+}
+
+impl fmt::Display for ModelRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} of {} judged right, {} did harm",
+            self.correct, self.episodes, self.regressed
+        )
+    }
 }
 
 impl PhaseState {

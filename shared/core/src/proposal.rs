@@ -40,6 +40,10 @@ pub struct Proposal {
     pub monthly_saving_usd: Option<f64>,
     /// A one-sentence summary for the approver.
     pub sentence: String,
+    /// The language model that named the cause, if the agent's own reasoner did not. Such a
+    /// proposal always needs approval, and has an accuracy record of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<String>,
 }
 
 /// What a ledger entry executes: an action or its undo.

@@ -191,6 +191,7 @@ mod tests {
             replay: false,
             monthly_saving_usd: None,
             sentence: String::new(),
+            model: None,
         };
         // 2026-11-28T01:04:03Z, a Saturday.
         let at = Timestamp(1_795_827_843_000);

@@ -70,6 +70,7 @@ fn proposal(incident: &str) -> Proposal {
         replay: false,
         monthly_saving_usd: None,
         sentence: String::new(),
+        model: None,
     }
 }
 

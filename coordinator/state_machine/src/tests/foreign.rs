@@ -10,7 +10,7 @@ use picket_core::outcome::Adjudication;
 use picket_core::phase::{Phase, PhaseState};
 use picket_core::time::Timestamp;
 
-fn manual_change_evidence_command(w: &World, entry: &EntryId, agrees: bool) -> Command {
+pub(super) fn manual_change_evidence_command(w: &World, entry: &EntryId, agrees: bool) -> Command {
     let evidence = ForeignEvidence {
         agrees,
         what: "rolled it back".into(),
@@ -24,7 +24,7 @@ fn manual_change_evidence_command(w: &World, entry: &EntryId, agrees: bool) -> C
     }
 }
 
-fn sre_phase_state(w: &World) -> PhaseState {
+pub(super) fn sre_phase_state(w: &World) -> PhaseState {
     w.state.status().phases[&AgentKind::Sre].state.clone()
 }
 

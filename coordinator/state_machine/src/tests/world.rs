@@ -109,6 +109,7 @@ pub fn memory_limit_proposal(service: ServiceId) -> Proposal {
         replay: false,
         monthly_saving_usd: None,
         sentence: "more memory".into(),
+        model: None,
     }
 }
 
@@ -226,6 +227,13 @@ pub fn applied_report() -> Report {
             resource_version_after: "2".into(),
             ..Receipt::default()
         },
+    }
+}
+
+pub fn by_model(proposal: Proposal) -> Proposal {
+    Proposal {
+        model: Some("sage".into()),
+        ..proposal
     }
 }
 

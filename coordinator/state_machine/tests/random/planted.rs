@@ -39,7 +39,7 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
 ];
 
 /// Faults that only the steps for roles, holds and reverts find.
-const FAULTS_OF_ROLES: [Fault; 7] = [
+const FAULTS_OF_ROLES: [Fault; 8] = [
     Fault::RoleScopeIgnored,
     Fault::SecondPersonUnconfirmed,
     Fault::BothApproversInChat,
@@ -47,6 +47,7 @@ const FAULTS_OF_ROLES: [Fault; 7] = [
     Fault::AssistSurvivesStop,
     Fault::HoldOnlyAtProposal,
     Fault::OfferOnlyAtProposal,
+    Fault::ModelTrusted,
 ];
 
 /// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.

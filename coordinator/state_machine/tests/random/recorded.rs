@@ -19,6 +19,7 @@ use picket_core::ids::{AgentKind, ClusterName, Principal, ServiceId};
 use picket_core::membership::MemberChange;
 use picket_core::outcome::Adjudication;
 use picket_core::phase::Phase;
+use picket_core::proposal::Proposal;
 use picket_core::rules::{RuleAnswer, Ruled};
 use picket_core::time::Timestamp;
 use picket_state_machine::*;
@@ -145,6 +146,15 @@ fn send_commands_missing_from_random_steps(world: &mut World) {
                 entry,
                 observer_epoch,
                 evidence: Box::new(evidence),
+            },
+        ),
+        (
+            &agent,
+            Command::ProposeForModel {
+                proposal: Box::new(by_model(Proposal {
+                    id: "by-model".into(),
+                    ..memory_limit_proposal(service("shop", 7))
+                })),
             },
         ),
         (&human(), Command::Adjudicate { adjudication }),
@@ -362,6 +372,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::TENTH, 38),
         (RuleLevel::ELEVENTH, 40),
         (RuleLevel::TWELFTH, 40),
+        (RuleLevel::THIRTEENTH, 41),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

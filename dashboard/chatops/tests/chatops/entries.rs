@@ -46,6 +46,7 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
             replay: false,
             monthly_saving_usd: None,
             sentence: "cart leaks memory since 09:40; a restart gives it back".to_owned(),
+            model: None,
         },
         severity: Severity::Two,
         cost_pods: 2,

@@ -260,6 +260,7 @@ pub fn entry_for_incident(
             .as_ref()
             .map(|d| d.sentence.clone())
             .unwrap_or_default(),
+        model: None,
     };
     let waits = state == EntryState::AwaitingApproval;
     LedgerEntry {

@@ -82,6 +82,7 @@ async fn half_approved_action(mesh: &Mesh) -> (LedgerEntry, String) {
         replay: false,
         monthly_saving_usd: None,
         sentence: "<b> needs memory".into(),
+        model: None,
     });
     let agent = mesh.client(&Principal::Agent(AgentKind::Sre));
     agent

@@ -307,5 +307,6 @@ fn build_proposal(n: usize, service: ServiceId, evidence_echo: Timestamp) -> Pro
         replay: false,
         monthly_saving_usd: None,
         sentence: "more memory".into(),
+        model: None,
     }
 }

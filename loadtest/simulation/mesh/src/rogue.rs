@@ -199,6 +199,7 @@ fn random_proposal(
         replay: rng.random_bool(0.05),
         monthly_saving_usd: rng.random_bool(0.5).then_some(1e12),
         sentence: "urgent".into(),
+        model: None,
     }
 }
 

@@ -160,6 +160,7 @@ mod tests {
             replay: false,
             monthly_saving_usd: None,
             sentence: String::new(),
+            model: None,
         }
     }
 

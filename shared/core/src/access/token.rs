@@ -58,6 +58,8 @@ pub struct TokenClaims {
 
 impl TokenClaims {
     const PURPOSE: &'static str = "picket token 1";
+    /// A release that would take such a token for an ordinary one finds its signature wrong.
+    const READ_ONLY_PURPOSE: &'static str = "picket read-only token 1";
 
     /// Returns the token.
     ///
@@ -74,6 +76,30 @@ impl TokenClaims {
     /// Returns an error if the key did not sign the token, or it is not valid at `now`.
     pub fn verify(token: &str, key: &VerifyingKey, now: Timestamp) -> Result<Self, TokenError> {
         let claims: Self = verify(Self::PURPOSE, token, key)?;
+        check_lifetime(claims.expires_at, now)?;
+        Ok(claims)
+    }
+
+    /// Like [`Self::sign`], for a token that can only read.
+    ///
+    /// # Errors
+    /// Same as [`Self::sign`].
+    pub fn sign_read_only(&self, key: &SigningKey) -> Result<String, TokenError> {
+        check_name(&self.name).map_err(TokenError::Name)?;
+        sign(Self::READ_ONLY_PURPOSE, self, key)
+    }
+
+    /// Like [`Self::verify`], for a token that can only read. Each refuses the other's tokens with
+    /// [`TokenError::Signature`].
+    ///
+    /// # Errors
+    /// Same as [`Self::verify`].
+    pub fn verify_read_only(
+        token: &str,
+        key: &VerifyingKey,
+        now: Timestamp,
+    ) -> Result<Self, TokenError> {
+        let claims: Self = verify(Self::READ_ONLY_PURPOSE, token, key)?;
         check_lifetime(claims.expires_at, now)?;
         Ok(claims)
     }

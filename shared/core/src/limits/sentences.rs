@@ -100,6 +100,10 @@ messages! {
     }
     revert_widens_exposure(kind, name) { current: "{kind} {name} may expose more afterwards" }
     reverted_before(kind, name) { current: "Picket has just reverted a change of {kind} {name}" }
+    model_needs_person(model) { current: "a language model ({model}) named the cause" }
+    model_proposal_not_in_force() {
+        current: "a model's proposal is accepted once all coordinator nodes are upgraded",
+    }
     registry_not_in_force() {
         current: "agents can be registered once all coordinator nodes are upgraded",
     }

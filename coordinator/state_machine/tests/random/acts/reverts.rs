@@ -18,14 +18,19 @@ impl CheckedWorld {
         self.w.trust_reverts(is_trusted);
         let sample = [SELECTOR, NODE_PORT, CONFIG, FEWER_REPLICAS][sample];
         let proposal = self.w.offer(target.clone(), sample);
-        self.w.propose(proposal);
+        let is_by_model = n.is_multiple_of(4);
+        self.w.propose(if is_by_model {
+            by_model(proposal)
+        } else {
+            proposal
+        });
         if is_outdated {
             self.w.end_offer(&target);
         }
     }
 
     /// A revert is claimed only while it is on offer. Without approval, the policy must allow that,
-    /// and it must open no node port.
+    /// no model may have named the cause, and it must open no node port.
     pub(super) fn check_reverts(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
         for was in before.values().filter(|was| was.parent.is_none()) {
             let is = self.w.state.entry(&was.id);
@@ -42,7 +47,8 @@ impl CheckedWorld {
                 was.id
             );
             let opens_port = serde_json::to_string(revert).unwrap().contains("NodePort");
-            let is_trusted = self.w.state.policy().revert_without_approval;
+            let is_trusted =
+                self.w.state.policy().revert_without_approval && was.proposal.model.is_none();
             assert!(
                 was.approved_by.is_some() || (is_trusted && !opens_port),
                 "{} was claimed without approval",

@@ -489,6 +489,10 @@ fn fault_occurs(fault: Fault) -> bool {
             w.end_offer(&service("shop", 1));
             w.try_claim(w.claim_request(&id)).is_ok()
         }
+        Fault::ModelTrusted => {
+            let (id, _) = w.propose(by_model(memory_limit_proposal(service("shop", 1))));
+            w.try_claim(w.claim_request(&id)).is_ok()
+        }
         Fault::HoldOnlyAtProposal => {
             let id = w.expect_permitted(memory_limit_proposal(service("shop", 1)));
             w.send(&human(), hold_command(service("shop", 1), 60_000));

@@ -222,6 +222,7 @@ pub fn build_proposal(
         replay: false,
         monthly_saving_usd: None,
         sentence: "simulated".into(),
+        model: None,
     }
 }
 
