@@ -3,19 +3,21 @@
 use picket_built_in_agents::built_in_documents;
 use picket_core::ports::Embedder as _;
 use picket_diagnosis::Retriever;
-use picket_embedding::MiniLm;
+use picket_embedding::BertEmbedder;
 use picket_evaluation::retrieval::{evaluate, read_documents, read_queries, strip_alert_name};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 #[test]
 fn passes_conformance_suite() {
-    picket_knowledge::conformance::assert_embedder_conforms(&MiniLm::locate_and_load().unwrap());
+    picket_knowledge::conformance::assert_embedder_conforms(
+        &BertEmbedder::locate_and_load().unwrap(),
+    );
 }
 
 #[test]
 fn similar_meaning_outranks_shared_words() {
-    let embedder = MiniLm::locate_and_load().unwrap();
+    let embedder = BertEmbedder::locate_and_load().unwrap();
     let texts = [
         "the process ran out of RAM and was terminated",
         "OOMKilled: memory limit exceeded",
@@ -40,7 +42,7 @@ fn similar_meaning_outranks_shared_words() {
 
 #[test]
 fn runbooks_are_found_by_their_meaning() {
-    let embedder = MiniLm::locate_and_load().unwrap();
+    let embedder = BertEmbedder::locate_and_load().unwrap();
     let retriever = Retriever::new(built_in_documents(), Some(Arc::new(embedder))).unwrap();
     let asked = [
         (
@@ -73,7 +75,7 @@ fn runbooks_are_found_by_their_meaning() {
 fn finds_runbooks_for_alerts_without_alert_names() {
     let set = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set"))
         .join("runbooks");
-    let embedder = MiniLm::locate_and_load().unwrap();
+    let embedder = BertEmbedder::locate_and_load().unwrap();
     let corpus = read_documents(&set.join("documents.jsonl.xz"))
         .unwrap()
         .iter()

@@ -159,7 +159,7 @@ impl Retriever {
                 };
                 (
                     semantic_index.scores(&asked, &words, &owners),
-                    Some(QuantisedVector::quantise(&asked.whole)),
+                    Some(QuantisedVector::quantise(&asked.whole).of_model(semantic_index.model())),
                     semantic_index.cosine_mean_and_deviation(&asked),
                 )
             }

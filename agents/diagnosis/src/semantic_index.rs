@@ -52,12 +52,12 @@ impl SemanticIndex {
 
     /// Embeds a query.
     pub fn embed_query(&self, query: &str) -> PortResult<Embedding> {
-        let mut embedded = self.embedder.embed_tokens(&[query.to_owned()])?;
-        if embedded.is_empty() {
-            Err(damaged_embeddings_error("no vector for the query"))
-        } else {
-            Ok(embedded.swap_remove(0))
-        }
+        self.embedder.embed_query(query)
+    }
+
+    /// Identifies the model; see [`Embedder::model`].
+    pub fn model(&self) -> &str {
+        self.embedder.model()
     }
 
     fn cosines_to_passages(&self, embedded: &Embedding) -> Vec<f64> {

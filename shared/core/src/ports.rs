@@ -366,8 +366,18 @@ pub trait Embedder: Send + Sync {
             .map(|embedding| embedding.whole)
             .collect())
     }
+    /// Embeds a query for the texts of [`Embedder::embed_tokens`]. Some models tell the two apart.
+    fn embed_query(&self, query: &str) -> PortResult<Embedding> {
+        let mut embedded = self.embed_tokens(&[query.to_owned()])?;
+        (embedded.pop()).ok_or_else(|| PortError::refused("embedding", "no vector for the query"))
+    }
     /// Length of a vector.
     fn dimension(&self) -> usize;
+    /// Identifies the model by letters and digits. Vectors of different models MUST NOT be
+    /// compared, and a threshold for cosines holds for one model only. Empty for the default model.
+    fn model(&self) -> &str {
+        ""
+    }
 }
 
 /// The vectors of one text.

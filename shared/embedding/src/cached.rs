@@ -18,8 +18,7 @@ pub struct CachedEmbedder<E> {
 }
 
 impl<E: Embedder> CachedEmbedder<E> {
-    /// Creates a cache in `folder`. Use one folder per model: the files do not
-    /// record which model made them.
+    /// Creates a cache in `folder`. Several models can share it.
     pub const fn new(inner: E, folder: PathBuf) -> Self {
         Self {
             inner,
@@ -28,15 +27,15 @@ impl<E: Embedder> CachedEmbedder<E> {
         }
     }
 
-    /// Stops writing new files. Call it before the first query: queries are rarely repeated, and
-    /// storing them would fill the disk.
+    /// Stops writing new files. Call it once the texts that every start needs are embedded:
+    /// storing all others would fill the disk.
     pub fn stop_writing(&self) {
         self.sealed.store(true, Ordering::Relaxed);
     }
 
     fn cache_file_path(&self, text: &str) -> PathBuf {
-        self.folder
-            .join(format!("{}.tokens", Digest::of(text.as_bytes())))
+        let (model, text) = (self.inner.model(), Digest::of(text.as_bytes()));
+        self.folder.join(format!("{model}{text}.tokens"))
     }
 
     /// Returns the stored embedding, or `None` if there is no file or it is incomplete. The file
@@ -97,8 +96,16 @@ impl<E: Embedder> Embedder for CachedEmbedder<E> {
         })
     }
 
+    fn embed_query(&self, query: &str) -> PortResult<Embedding> {
+        self.inner.embed_query(query)
+    }
+
     fn dimension(&self) -> usize {
         self.inner.dimension()
+    }
+
+    fn model(&self) -> &str {
+        self.inner.model()
     }
 }
 

@@ -3,15 +3,15 @@
 //! is more accurate than comparing vectors but slower, so it only re-ranks the few passages
 //! that the vector search found.
 
-use super::bert::{Bert, BertConfig, DenseLayer, Tokens};
-use super::weights::Weights;
-use super::{TEXT_CHARS_MAX, load_tokenizer, model};
+use super::bert::{Bert, ModelFiles, beginning_of};
+use super::model;
+use candle_nn::{Linear, Module as _};
 use picket_core::ports::{PassageReranker, PortError, PortResult};
+use rayon::prelude::*;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 use std::path::Path;
-use tokenizers::{Encoding, Tokenizer};
 
 /// Maximum number of tokens of a query and a passage together. The longer one is truncated to fit.
 const PAIR_TOKENS_MAX: usize = 512;
@@ -22,11 +22,9 @@ const PASSAGES_MAX: usize = 256;
 /// score is its logit; with two, it is the second logit minus the first.
 pub struct CrossEncoder {
     bert: Bert,
-    pooler: DenseLayer,
-    classifier: DenseLayer,
+    pooler: Linear,
+    classifier: Linear,
     labels: usize,
-    hidden: usize,
-    tokenizer: Tokenizer,
 }
 
 impl std::fmt::Debug for CrossEncoder {
@@ -79,71 +77,44 @@ impl CrossEncoder {
     /// # Errors
     /// Returns an error if a file is missing or damaged, or if the files do not belong together.
     pub fn load(dir: &Path) -> PortResult<Self> {
-        let damaged = |file: &str, why: String| PortError::Damaged {
-            what: dir.join(file).display().to_string(),
-            why,
-        };
-        let json = read_model_file(dir, model::CONFIG_FILE)?;
-        let config =
-            BertConfig::from_json(&json).map_err(|why| damaged(model::CONFIG_FILE, why))?;
-        let labels = ClassificationHeadConfig::parse_label_count(&json)
-            .map_err(|why| damaged(model::CONFIG_FILE, why))?;
-        if config.type_vocab_size < 2 {
-            return Err(damaged(
-                model::CONFIG_FILE,
-                "type_vocab_size is 1: it cannot tell a query from a passage".to_owned(),
-            ));
+        let files = ModelFiles::read(dir)?;
+        let labels = ClassificationHeadConfig::parse_label_count(&files.config)
+            .map_err(|why| files.damaged(model::CONFIG_FILE, why))?;
+        let bert = Bert::load(&files, PAIR_TOKENS_MAX)?;
+        if bert.config.type_vocab_size < 2 {
+            let why = "type_vocab_size is 1: it cannot tell a query from a passage";
+            return Err(files.damaged(model::CONFIG_FILE, why));
         }
-        let tokenizer = load_tokenizer(
-            &read_model_file(dir, model::TOKENIZER_FILE)?,
-            PAIR_TOKENS_MAX.min(config.max_position_embeddings),
-        )
-        .map_err(|why| damaged(model::TOKENIZER_FILE, why))?;
-        let (bytes, hidden) = (
-            read_model_file(dir, model::WEIGHTS_FILE)?,
-            config.hidden_size,
-        );
-        let parts = |weights: &Weights<'_>| {
-            let pooler = DenseLayer::load(weights, "bert.pooler.dense", hidden, hidden)?;
-            let classifier = DenseLayer::load(weights, "classifier", hidden, labels)?;
-            Ok((Bert::load(weights, "bert.", config)?, pooler, classifier))
+        let (tensors, hidden) = (files.tensors()?, bert.config.hidden_size);
+        let layer = |name: &str, outputs: usize| {
+            candle_nn::linear(hidden, outputs, tensors.pp(name))
+                .map_err(|e| files.damaged(model::WEIGHTS_FILE, e))
         };
-        let (bert, pooler, classifier) = Weights::new(&bytes)
-            .and_then(|w| parts(&w))
-            .map_err(|why| damaged(model::WEIGHTS_FILE, why))?;
         Ok(Self {
+            pooler: layer("bert.pooler.dense", hidden)?,
+            classifier: layer("classifier", labels)?,
             bert,
-            pooler,
-            classifier,
             labels,
-            hidden,
-            tokenizer,
         })
     }
 
-    /// Computes the score from the vectors of a pair's tokens; the classification
-    /// head uses only the first.
-    fn score_from_vectors(&self, vectors: &[f32]) -> f32 {
-        let (mut pooled, mut logits) = (vec![0.0; self.hidden], vec![0.0; self.labels]);
-        self.pooler.apply(&vectors[..self.hidden], &mut pooled, 1);
-        pooled.iter_mut().for_each(|x| *x = x.tanh());
-        self.classifier.apply(&pooled, &mut logits, 1);
-        logits[self.labels - 1] - if self.labels == 2 { logits[0] } else { 0.0 }
+    /// Finds the reranker that Picket ships on this machine, checks it and loads it.
+    pub fn locate_and_load() -> PortResult<Self> {
+        Self::load(&model::Model::named(model::RERANKER.name)?.locate()?)
     }
-}
 
-/// Reads one of the model's files. The usual error for a missing file tells the user to download
-/// the embedding model, so this function replaces it: any compatible cross-encoder works here.
-fn read_model_file(dir: &Path, file: &str) -> PortResult<Vec<u8>> {
-    match model::read_file(dir, file) {
-        Err(PortError::NotFound { .. }) => {
-            let why =
-                "a cross-encoder's directory has config.json, tokenizer.json and model.safetensors";
-            Err(PortError::NotFound {
-                what: format!("{} ({why})", dir.join(file).display()),
-            })
+    fn score_pair(&self, query: &str, passage: &str) -> tokenizers::Result<f32> {
+        let (_, vectors) = self
+            .bert
+            .read((beginning_of(query), beginning_of(passage)))?;
+        // The classification head reads only the first token.
+        let pooled = self.pooler.forward(&vectors.narrow(0, 0, 1)?)?.tanh()?;
+        let logits: Vec<f32> = self.classifier.forward(&pooled)?.squeeze(0)?.to_vec1()?;
+        let score = logits[self.labels - 1] - if self.labels == 2 { logits[0] } else { 0.0 };
+        match score.is_finite() {
+            true => Ok(score),
+            false => Err("the model returned a non-finite score; its weights are unusable".into()),
         }
-        other => other,
     }
 }
 
@@ -156,35 +127,11 @@ impl PassageReranker for CrossEncoder {
                 passages.len()
             )));
         }
-        let cut = |text: &str| text.chars().take(TEXT_CHARS_MAX).collect::<String>();
-        let query = cut(query);
-        let encode = |passage: &&str| self.tokenizer.encode((query.as_str(), cut(passage)), true);
-        let pairs: Result<Vec<Encoding>, _> = passages.iter().map(encode).collect();
-        let pairs = pairs.map_err(|e| refused(format!("a pair cannot be tokenised: {e}")))?;
-        if pairs.iter().any(Encoding::is_empty) {
-            return Err(refused(
-                "the tokenizer produced no tokens for a pair, not even special tokens: \
-                 tokenizer.json lacks a post_processor"
-                    .to_owned(),
-            ));
-        }
-        let tokens: Vec<_> = pairs
-            .iter()
-            .map(|pair| Tokens {
-                ids: pair.get_ids(),
-                types: pair.get_type_ids(),
-            })
-            .collect();
-        let scores = self
-            .bert
-            .map_encoded(&tokens, |_, vectors| self.score_from_vectors(vectors))
-            .map_err(|e| refused(format!("the model failed: {e}")))?;
-        match scores.iter().all(|score| score.is_finite()) {
-            true => Ok(scores),
-            false => Err(refused(
-                "the model returned a non-finite score; its weights are unusable".to_owned(),
-            )),
-        }
+        let score = |passage: &&str| {
+            self.score_pair(query, passage)
+                .map_err(|e| refused(e.to_string()))
+        };
+        passages.par_iter().map(score).collect()
     }
 }
 
@@ -273,6 +220,7 @@ mod tests {
             ("hidden_size", 0.into()),
             ("hidden_size", 64.into()),
             ("num_attention_heads", 5.into()),
+            ("num_attention_heads", 0.into()),
             ("num_hidden_layers", 3.into()),
             ("type_vocab_size", 1.into()),
             (
@@ -280,7 +228,7 @@ mod tests {
                 serde_json::json!({"0": "a", "1": "b", "2": "c"}),
             ),
             ("id2label", serde_json::json!({"0": "a", "1": "b"})),
-            ("hidden_act", "relu".into()),
+            ("hidden_act", "unknown".into()),
             (
                 "architectures",
                 serde_json::json!(["RobertaForSequenceClassification"]),

@@ -12,7 +12,7 @@ use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
-use picket_embedding::{MiniLm, model};
+use picket_embedding::{BertEmbedder, model};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::sync::Arc;
@@ -66,7 +66,7 @@ pub struct DiagnosisReport {
 /// Returns an error if the model is missing or fails.
 pub fn run(options: &DiagnosisOptions) -> anyhow::Result<()> {
     let begun = Instant::now();
-    let embedder = Arc::new(MiniLm::load(&model::locate()?)?);
+    let embedder = Arc::new(BertEmbedder::load(&model::locate()?)?);
     let retriever = Arc::new(Retriever::new(
         generate_runbooks(options.runbooks as usize),
         Some(embedder),

@@ -1,7 +1,7 @@
 //! `picket bench embed`: measures how fast this machine runs the embedding model.
 
 use picket_core::ports::Embedder;
-use picket_embedding::{MiniLm, model};
+use picket_embedding::{BertEmbedder, model};
 use std::time::Instant;
 
 /// A short text, like the summary of an alert.
@@ -60,7 +60,7 @@ fn median_ms(embedder: &dyn Embedder, texts: &[String], repeats: u32) -> anyhow:
 /// Returns an error if the model is missing or fails.
 pub fn run(options: &EmbedOptions) -> anyhow::Result<()> {
     let begun = Instant::now();
-    let embedder = MiniLm::load(&model::locate()?)?;
+    let embedder = BertEmbedder::load(&model::locate()?)?;
     let load_ms = elapsed_ms(begun);
     let long = |repeats: usize| format!("{SHORT_TEXT}; ").repeat(repeats);
     let batch: Vec<_> = (0..TEXTS_PER_BATCH)

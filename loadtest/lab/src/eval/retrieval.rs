@@ -3,7 +3,7 @@
 
 use anyhow::Context as _;
 use picket_diagnosis::Retriever;
-use picket_embedding::MiniLm;
+use picket_embedding::BertEmbedder;
 use picket_evaluation::retrieval::{
     RetrievalReport, evaluate, read_documents, read_queries, strip_alert_name,
 };
@@ -63,7 +63,7 @@ fn evaluate_retrieval(
     if options.hard {
         documents = documents.iter().map(strip_alert_name).collect();
     }
-    let embedder = Arc::new(MiniLm::locate_and_load()?);
+    let embedder = Arc::new(BertEmbedder::locate_and_load()?);
     bar.set_message(format!("embedding {} documents", documents.len()));
     bar.enable_steady_tick(SPINNER_INTERVAL);
     let retriever =

@@ -174,15 +174,17 @@ section! {
     Rag {
         /// Vector store: `memory` or `pgvector`.
         vector_db: VectorDb = VectorDb::Memory,
+        /// Embedding model: a name on the model hub, such as `intfloat/e5-small-v2`, or a folder.
+        embedding_model: String = "all-MiniLM-L6-v2".to_owned(),
         /// Number of passages retrieved per incident.
         top_k_retrieval: u32 = 5,
-        /// How passages are shortened: `none`, `extractive`, or `llmlingua`, which does the same as
-        /// `extractive`.
+        /// How passages are shortened: `none`, `extractive` (drops whole sentences) or `llmlingua`
+        /// (drops single words).
         context_compression: Compression = Compression::None,
         /// Length that passages are shortened to, in tokens.
         target_tokens: u32 = 800,
-        /// Directory of a cross-encoder that reranks the best passages (`config.json`,
-        /// `tokenizer.json`, `model.safetensors`); empty for none.
+        /// Cross-encoder that reranks the best passages: `ms-marco-MiniLM-L6-v2`, a name on the
+        /// model hub or a folder; empty for none.
         cross_encoder: String = String::new(),
     }
 }
@@ -205,7 +207,7 @@ pub enum Compression {
     None,
     /// Selects sentences.
     Extractive,
-    /// The same as `extractive`.
+    /// Drops the words with the least information.
     Llmlingua,
 }
 

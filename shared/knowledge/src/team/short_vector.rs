@@ -9,7 +9,11 @@ use std::str::FromStr;
 /// direction is meaningful.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct QuantisedVector(Vec<i8>);
+pub struct QuantisedVector {
+    entries: Vec<i8>,
+    /// See [`picket_core::ports::Embedder::model`].
+    model: String,
+}
 
 impl QuantisedVector {
     #[must_use]
@@ -17,17 +21,28 @@ impl QuantisedVector {
         let largest = vector
             .iter()
             .fold(f32::MIN_POSITIVE, |largest, x| largest.max(x.abs()));
-        Self(
-            vector
-                .iter()
-                .map(|x| (x / largest * 127.0).round() as i8)
-                .collect(),
-        )
+        let entries = vector.iter().map(|x| (x / largest * 127.0).round() as i8);
+        Self {
+            entries: entries.collect(),
+            model: String::new(),
+        }
+    }
+
+    /// Records which model made the vector, if it was not the default one.
+    #[must_use]
+    pub fn of_model(self, model: &str) -> Self {
+        let model = model.to_owned();
+        Self { model, ..self }
+    }
+
+    #[must_use]
+    pub fn model(&self) -> &str {
+        &self.model
     }
 
     #[must_use]
     pub const fn dimension(&self) -> usize {
-        self.0.len()
+        self.entries.len()
     }
 
     /// Returns the cosine of the angle between two vectors, -1 to 1. It is 0 if their dimensions
@@ -35,8 +50,9 @@ impl QuantisedVector {
     #[must_use]
     pub fn cosine(&self, other: &Self) -> f64 {
         let dot = |a: &Self, b: &Self| {
-            a.0.iter()
-                .zip(&b.0)
+            a.entries
+                .iter()
+                .zip(&b.entries)
                 .map(|(a, b)| i32::from(*a) * i32::from(*b))
                 .sum::<i32>()
         };
@@ -49,11 +65,11 @@ impl QuantisedVector {
     }
 }
 
-/// The notation of `pgvector`: `[12,-3,127]`.
+/// The notation of `pgvector`: `[12,-3,127]`. It leaves the model out.
 impl fmt::Display for QuantisedVector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("[")?;
-        for (index, x) in self.0.iter().enumerate() {
+        for (index, x) in self.entries.iter().enumerate() {
             write!(f, "{}{x}", if index == 0 { "" } else { "," })?;
         }
         f.write_str("]")
@@ -70,7 +86,10 @@ impl FromStr for QuantisedVector {
             .ok_or("a vector must be in square brackets")?;
         let numbers: Result<Vec<i8>, _> = inner.split(',').map(str::parse).collect();
         numbers
-            .map(Self)
+            .map(|entries| Self {
+                entries,
+                model: String::new(),
+            })
             .map_err(|error| format!("a vector must contain numbers from -127 to 127: {error}"))
     }
 }
@@ -79,13 +98,14 @@ impl TryFrom<String> for QuantisedVector {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
+        let (model, entries) = text.split_at(text.find('[').unwrap_or(0));
+        Ok(entries.parse::<Self>()?.of_model(model))
     }
 }
 
 impl From<QuantisedVector> for String {
     fn from(vector: QuantisedVector) -> Self {
-        vector.to_string()
+        format!("{}{vector}", vector.model)
     }
 }
 
