@@ -6,10 +6,12 @@ use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident_curves::IncidentCurves;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::revert::BAD_CHANGE;
 use std::collections::BTreeSet;
 
 /// Stands for a name that the caller may not see.
 pub const HIDDEN_NAME: &str = "[another team's workload]";
+const HIDDEN_CHANGE: &str = "A change of another team's object may be the cause.";
 
 /// Returns true if the caller may know the service. Hosts and nodes have no namespace, and belong
 /// to no team.
@@ -158,19 +160,49 @@ pub fn restrict_incident(record: &IncidentRecord, access: &Access) -> Option<Inc
         anomaly.series = mask.apply(&anomaly.series);
         anomaly.object = anomaly.object.as_deref().map(|text| mask.apply(text));
     }
-    shown.suspects.retain(|suspect| {
-        let (cluster, namespace) = (&suspect.workload.cluster, &suspect.change.object.namespace);
-        let place = ServiceId::new(cluster.clone(), namespace.as_str(), "");
-        mask.shows(&suspect.workload) && (namespace.is_empty() || mask.shows(&place))
-    });
-    for suspect in &mut shown.suspects {
-        suspect.why = mask.apply(&suspect.why);
-    }
-    shown.decision = record.decision.as_deref().map(|text| mask.apply(text));
+    restrict_suspects(&mut shown, &mask);
+    shown.decision = shown.decision.map(|text| mask.apply(&text));
     if let Some(diagnosis) = &mut shown.diagnosis {
         restrict_diagnosis(diagnosis, &mask);
     }
     Some(shown)
+}
+
+/// Removes the changes of other teams. A text that quotes one has its values, so it goes as a whole.
+fn restrict_suspects(record: &mut IncidentRecord, mask: &NameMask<'_>) {
+    let mut hidden = Vec::new();
+    record.suspects.retain_mut(|suspect| {
+        let object = &suspect.change.object;
+        let namespace = match object.kind.as_str() {
+            "Namespace" => object.name.as_str(),
+            _ => object.namespace.as_str(),
+        };
+        let place = ServiceId::new(suspect.workload.cluster.clone(), namespace, "");
+        let is_shown =
+            mask.shows(&suspect.workload) && (namespace.is_empty() || mask.shows(&place));
+        hidden.extend((!is_shown).then(|| format!("{} {}", object.kind, object.name)));
+        suspect.why = mask.apply(&suspect.why);
+        is_shown
+    });
+    let quotes = |text: &str| hidden.iter().any(|object| text.contains(object));
+    record.decision.take_if(|text| quotes(text));
+    let Some(diagnosis) = &mut record.diagnosis else {
+        return;
+    };
+    diagnosis.evidence.retain(|one| !quotes(&one.text));
+    // The diagnosis can be older than the suspects.
+    let blames_other_team = matches!(&diagnosis.verdict,
+        Verdict::Cause { cause, service, .. } if *cause == BAD_CHANGE && !mask.shows(service));
+    if blames_other_team || quotes(&diagnosis.sentence) {
+        HIDDEN_CHANGE.clone_into(&mut diagnosis.sentence);
+    }
+    if let Verdict::Abstained {
+        why: Abstention::Contradicted { why },
+    } = &mut diagnosis.verdict
+        && quotes(why)
+    {
+        HIDDEN_CHANGE.clone_into(why);
+    }
 }
 
 fn restrict_diagnosis(diagnosis: &mut Diagnosis, mask: &NameMask<'_>) {
@@ -235,5 +267,33 @@ mod tests {
         );
         let everything = viewer_of(&[], &[]);
         assert_eq!(NameMask::new(&everything, &related).apply(text), text);
+    }
+
+    #[test]
+    fn hides_every_quote_of_another_teams_change() {
+        for (kind, namespace, name) in [("ConfigMap", "bank", "rates"), ("Namespace", "", "bank")] {
+            let mut record = crate::tests::records::sample_incident(1);
+            let field = serde_json::json!({
+                "path": [{"key": "margin"}], "before": "absent", "after": {"json": "\"private\""},
+            });
+            let suspect = serde_json::json!({
+                "change": {
+                    "object": {"kind": kind, "namespace": namespace, "name": name, "uid": "1"},
+                    "change_type": "edited", "at": 0, "fields": [field],
+                },
+                "workload": "east/shop/cart", "why": "", "way_back": "own_remedy",
+            });
+            record.suspects = vec![serde_json::from_value(suspect).unwrap()];
+            let quote = record.suspects[0].sentence(record.incident.onset);
+            let diagnosis = record.diagnosis.as_mut().unwrap();
+            diagnosis.sentence.clone_from(&quote);
+            diagnosis.evidence[0].text.clone_from(&quote);
+            record.decision = Some(quote);
+            for (namespaces, is_shown) in [(&["shop"][..], false), (&["shop", "bank"][..], true)] {
+                let shown = restrict_incident(&record, &viewer_of(&[], namespaces));
+                let text = serde_json::to_string(&shown.unwrap()).unwrap();
+                assert_eq!(text.contains("private"), is_shown, "{text}");
+            }
+        }
     }
 }
