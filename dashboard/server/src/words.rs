@@ -212,6 +212,10 @@ pub fn describe_way_back(suspect: &Suspect) -> (String, &str) {
     let (how, to_apply) = match &suspect.way_back {
         WayBack::Revert(_) => ("Picket can revert it.".to_owned(), ""),
         WayBack::OwnRemedy => ("A rollback or scaling takes it back.".to_owned(), ""),
+        // The store redacts what it keeps, and the placeholder must not be applied.
+        WayBack::Command(text) | WayBack::Manifest(text) if text.contains("[redacted") => {
+            ("No way back is known: a value is redacted".to_owned(), "")
+        }
         WayBack::Command(text) => ("To take it back, run:".to_owned(), text.as_str()),
         WayBack::Manifest(text) => ("To take it back, apply:".to_owned(), text.as_str()),
         WayBack::Unknown(why) => (format!("No way back is known: {why}"), ""),
@@ -268,5 +272,17 @@ mod tests {
             evidence_source_label(EvidenceSource::Knowledge),
             "knowledge"
         );
+    }
+
+    #[test]
+    fn redacted_command_is_not_shown() {
+        let object =
+            serde_json::json!({"kind": "Service", "namespace": "a", "name": "b", "uid": "1"});
+        let suspect = serde_json::json!({
+            "change": {"object": object, "change_type": "edited", "at": 0, "fields": []},
+            "workload": "east/a/b", "why": "", "way_back": {"command": "kubectl [redacted: secret]"},
+        });
+        let suspect = serde_json::from_value(suspect).unwrap();
+        assert_eq!(describe_way_back(&suspect).1, "");
     }
 }

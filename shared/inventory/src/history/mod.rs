@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
+pub(crate) use tracked::HASH_PREFIX;
 use tracked::HashKey;
 use writer::Writer;
 

@@ -121,8 +121,10 @@ fn confidential_values_are_hashed_or_never_kept() {
         (Kind::ConfigMap, map("closed", 0, "hunter1")),
     ]);
     let mut edited = deployment(1, 1, "hunter2");
-    edited["metadata"]["annotations"] =
-        json!({"kubectl.kubernetes.io/last-applied-configuration": "hunter2"});
+    edited["metadata"]["annotations"] = json!({
+        "kubectl.kubernetes.io/last-applied-configuration": "hunter2",
+        "example.com/copy": edited["spec"].to_string(),
+    });
     history.put(Kind::Deployment, &edited);
     history.put(Kind::ConfigMap, &map("shop", 2, "hunter2"));
     history.put(Kind::ConfigMap, &map("closed", 2, "hunter2"));
@@ -132,6 +134,7 @@ fn confidential_values_are_hashed_or_never_kept() {
         .map(|it| format!("{} {}", it.path, is_exact(it)))
         .collect();
     let expected = [
+        "metadata.annotations.example.com/copy false",
         "spec.template.spec.containers[name=api].args false",
         "spec.template.spec.containers[name=api].env[name=DB].value false",
         "data.DB_PASSWORD false",

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
-pub(super) const HASH_PREFIX: &str = "[hash:";
+pub(crate) const HASH_PREFIX: &str = "[hash:";
 /// A hash stands for a longer annotation or value of a ConfigMap.
 const TEXT_BYTES_MAX: usize = 16 * 1024;
 /// Lists of names and values, whose values are often credentials.
@@ -169,9 +169,10 @@ fn hash_texts(value: &Value, key: &HashKey) -> Value {
 fn screen_texts(texts: &Value, key: &HashKey, is_kept: impl Fn(&str) -> bool) -> Value {
     map_fields(texts, |name, value| {
         is_kept(name).then(|| {
-            let fits = value
-                .as_str()
-                .is_some_and(|text| text.len() <= TEXT_BYTES_MAX);
+            // Operators keep copies of a pod template, with the values of its variables.
+            let fits = value.as_str().is_some_and(|text| {
+                text.len() <= TEXT_BYTES_MAX && !text.contains("\"containers\"")
+            });
             if fits && !is_confidential(name, value) {
                 value.clone()
             } else {

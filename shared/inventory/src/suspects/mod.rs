@@ -19,7 +19,9 @@ mod way_back;
 use crate::{Inventory, Kind, ProblemReason};
 use past::{Moment, Past};
 use picket_core::anomaly::Symptom;
-use picket_core::change::{ChangeType, FieldChange, ObjectChange, PathStep, Suspect};
+use picket_core::change::{
+    ChangeType, FieldChange, FieldValue, ObjectChange, PathStep, Suspect, WayBack,
+};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use serde_json::Value;
@@ -37,6 +39,8 @@ const OPAQUE_TOLERANCE_MS: i64 = 15_000;
 /// An uncertain change is left out if an equally good one took effect this much later.
 const RIVAL_MS: i64 = 5 * 60_000;
 const SUSPECTS_MAX: usize = 5;
+/// The suspects share one message on the bus, and an object can have a megabyte.
+const SUSPECT_BYTES_MAX: usize = 64 * 1024;
 
 /// A workload that fails, and what is known about its calls.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -284,7 +288,34 @@ pub fn find_suspects(inventory: &Inventory, failing: &FailingWorkload) -> Vec<Su
     }
     found.retain(|one| !one.is_over);
     let best = found.into_iter().take(SUSPECTS_MAX);
-    best.map(|one| one.into_suspect(&past)).collect()
+    best.map(|one| bounded(one.into_suspect(&past))).collect()
+}
+
+/// Leaves out what makes a suspect too large: long values, then further fields, and a long command
+/// or manifest.
+fn bounded(mut suspect: Suspect) -> Suspect {
+    fn bytes(value: &impl serde::Serialize) -> usize {
+        serde_json::to_vec(value).map_or(usize::MAX, |bytes| bytes.len())
+    }
+    if bytes(&suspect) <= SUSPECT_BYTES_MAX {
+        return suspect;
+    }
+    let mut total = 0;
+    suspect.change.fields.retain_mut(|field| {
+        for value in [&mut field.before, &mut field.after] {
+            let size = bytes(&*value);
+            if size > 1024 {
+                *value = FieldValue::Redacted(format!("\"[{size} bytes]\""));
+            }
+        }
+        total += bytes(&*field);
+        total <= SUSPECT_BYTES_MAX / 2
+    });
+    if bytes(&suspect.way_back) > SUSPECT_BYTES_MAX / 2 {
+        let why = "the change is too large to show; apply the object from its source";
+        suspect.way_back = WayBack::Unknown(why.to_owned());
+    }
+    suspect
 }
 
 fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Candidate<'a>> {

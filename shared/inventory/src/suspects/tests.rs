@@ -1,6 +1,5 @@
 use super::*;
 use crate::History;
-use picket_core::change::WayBack;
 use serde_json::json;
 use std::collections::BTreeSet;
 
@@ -411,4 +410,47 @@ fn repair_of_a_port_is_no_suspect_while_the_symptom_lingers() {
     shop.put(Kind::Service, "api", service(json!(8080)));
     shop.now = since;
     assert_eq!(shop.of_failing_calls(), []);
+}
+
+#[test]
+fn object_with_a_redacted_annotation_gets_no_manifest() {
+    for replacement in [None, Some(service(json!(8081)))] {
+        let (mut shop, mut guarded) = (Shop::new(), service(json!(8080)));
+        guarded["metadata"] = json!({"annotations": {"example.com/password": "hunter2"}});
+        shop.put(Kind::Service, "api", guarded);
+        shop.delete(Kind::Service, "api");
+        if let Some(replacement) = replacement {
+            shop.put(Kind::Service, "api", replacement);
+        }
+        let way_back = only(shop.of_failing_calls(), Kind::Service).way_back;
+        assert!(matches!(way_back, WayBack::Unknown(_)), "{way_back:?}");
+    }
+}
+
+#[test]
+fn name_of_a_role_never_becomes_a_flag() {
+    let mut shop = Shop::new();
+    let role = |verb: &str| json!({"rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": [verb]}]});
+    let binding = json!({"roleRef": {"kind": "Role", "name": "--server=x"},
+        "subjects": [{"kind": "ServiceAccount", "name": "api"}]});
+    shop.put(Kind::Role, "--server=x", role("list"));
+    shop.put(Kind::RoleBinding, "reader", binding);
+    shop.put(Kind::Role, "--server=x", role("get"));
+    let way_back = only(shop.of_failing_calls(), Kind::Role).way_back;
+    assert!(
+        matches!(&way_back, WayBack::Command(text) if text.contains(" patch role/--server=x ")),
+        "{way_back:?}"
+    );
+}
+
+#[test]
+fn suspect_of_a_large_change_stays_small() {
+    let mut shop = Shop::new();
+    let mut large = service(json!(8080));
+    large["spec"]["externalIPs"] = json!(vec!["10.0.0.1"; 20_000]);
+    shop.put(Kind::Service, "api", large);
+    shop.delete(Kind::Service, "api");
+    let suspect = only(shop.of_failing_calls(), Kind::Service);
+    assert!(serde_json::to_vec(&suspect).unwrap().len() <= SUSPECT_BYTES_MAX);
+    assert!(matches!(suspect.way_back, WayBack::Unknown(_)));
 }

@@ -1,9 +1,10 @@
 //! Works out how a suspect change can be taken back.
 
 use super::past::Moment;
-use super::{Case, is_metadata, keys, repeat};
+use super::{Case, keys, repeat};
 use crate::Kind;
 use crate::fields::{array_at, str_at};
+use crate::history::HASH_PREFIX;
 use picket_core::change::{ChangeType, FieldChange, FieldValue, ObjectChange, PathStep, WayBack};
 use picket_core::revert::Revert;
 use serde_json::{Value, json};
@@ -48,11 +49,12 @@ pub(super) fn find<'a>(
         ChangeType::Created | ChangeType::Deleted
             if !is_workload && case.kind != Kind::ConfigMap =>
         {
-            let mut fields = change.fields.iter().filter(|field| !is_metadata(field));
-            if fields.any(|field| is_redacted(&field.before) || is_redacted(&field.after)) {
+            // Without an annotation, a load balancer or an Ingress could be open to everyone.
+            let manifest = manifest(case, old);
+            if manifest.contains(HASH_PREFIX) {
                 return unknown("a part of the object is redacted; apply it from its source");
             }
-            return WayBack::Manifest(manifest(case, old));
+            return WayBack::Manifest(manifest);
         }
         _ => return unknown("Picket does not keep the content; apply it from its source"),
     }
@@ -113,7 +115,13 @@ fn kubectl(case: &Case<'_>, verb: &str, arguments: &[&str]) -> String {
     if !object.namespace.is_empty() {
         words.extend(["-n", &object.namespace]);
     }
-    words.extend([verb, &kind, &object.name]);
+    // The name of a role or a binding may look like a flag.
+    let joined = format!("{kind}/{}", object.name);
+    if object.name.starts_with('-') {
+        words.extend([verb, &joined]);
+    } else {
+        words.extend([verb, &kind, &object.name]);
+    }
     words.extend(arguments);
     Vec::from_iter(words.into_iter().map(quote_for_shell)).join(" ")
 }
@@ -179,12 +187,7 @@ fn manifest(case: &Case<'_>, old: &Value) -> String {
     if !object.namespace.is_empty() {
         manifest["metadata"]["namespace"] = object.namespace.as_str().into();
     }
-    let mut metadata = case.change.fields.iter().filter(|field| is_metadata(field));
-    let is_exact = !metadata.any(|field| is_redacted(&field.before) || is_redacted(&field.after));
-    for key in ["labels"]
-        .into_iter()
-        .chain(is_exact.then_some("annotations"))
-    {
+    for key in ["labels", "annotations"] {
         if let Some(value) = old["metadata"].get(key) {
             manifest["metadata"][key] = value.clone();
         }
