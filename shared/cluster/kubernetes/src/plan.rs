@@ -313,6 +313,12 @@ fn undo_fields(
             && pointer != stamp
             && receipt.before.get(&pointer) == Some(&value);
         if receipt.after[&pointer] != value && !is_restored {
+            // Nobody has checked a ConfigMap's new value for secrets.
+            let value = if pointer.starts_with("/data") {
+                json!("another value")
+            } else {
+                value
+            };
             return Err(format!(
                 "{pointer} has since been changed by another client: it is {value}, but the \
                  action set {}",

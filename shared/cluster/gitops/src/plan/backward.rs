@@ -40,6 +40,12 @@ pub(super) fn plan_undo_edit(
     let (before, after) = (written(&receipt.before), written(&receipt.after));
     for (pointer, value) in values_at(&found.object, after.keys()) {
         if after[&pointer] != value {
+            // Nobody has checked a ConfigMap's new value for secrets.
+            let value = if pointer.starts_with("/data") {
+                "another value".into()
+            } else {
+                value
+            };
             return Err(format!(
                 "{pointer} was changed by another writer: it is {value}, but the action set it to \
                  {}",

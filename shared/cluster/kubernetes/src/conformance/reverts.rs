@@ -145,7 +145,7 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
         .await;
         let fixture = RevertFixture::new(make().await, kind);
         let workload = fixture.workload();
-        prepare_and_execute(&fixture.world, &fixture.work, 7)
+        let receipt = prepare_and_execute(&fixture.world, &fixture.work, 7)
             .await
             .unwrap();
         let (made, wanted) = (fixture.object(), sample(kind, "shop", 8));
@@ -155,6 +155,15 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
         );
         let is_restarted = fixture.workload()["spec"] != workload["spec"];
         assert_eq!(is_restarted, kind == Kind::ConfigMap);
+        if kind == Kind::ConfigMap {
+            let mut theirs = made;
+            theirs["data"]["port"] = json!("hunter2");
+            fixture.world.put_external(theirs);
+            let undo = undo_of_action(fixture.work.action().remediation.clone(), receipt);
+            fixture
+                .assert_refused(&undo, "it is \"another value\"")
+                .await;
+        }
     }
     refuses_another_object_or_state(&RevertFixture::new(make().await, Kind::Service)).await;
     needs_the_restart(&RevertFixture::new(make().await, Kind::ConfigMap)).await;
