@@ -20,6 +20,7 @@ use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
 use picket_core::outcome::Outcome;
+use picket_core::revert::Revert;
 use picket_core::time::Timestamp;
 use rollout::Rollout;
 use sample::{HARMFUL_ERROR_RATIO_INCREASE, SampleVerdict};
@@ -33,6 +34,7 @@ pub struct WatchedAction {
     pub kind: RemediationKind,
     /// For a revert: its target, and those whose failures it should end.
     pub revert_for: Option<BTreeSet<ServiceId>>,
+    pub revert: Option<Revert>,
     /// Whether the watched action undoes an earlier action.
     pub undo: bool,
     /// The symptoms that led to the action.

@@ -29,6 +29,7 @@ fn watched_rollback(after: Vec<HealthSample>) -> WatchedAction {
     WatchedAction {
         kind: RemediationKind::Rollback,
         revert_for: None,
+        revert: None,
         undo: false,
         symptoms: vec![Symptom::LatencyHigh, Symptom::ErrorRateHigh],
         applied_at: Timestamp(0),

@@ -8,8 +8,9 @@ use picket_core::cluster_problem::{ClusterProblem, FailureSigns, Impact, Suspect
 use picket_core::facts::ServiceFacts;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
+use picket_core::outcome::Outcome;
 use picket_core::ports::ClusterReader;
-use picket_core::revert::OFFERS_MAX;
+use picket_core::revert::{OFFERS_MAX, Revert};
 use picket_core::time::Timestamp;
 use picket_detection::edges::CallEdgeFinder;
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,6 +77,21 @@ impl SuspectedFailures {
         let offer = self.offers.get(target).and_then(|all| all.get(revert));
         let failing = offer.into_iter().flat_map(|offer| &offer.failing);
         failing.chain([target]).cloned().collect()
+    }
+
+    /// Returns the grade of a revert whose change was made again. The failures that follow are no
+    /// harm of the revert, and nothing is left to undo.
+    pub fn grade_if_repeated(&self, revert: &Revert) -> Option<Outcome> {
+        let suspects = self.found.values().flat_map(|failure| &failure.suspects);
+        let mut same = suspects.filter(|one| {
+            one.change.object == revert.object
+                && (revert.fields.iter()).all(|field| one.change.fields.contains(field))
+        });
+        let actor = same.find_map(|one| one.repeated_by.as_ref())?;
+        let (kind, name) = (&revert.object.kind, &revert.object.name);
+        Some(Outcome::NoEffect {
+            why: format!("the repair did not last: {actor} changed {kind} {name} again"),
+        })
     }
 
     pub async fn search<R: ClusterReader>(

@@ -139,7 +139,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let grade = if is_settled {
                 watch.detect_late_harm(window_ms)
             } else {
-                watch.grade(seen, window_ms)
+                let revert = watch.revert.as_ref().filter(|_| !watch.undo);
+                let repeated = revert.and_then(|one| self.failures.grade_if_repeated(one));
+                repeated.or_else(|| watch.grade(seen, window_ms))
             };
             self.grades
                 .extend(grade.map(|outcome| (id.clone(), outcome)));
@@ -238,6 +240,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             let watch = WatchedAction {
                 kind,
                 revert_for,
+                revert: revert.cloned(),
                 undo: matches!(entry.work, Work::Undo { .. }),
                 symptoms: entry.proposal.symptoms.clone(),
                 applied_at: now,

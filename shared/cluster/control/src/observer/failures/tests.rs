@@ -4,7 +4,6 @@ use picket_core::change::{ChangeType, ChangedObject, ObjectChange, Suspect};
 use picket_core::ids::EntryId;
 use picket_core::outcome::Receipt;
 use picket_core::ports::{PortResult, Readings};
-use picket_core::revert::Revert;
 
 const CHANGED_AT: Timestamp = Timestamp(1_000_000);
 
@@ -164,6 +163,16 @@ async fn publishes_an_objects_problem_with_its_workload_and_offers_no_repeated_r
         search(&mut failures, suspect, (&[], &problems), 0).await;
         let failure = failures.of(&id("api")).unwrap();
         assert_eq!(failure.problem.as_ref(), problems.first());
+        let grade = |name| match edited_service(name).way_back {
+            WayBack::Revert(revert) => failures.grade_if_repeated(&revert),
+            _ => unreachable!(),
+        };
+        let why = "the repair did not last: CronJob sync changed Service api again".to_owned();
+        assert_eq!(
+            grade("api"),
+            (offers == 0).then_some(Outcome::NoEffect { why })
+        );
+        assert_eq!(grade("db"), None);
         assert_eq!(failures.reverts_of(&id("api")).len(), offers);
     }
 }
