@@ -226,6 +226,7 @@ impl IncidentCase {
         let is_proposal = matches!(step, NextStep::Propose(_));
         self.has_proposed_step = matches!(step, NextStep::Propose(action) if is_step(action));
         let is_stale = abstention == Some(&Abstention::Stale) && self.diagnosis.is_some();
+        self.suspicion.has_faded = is_stale;
         let keeps = !is_proposal && (is_stale || !self.taken.is_empty());
         self.update = keeps.then(|| diagnosis.sentence.clone());
         if !keeps {

@@ -31,6 +31,7 @@ impl IncidentCase {
             (CaseStage::Done, _) => true,
             (CaseStage::Helped, _) => false,
             (CaseStage::Waiting, _) => self.is_offer_open(),
+            (CaseStage::Diagnose, _) if self.awaits_resolution(now) => false,
             (CaseStage::Diagnose, _) if self.in_cooldown => true,
             (CaseStage::Diagnose, Some(Wait::Evidence)) => {
                 let most_ms = (EVIDENCE_WAIT_REPORTS * interval_ms).min(EVIDENCE_WAIT_MAX_MS);

@@ -10,6 +10,8 @@ use picket_core::time::Timestamp;
 /// Symptoms outlast their cause by up to two reports of metrics. In that time a diagnosis would
 /// blame something else.
 const RECOVERY_WAIT_MS: i64 = 3 * 60_000;
+/// Silence can also mean that the telemetry has stopped, so it delays a page only for this long.
+const RESOLUTION_WAIT_MS: i64 = 10 * 60_000;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Suspicion {
@@ -18,6 +20,8 @@ pub(crate) struct Suspicion {
     dropped_at: Option<Timestamp>,
     /// Whether a person must be paged without waiting for a diagnosis.
     pub is_page_due: bool,
+    /// Whether the latest diagnosis found no recent symptom.
+    pub has_faded: bool,
 }
 
 impl IncidentCase {
@@ -45,6 +49,19 @@ impl IncidentCase {
         let (best, dropped_at) = (self.suspicion.suspects.first(), self.suspicion.dropped_at);
         best.is_some_and(|best| best.way_back != WayBack::OwnRemedy)
             && dropped_at.is_some_and(|at| now.since_ms(at) < RECOVERY_WAIT_MS)
+    }
+
+    /// Returns true for a while after both the suspects and the symptoms have gone.
+    pub(super) fn awaits_resolution(&self, now: Timestamp) -> bool {
+        let Suspicion {
+            suspects,
+            dropped_at,
+            has_faded,
+            ..
+        } = &self.suspicion;
+        *has_faded
+            && !suspects.is_empty()
+            && dropped_at.is_some_and(|at| now.since_ms(at) < RESOLUTION_WAIT_MS)
     }
 
     /// Returns the decision to show if no repair can last.

@@ -310,3 +310,31 @@ async fn hands_over_a_command_and_blames_no_rollout_while_the_pods_recover() {
     mesh.run_until(300, &crashing(Vec::new())).await;
     assert_eq!(recorder.proposals.lock().unwrap().len(), 1);
 }
+
+#[tokio::test]
+async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_while() {
+    use picket_core::diagnosis::{Abstention, Verdict};
+    let recorder = Recorder::default();
+    let broken = failing(
+        vec![edit_of("Service", &["spec", "targetPort"], true)],
+        None,
+    );
+    let record = Mesh::new(&recorder).run_until(20, &broken).await.unwrap();
+    let minute = |n: i64| CHANGED_AT.plus_ms(n * 60_000);
+    let mut case = crate::IncidentCase::new(record.incident, CHANGED_AT, CHANGED_AT);
+    case.diagnosis.clone_from(&record.diagnosis);
+    case.record_suspects(record.suspects, CHANGED_AT);
+    case.record_suspects(Vec::new(), minute(1));
+    assert!(case.needs_operator(minute(5), 60_000, 5_000));
+    let mut stale = record.diagnosis.unwrap();
+    stale.verdict = Verdict::Abstained {
+        why: Abstention::Stale,
+    };
+    case.record_diagnosis(
+        stale,
+        &crate::case::NextStep::Abstain(String::new()),
+        minute(5),
+    );
+    assert!(!case.needs_operator(minute(5), 60_000, 5_000));
+    assert!(case.needs_operator(minute(11), 60_000, 5_000));
+}
