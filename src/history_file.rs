@@ -61,3 +61,31 @@ impl HistoryFile {
         std::fs::rename(draft, &self.path)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn saved(history: &History) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        history.save(&mut bytes).unwrap();
+        bytes
+    }
+
+    #[test]
+    fn damaged_file_gives_a_new_history_with_a_new_key() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("history.jsonl");
+        let whole = saved(&load(&path, [].into()));
+        let cut = [&whole[..], b"{\"change\":{"].concat();
+        for (content, is_kept) in [
+            (&whole[..], true),
+            (&cut[..], false),
+            (&b""[..], false),
+            (&b"\xff\0"[..], false),
+        ] {
+            std::fs::write(&path, content).unwrap();
+            assert_eq!(saved(&load(&path, [].into())) == whole, is_kept);
+        }
+    }
+}

@@ -156,3 +156,25 @@ fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool 
         family => OBSERVER_TOPICS.contains(&family),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn observer_names_another_incident_only_when_it_resolves_its_own() {
+        let stored = include_str!("../../tests/fixtures/stored/incident.json");
+        let mut record: IncidentRecord = serde_json::from_str(stored).unwrap();
+        let workload = Digest::of(record.incident.service.to_string().as_bytes());
+        let id = format!("{}{}-1", IncidentRecord::API_ID_PREFIX, &workload.0[..12]);
+        (record.incident.id, record.entry) = (id.into(), None);
+        record.incident.merged_into = Some("inc-sre-east-1".into());
+        for (status, is_accepted) in [
+            (IncidentStatus::Resolved, true),
+            (IncidentStatus::Open, false),
+        ] {
+            record.incident.status = status;
+            assert_eq!(is_observers_incident(&"east".into(), &record), is_accepted);
+        }
+    }
+}
