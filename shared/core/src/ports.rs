@@ -17,8 +17,9 @@ use crate::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, Watch
 use crate::diagnosis::Diagnosis;
 use crate::facts::ClusterFacts;
 use crate::graph::ServiceGraph;
-use crate::ids::{EntryId, RequestId, ServiceId};
+use crate::ids::{EntryId, IncidentId, RequestId, ServiceId};
 use crate::incident::{ChangeEvent, Incident};
+use crate::investigation::Investigation;
 use crate::limits::Violation;
 use crate::opinion::{ModelReply, ModelRequest, UnusableReason};
 use crate::outcome::{Receipt, Report};
@@ -140,6 +141,10 @@ pub trait DiagnosticEngine: Send + Sync {
         incident: &Incident,
         context: &DiagnosisContext,
     ) -> impl Future<Output = PortResult<Diagnosis>> + Send;
+    /// Returns what a model has found so far about an incident on which the engine abstained.
+    fn investigation(&self, _incident: &IncidentId) -> Option<Investigation> {
+        None
+    }
 }
 
 /// Checks a proposal in the agent, to explain a refusal early. It can only refuse; the coordinator
