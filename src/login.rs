@@ -4,7 +4,7 @@
 use crate::relay;
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
-use picket_core::config::is_private;
+use picket_core::config::{Config, is_private};
 use picket_core::secret::Secret;
 use picket_dashboard_api::wire::CommandResult;
 use reqwest::header::{HeaderMap, HeaderValue};
@@ -136,6 +136,34 @@ impl Login {
     #[must_use]
     pub fn active() -> Option<&'static Self> {
         ACTIVE.get()
+    }
+
+    /// Returns the active login, or else a client for a dashboard without sign-in on this machine.
+    ///
+    /// # Errors
+    /// Returns an error if the dashboard needs a login.
+    pub fn active_or_local(config: &Config) -> anyhow::Result<&'static Self> {
+        static LOCAL: OnceLock<Login> = OnceLock::new();
+        if let Some(login) = Self::active() {
+            return Ok(login);
+        }
+        anyhow::ensure!(
+            !config.sign_in.is_on(),
+            "this command works through the dashboard: run `picket login URL`, and leave out --config"
+        );
+        let listen = &config.mesh.dashboard_listen;
+        let mut address: std::net::SocketAddr = listen
+            .parse()
+            .with_context(|| format!("mesh.dashboard_listen: `{listen}` is not host:port"))?;
+        if address.ip().is_unspecified() {
+            address.set_ip([127, 0, 0, 1].into());
+        }
+        let local = Self::new(&SavedLogin {
+            url: format!("http://{address}"),
+            token: String::new(),
+            ca_pem: String::new(),
+        })?;
+        Ok(LOCAL.get_or_init(|| local))
     }
 
     /// Returns the error of a command that the dashboard cannot carry out.

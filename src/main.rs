@@ -2,7 +2,7 @@
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
-    account, act, advice, agent, audit, backup, cluster, config, db, doctor, finding, hold,
+    account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, hold,
     incident, kb, lease, login, member, model, openapi, phase, pki, policy, reference, replay,
     role, savings, shadow, support_bundle, top, uninstall,
 };
@@ -140,6 +140,11 @@ enum Command {
     /// List, inspect, silence and adjudicate incidents.
     #[command(subcommand)]
     Incident(incident::IncidentCommand),
+    /// Answer a question from measures, logs, changes, incidents and runbooks.
+    ///
+    /// The dashboard's language model answers, with citations. Without a model, the command
+    /// searches.
+    Ask(ask::AskOptions),
     /// List, inspect and accept findings: lasting problems, such as waste.
     #[command(subcommand)]
     Finding(finding::FindingCommand),
@@ -252,6 +257,7 @@ impl Command {
             | Self::Completion { .. }
             | Self::Reference
             | Self::Incident(_)
+            | Self::Ask(_)
             | Self::Finding(_)
             | Self::Act(_)
             | Self::Hold(_)
@@ -349,6 +355,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Lease(command) => lease::run(&wiring()?, &command).await?,
         Command::Openapi { .. } => openapi::run()?,
         Command::Incident(command) => incident::run(&wiring()?, &command).await?,
+        Command::Ask(options) => ask::run(&wiring()?, &options).await?,
         Command::Finding(command) => finding::run(&wiring()?, &command).await?,
         Command::Act(command) => act::run(&wiring()?, &command).await?,
         Command::Hold(command) => hold::run_hold(&wiring()?, command).await?,

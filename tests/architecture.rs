@@ -194,6 +194,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-dashboard-api",
             "picket-dashboard-page",
             "picket-coordinator-client",
+            "picket-investigation",
             "picket-rules",
             "picket-sign-in",
             "picket-store",

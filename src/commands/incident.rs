@@ -18,7 +18,7 @@ use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
 use picket_dashboard_api::incidents::JudgeRequest;
 use picket_dashboard_api::routes;
-use picket_dashboard_server::describe_way_back;
+use picket_dashboard_server::{describe_investigation, describe_way_back};
 use picket_detection::Acceptance;
 use picket_nats::JetStreamBus;
 use picket_store::{GRADE_TOPIC_PREFIX, incident_matches_search};
@@ -446,6 +446,10 @@ fn print_incident(record: &IncidentRecord) {
         {
             println!("  {}", line.replace(char::is_control, " "));
         }
+    }
+    if let Some(investigation) = &record.investigation {
+        let investigation = describe_investigation(investigation);
+        print!("\n{}", super::ask::format_investigation(&investigation));
     }
     if let Some(decision) = &record.decision {
         println!("\ndecision: {decision}");

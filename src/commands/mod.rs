@@ -4,6 +4,7 @@ pub mod account;
 pub mod act;
 pub mod advice;
 pub mod agent;
+pub mod ask;
 pub mod audit;
 pub mod backup;
 pub mod cluster;

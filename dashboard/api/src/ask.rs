@@ -34,19 +34,9 @@ pub struct Answer {
     /// What a model found; `None` if none was asked.
     pub investigation: Option<Investigation>,
     /// What a search found, if no model gave an answer.
-    pub found: Vec<Found>,
-    /// Why the answer is a search or incomplete; empty if it is neither.
+    pub found: Vec<Step>,
+    /// Why the answer is a search; empty if it is not.
     pub notice: String,
-}
-
-/// A result of a search.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Found {
-    pub title: String,
-    pub text: String,
-    /// The id of the incident that it is about; empty for a runbook.
-    pub incident: String,
 }
 
 /// A model's work with the tools. Its texts are not verified, and must be shown as plain text.
@@ -61,10 +51,21 @@ pub struct Investigation {
     /// A command that the model suggests to a person; may be empty. Picket never runs it.
     pub command: String,
     pub steps: Vec<Step>,
-    /// How it ended, in a sentence.
+    /// Why there is no conclusion, or what Picket made of it; may be empty.
     pub ending: String,
     pub tokens: u64,
     pub cost_usd: f64,
+}
+
+impl Investigation {
+    /// Says whose text follows, and what it cost.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        format!(
+            "From the model {}, which can be wrong ({} tokens, ${:.4}):",
+            self.model, self.tokens, self.cost_usd
+        )
+    }
 }
 
 /// One call of a tool.
@@ -74,6 +75,7 @@ pub struct Step {
     pub tool: String,
     /// The arguments, as JSON.
     pub arguments: String,
-    /// The start of the result.
-    pub excerpt: String,
+    /// The result or its start, or why there is none.
+    pub text: String,
+    pub is_error: bool,
 }

@@ -1,5 +1,6 @@
 //! An incident with everything that explains it.
 
+use crate::ask::Investigation;
 use crate::services::Graph;
 use crate::wire::{Change, Entry, Incident};
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,13 @@ pub struct IncidentDetail {
     pub causes: Vec<Choice>,
     /// How often it happened before and what helped; empty if it never did.
     pub seen_before: String,
+    /// What a model did to find the cause, if the caller sees all that it could read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub investigation: Option<Investigation>,
+    /// Who confirmed the post-mortem, and when.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub post_mortem_confirmed: Option<(String, i64)>,
+    pub can_confirm_post_mortem: bool,
     /// What is missing on the page and why; empty if nothing is.
     pub notice: String,
 }
@@ -158,4 +166,11 @@ pub struct JudgeRequest {
     pub correct: bool,
     /// The id of the real cause if the diagnosis was wrong; may be empty.
     pub cause: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PostMortemRequest {
+    /// Markdown.
+    pub text: String,
 }

@@ -79,6 +79,10 @@ pub const INCIDENTS: Route = get("/api/incidents");
 pub const INCIDENT: Route = get("/api/incidents/{id}");
 /// Takes a [`crate::incidents::JudgeRequest`].
 pub const JUDGE: Route = post("/api/incidents/{id}/judge", Role::Approver);
+/// Downloads the confirmed post-mortem, or else a draft.
+pub const POST_MORTEM: Route = get("/api/incidents/{id}/post-mortem.md");
+/// Takes a [`crate::incidents::PostMortemRequest`].
+pub const CONFIRM_POST_MORTEM: Route = post("/api/incidents/{id}/post-mortem", Role::Approver);
 /// Returns an array of [`crate::ask::Tool`]s.
 pub const TOOLS: Route = get("/api/tools");
 /// Takes the tool's arguments as a JSON object and returns a [`crate::ask::ToolResult`].
@@ -166,6 +170,8 @@ pub const ROUTES: &[Route] = &[
     INCIDENTS,
     INCIDENT,
     JUDGE,
+    POST_MORTEM,
+    CONFIRM_POST_MORTEM,
     TOOLS,
     CALL_TOOL,
     ASK,

@@ -14,6 +14,7 @@ pub enum Page {
     Action(String),
     Findings,
     Services,
+    Ask,
     Agents,
     Agent(String, AgentTab),
     Clusters,
@@ -74,6 +75,7 @@ impl Page {
             ["actions", id] => Self::Action(id.to_owned()),
             ["findings"] => Self::Findings,
             ["services"] => Self::Services,
+            ["ask"] => Self::Ask,
             ["agents"] => Self::Agents,
             ["agents", name] => Self::Agent(name.to_owned(), AgentTab::Record),
             ["agents", name, tab] => AgentTab::ALL
@@ -127,6 +129,7 @@ impl Page {
             Self::Action(id) => format!("/actions/{}", encode(id)),
             Self::Findings => "/findings".to_owned(),
             Self::Services => "/services".to_owned(),
+            Self::Ask => "/ask".to_owned(),
             Self::Agents => "/agents".to_owned(),
             Self::Agent(name, AgentTab::Record) => format!("/agents/{}", encode(name)),
             Self::Agent(name, tab) => format!("/agents/{}/{}", encode(name), tab.segment()),
@@ -228,6 +231,7 @@ mod tests {
             Page::Services,
             Page::Agents,
             Page::Clusters,
+            Page::Ask,
             Page::Audit,
             Page::Access,
         ];

@@ -30,6 +30,7 @@ mod words;
 pub use words::describe_way_back;
 
 pub use mesh::{Call, Mesh};
+pub use pages::ask::{ANSWER_TIME_MAX, QuestionModel, describe_investigation};
 pub use picket_dashboard_api::wire;
 
 use axum::Router;
@@ -163,6 +164,9 @@ struct ServerState {
     feeds: Feeds,
     streams: Arc<Semaphore>,
     long_work: Arc<Semaphore>,
+    model: Option<Arc<dyn QuestionModel>>,
+    model_questions: Semaphore,
+    tool_reads: Semaphore,
 }
 
 /// A dashboard that has bound its address but does not serve requests yet.
@@ -173,6 +177,7 @@ pub struct Dashboard {
     parts: ComponentHealthProvider,
     reporter: Arc<dyn HealthReporter>,
     more_routes: Router,
+    model: Option<Arc<dyn QuestionModel>>,
 }
 
 impl Dashboard {
@@ -197,6 +202,7 @@ impl Dashboard {
             parts: Arc::new(Vec::new),
             reporter: Arc::new(()),
             more_routes: Router::new(),
+            model: None,
         })
     }
 
@@ -222,6 +228,12 @@ impl Dashboard {
             more_routes,
             ..self
         }
+    }
+
+    /// Sets the model that answers questions. Without one, a question is a search.
+    #[must_use]
+    pub fn with_model(self, model: Option<Arc<dyn QuestionModel>>) -> Self {
+        Self { model, ..self }
     }
 
     /// Returns the address of the page.
@@ -259,6 +271,9 @@ impl Dashboard {
             feeds: Feeds::with_random_ids(),
             streams: Arc::new(Semaphore::new(EVENT_STREAMS_MAX)),
             long_work: Arc::new(Semaphore::new(LONG_WORK_MAX)),
+            model: self.model,
+            model_questions: Semaphore::new(pages::ask::MODEL_QUESTIONS_MAX),
+            tool_reads: Semaphore::new(pages::ask::TOOL_READS_MAX),
             clock,
         });
         let hosts = AllowedHosts::new(self.address, &config.hosts);

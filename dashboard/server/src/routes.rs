@@ -2,8 +2,8 @@
 
 use crate::guard::{self, AllowedHosts};
 use crate::pages::{
-    access, agents, audit, clusters, entries, findings, incidents, overview, policy, savings,
-    security,
+    access, agents, ask, audit, clusters, entries, findings, incidents, overview, policy,
+    post_mortem, savings, security,
 };
 use crate::{ServerState, assets, caller, commands, compression, streams};
 use axum::Router;
@@ -16,17 +16,21 @@ use std::sync::Arc;
 
 /// Maximum size of the body of a command.
 const BODY_BYTES_MAX: usize = 16 * 1024;
-/// Maximum size of a policy's form, which includes its rules.
-const POLICY_BYTES_MAX: usize = 128 * 1024;
+/// Maximum size of a post-mortem, and of a policy's form, which includes its rules.
+const DOCUMENT_BYTES_MAX: usize = 128 * 1024;
 
 struct Api(Router);
 
 impl Api {
     fn serve<H: Handler<T, ()>, T: 'static>(self, route: Route, handler: H) -> Self {
-        let is_policy =
-            [api::VALIDATE_POLICY, api::PREVIEW_POLICY, api::SAVE_POLICY].contains(&route);
-        let limit = if is_policy {
-            POLICY_BYTES_MAX
+        let documents = [
+            api::VALIDATE_POLICY,
+            api::PREVIEW_POLICY,
+            api::SAVE_POLICY,
+            api::CONFIRM_POST_MORTEM,
+        ];
+        let limit = if documents.contains(&route) {
+            DOCUMENT_BYTES_MAX
         } else {
             BODY_BYTES_MAX
         };
@@ -52,6 +56,11 @@ fn api_routes() -> Router {
         .serve(api::INCIDENTS, incidents::list)
         .serve(api::INCIDENT, incidents::show)
         .serve(api::JUDGE, incidents::judge)
+        .serve(api::POST_MORTEM, post_mortem::export)
+        .serve(api::CONFIRM_POST_MORTEM, post_mortem::confirm)
+        .serve(api::TOOLS, ask::list_tools)
+        .serve(api::CALL_TOOL, ask::call_tool)
+        .serve(api::ASK, ask::ask)
         .serve(api::ENTRIES, entries::list)
         .serve(api::ENTRY, entries::show)
         .serve(api::APPROVE, entries::approve)

@@ -13,13 +13,14 @@ use leptos::task::spawn_local;
 use picket_dashboard_presentation::address::Page;
 
 /// The pages of the navigation, each with its title and the key that opens it after `g`.
-pub const SECTIONS: [(Page, &str, &str); 10] = [
+pub const SECTIONS: [(Page, &str, &str); 11] = [
     (Page::Overview, "Overview", "o"),
     (Page::Incidents, "Incidents", "i"),
     (Page::Approvals, "Approvals", "p"),
     (Page::Actions, "Actions", "l"),
     (Page::Findings, "Findings", "f"),
     (Page::Services, "Services", "s"),
+    (Page::Ask, "Ask", "q"),
     (Page::Agents, "Agents", "a"),
     (Page::Clusters, "Clusters", "c"),
     (Page::Audit, "Audit", "u"),

@@ -1,5 +1,6 @@
 //! The list of incidents, one incident with its curves, and judging its diagnosis.
 
+use super::ask::describe_investigation;
 use super::clusters::Nodes;
 use super::entries::{WHOLE_LEDGER, from_decision, made_at};
 use super::lists::{self, StoredList};
@@ -245,6 +246,7 @@ fn describe(
         };
     }
     let grade = view.grade_of(record).or(parts.grade.as_ref());
+    let may_judge = view.access.may(Permission::Judge, &incident_target(record));
     let is_judged_by_people = record.diagnosis.is_some() && !record.is_from_api();
     let mut curves = Vec::from_iter(recorded.curves.iter().map(|one| to_curve(one, &shown)));
     // The recording begins with the service that showed the first symptom, which may be a caller.
@@ -272,8 +274,10 @@ fn describe(
             by: grade.by.clone(),
             at_ms: grade.at.0,
         }),
-        can_judge: is_judged_by_people
-            && view.access.may(Permission::Judge, &incident_target(record)),
+        can_judge: is_judged_by_people && may_judge,
+        investigation: shown.investigation.as_deref().map(describe_investigation),
+        post_mortem_confirmed: parts.post_mortem.map(|one| (one.by, one.at.0)),
+        can_confirm_post_mortem: may_judge,
         causes: Vec::new(),
         seen_before,
         notice,

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod agents;
+pub mod ask;
 pub mod audit;
 pub mod clusters;
 pub mod entries;
@@ -11,5 +12,6 @@ mod lists;
 pub mod overview;
 pub mod policy;
 mod policy_form;
+pub mod post_mortem;
 pub mod savings;
 pub mod security;

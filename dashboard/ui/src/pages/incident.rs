@@ -1,5 +1,6 @@
 //! One incident: a sentence, and then everything that proves it.
 
+use super::{ask, post_mortem};
 use crate::app::app;
 use crate::chart::{chart, mark_legend, time_scale};
 use crate::controls::{button, options_of, or_none};
@@ -13,7 +14,7 @@ use crate::widgets::{
     block, bullets, details, item, link, list, nothing, panel, paragraph, severity_badge, span,
     state_badge, table, term, title,
 };
-use leptos::prelude::AnyView;
+use leptos::prelude::{AnyView, RwSignal};
 use picket_dashboard_api::incidents::{IncidentDetail, JudgeRequest, KeptPod, Passage};
 use picket_dashboard_api::routes;
 use picket_dashboard_api::wire::{Diagnosis, Incident};
@@ -26,23 +27,29 @@ const WEIGHT_MIN: f64 = 0.05;
 const CURVES_SHOWN_MAX: usize = 6;
 
 pub fn page(id: String) -> Vec<AnyView> {
-    vec![remote(
-        move || routes::INCIDENT.of(&id),
-        Refresh::Incidents,
-        story,
-    )]
+    let (url, opened) = (routes::INCIDENT.of(&id), RwSignal::new(String::new()));
+    let render = move |detail: IncidentDetail| story(detail, opened);
+    vec![
+        remote(move || url.clone(), Refresh::Incidents, render),
+        post_mortem::form(id, opened),
+    ]
 }
 
-fn story(detail: IncidentDetail) -> AnyView {
+fn story(detail: IncidentDetail, opened: post_mortem::Opened) -> AnyView {
     let incident = &detail.incident;
     let decision = vec![state_badge(&incident.state), span("", &incident.decision)];
     let proof = vec![
         surroundings(&detail),
         evidence(incident),
+        ask::investigation("Investigation", detail.investigation.as_ref()),
         kept_pods(&detail.pods),
         passages(&detail.passages),
     ];
-    let acts = vec![actions(&detail), judgement(&detail)];
+    let acts = vec![
+        actions(&detail),
+        judgement(&detail),
+        post_mortem::summary(&detail, opened),
+    ];
     let parts = vec![
         origin(incident),
         title("sentence", &incident.sentence),

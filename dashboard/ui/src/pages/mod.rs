@@ -5,6 +5,7 @@ mod actions;
 mod agent;
 mod agents;
 mod approvals;
+mod ask;
 mod audit;
 mod clusters;
 mod findings;
@@ -12,6 +13,7 @@ mod incident;
 mod incidents;
 mod overview;
 mod policy;
+mod post_mortem;
 mod services;
 
 use crate::widgets::{block, link, paragraph, title};
@@ -23,6 +25,7 @@ pub fn show(page: Page) -> AnyView {
         Page::Overview => overview::page(),
         Page::Incidents => incidents::page(),
         Page::Incident(id) => incident::page(id),
+        Page::Ask => ask::page(),
         Page::Approvals => approvals::page(),
         Page::Actions => actions::list_page(),
         Page::Action(id) => actions::entry_page(id),

@@ -1,0 +1,172 @@
+//! Drafts an incident's post-mortem from its page, and stores the text that a user confirms.
+
+use super::{incidents, lists};
+use crate::caller::Caller;
+use crate::commands::done;
+use crate::failure::{Failure, Reply};
+use crate::view::incident_target;
+use crate::wire::CommandResult;
+use axum::Json;
+use axum::extract::Path;
+use axum::response::Response;
+use picket_core::access::Permission;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::time::Timestamp;
+use picket_dashboard_api::incidents::{IncidentDetail, PostMortemRequest};
+use picket_store::{ConfirmedPostMortem, StoreRequest, format_utc, services_named_in};
+
+const TEXT_BYTES_MAX: usize = 32 * 1024;
+const MARKDOWN: &str = "text/markdown; charset=utf-8";
+
+/// Fails without the store, because a draft must not pass for the confirmed text.
+async fn find(
+    caller: &Caller,
+    id: &str,
+) -> Result<(IncidentRecord, Option<ConfirmedPostMortem>), Failure> {
+    let (record, parts, notice) = incidents::find(caller, &caller.view(), id).await?;
+    if !notice.is_empty() {
+        return Err(Failure::unavailable(notice));
+    }
+    Ok((record, parts.post_mortem))
+}
+
+pub async fn export(caller: Caller, Path(id): Path<String>) -> Result<Response, Failure> {
+    let (record, confirmed) = find(&caller, &id).await?;
+    let text = match confirmed.and_then(|one| one.shown_to(&caller.access)) {
+        Some(confirmed) => confirmed.text,
+        None => {
+            let Json(mut detail) = incidents::show(caller, Path(id)).await?;
+            // The post-mortem has more readers than an investigation of several namespaces, and a
+            // model can describe another team's workload without naming it.
+            let (own, all) = (&record.incident.service, &record.incident.services);
+            let is_one_team = all.iter().all(|other| {
+                other.cluster == own.cluster
+                    && [own.namespace.as_str(), ""].contains(&other.namespace.as_str())
+            });
+            detail.investigation.take_if(|_| !is_one_team);
+            draft(&detail)
+        }
+    };
+    Ok(lists::download("post-mortem.md", MARKDOWN, text))
+}
+
+pub async fn confirm(
+    caller: Caller,
+    Path(id): Path<String>,
+    Json(request): Json<PostMortemRequest>,
+) -> Reply<CommandResult> {
+    let (record, earlier) = find(&caller, &id).await?;
+    caller.require(Permission::Judge, &incident_target(&record))?;
+    if request.text.trim().is_empty() || request.text.len() > TEXT_BYTES_MAX {
+        let message = format!("A post-mortem needs a text of at most {TEXT_BYTES_MAX} bytes.");
+        return Err(Failure::bad_request(message));
+    }
+    let mut services = earlier.clone().map(|one| one.services).unwrap_or_default();
+    services.extend(services_named_in(&record).into_iter().cloned());
+    if let Some(earlier) = earlier
+        && let Some(shown) = earlier.clone().shown_to(&caller.access)
+        && shown.text != earlier.text
+    {
+        return Err(Failure::forbidden(
+            "The confirmed post-mortem has lines about another team's workloads, which your text \
+             would erase. Ask someone whose role covers them.",
+        ));
+    }
+    let post_mortem = Box::new(ConfirmedPostMortem {
+        incident: record.incident.id,
+        opened_at: record.incident.opened_at,
+        agent: record.incident.agent,
+        service: record.incident.service,
+        services,
+        text: request.text,
+        by: caller.access.who.clone(),
+        at: (caller.server.clock)(),
+    });
+    let request = StoreRequest::PutPostMortem { post_mortem };
+    caller.ask_store(request).await?;
+    Ok(done("The post-mortem is confirmed. Questions now find it."))
+}
+
+/// Keeps a recorded text on one line, and from becoming a link, an image or HTML.
+fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    for c in text.chars() {
+        if "\\`*[]<>&#~".contains(c) {
+            escaped.push('\\');
+        }
+        escaped.push(if c.is_control() { ' ' } else { c });
+    }
+    escaped
+}
+
+fn timeline(detail: &IncidentDetail) -> Vec<String> {
+    let incident = &detail.incident;
+    let mut events = vec![
+        (incident.onset_ms, "The first symptom began.".to_owned()),
+        (
+            incident.opened_at_ms,
+            "Picket opened the incident.".to_owned(),
+        ),
+    ];
+    events.extend(detail.marks.iter().map(|m| (m.at_ms, m.words.clone())));
+    if !incident.open {
+        events.push((incident.updated_at_ms, "The incident was over.".to_owned()));
+    }
+    events.sort_by_key(|(at, _)| *at);
+    let line = |(at, what): (i64, String)| format!("{}: {what}", format_utc(Timestamp(at)));
+    events.into_iter().map(line).collect()
+}
+
+fn draft(detail: &IncidentDetail) -> String {
+    let incident = &detail.incident;
+    let mut text = format!("# Post-mortem: {}\n", escape(&incident.service));
+    let mut section = |heading: &str, mut lines: Vec<String>| {
+        lines.retain(|line| !line.is_empty());
+        lines.dedup();
+        if !lines.is_empty() {
+            text += &format!("\n## {heading}\n\n");
+            text.extend(lines.iter().map(|line| format!("- {}\n", escape(line))));
+        }
+    };
+    let summary = vec![
+        format!("Incident {}, severity {}.", incident.id, incident.severity),
+        incident.sentence.clone(),
+        incident.decision.clone(),
+        detail.seen_before.clone(),
+    ];
+    section("Summary", summary);
+    let symptoms = incident.anomalies.iter();
+    let symptoms = symptoms.map(|one| format!("{}: {} ({})", one.service, one.symptom, one.words));
+    section("Impact", symptoms.collect());
+    section("Timeline", timeline(detail));
+    if let Some(diagnosis) = &incident.diagnosis {
+        let mut lines = vec![diagnosis.cause.as_ref().map_or_else(
+            || "Picket found no cause.".to_owned(),
+            |cause| format!("Picket's diagnosis: {cause} in {}.", diagnosis.service),
+        )];
+        lines.extend(detail.judgement.as_ref().map(|one| {
+            let verdict = if one.correct { "right" } else { "wrong" };
+            format!("A user judged this {verdict}.")
+        }));
+        lines.extend(diagnosis.evidence.iter().map(|one| {
+            let side = if one.weight < 0.0 {
+                "Against"
+            } else {
+                "Evidence"
+            };
+            format!("{side}: {}", one.text)
+        }));
+        section("Cause", lines);
+    }
+    let hypothesis = detail
+        .investigation
+        .iter()
+        .map(|one| one.conclusion.clone());
+    section("A model's hypothesis, not verified", hypothesis.collect());
+    let actions = detail.entries.iter().map(|one| {
+        let line = format!("{}: {}. {}", one.action, one.state.words, one.outcome);
+        line.trim_end().to_owned()
+    });
+    section("Actions", actions.collect());
+    text + "\n## Lessons\n\n## Follow-up\n"
+}

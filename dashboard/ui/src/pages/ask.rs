@@ -1,0 +1,104 @@
+//! The box for questions, and the steps with which a model or a search has answered.
+
+use crate::controls::input;
+use crate::http::{Request, parse};
+use crate::widgets::{block, details, item, list, live, nothing, panel, paragraph, problem, title};
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+use picket_dashboard_api::ask::{Answer, Investigation, Question, Step};
+use picket_dashboard_api::routes;
+
+pub fn page() -> Vec<AnyView> {
+    let question = StoredValue::new(String::new());
+    let (is_waiting, reply) = (RwSignal::new(false), RwSignal::new(None));
+    let send = move || {
+        let question = question.get_value();
+        if is_waiting.get_untracked() || question.trim().is_empty() {
+            return;
+        }
+        is_waiting.set(true);
+        let request = Request::post(routes::ASK.path, &Question { question });
+        spawn_local(async move {
+            // The user may have left the page meanwhile.
+            _ = reply.try_set(Some(request.send().await));
+            _ = is_waiting.try_set(false);
+        });
+    };
+    let hint = "why was checkout slow last night?";
+    let field = input("search", "Question", hint, "", move |text| {
+        question.set_value(text);
+    });
+    let form = view! {
+        <form class="fields" on:submit=move |event| { event.prevent_default(); send(); }>
+            {field}
+            <button type="submit" class="primary">"Ask"</button>
+        </form>
+    };
+    let result = live(move || {
+        if is_waiting.get() {
+            return paragraph("empty loading", "Looking… This can take a minute.");
+        }
+        let Some(reply) = reply.get() else {
+            return paragraph(
+                "empty",
+                "Ask about a service or an incident. The answer comes from the measures, logs, \
+                 changes, incidents and runbooks that your role covers. A question changes nothing.",
+            );
+        };
+        match reply.and_then(|text: String| parse::<Answer>(&text)) {
+            Ok(parsed) => answer(&parsed),
+            Err(why) => problem(&why),
+        }
+    });
+    let result = view! { <div aria-live="polite">{result}</div> };
+    vec![title("", "Ask"), form.into_any(), result.into_any()]
+}
+
+fn answer(answer: &Answer) -> AnyView {
+    let found = answer.found.iter().map(|step| {
+        let text = paragraph("passage", &step.text);
+        panel(&call(step), vec![text])
+    });
+    let mut parts = vec![
+        investigation("Answer", answer.investigation.as_ref()),
+        paragraph("quiet", &answer.notice),
+    ];
+    parts.extend(found);
+    block("stack", parts)
+}
+
+fn call(step: &Step) -> String {
+    let failed = if step.is_error { " (failed)" } else { "" };
+    format!("{} {}{failed}", step.tool, step.arguments)
+}
+
+/// Shows the cited steps with their results. The others open on request.
+pub fn investigation(heading: &str, investigation: Option<&Investigation>) -> AnyView {
+    let Some(one) = investigation else {
+        return nothing();
+    };
+    let steps = (1..).zip(&one.steps).map(|(number, step)| {
+        let text = paragraph("passage", &step.text);
+        item(if one.citations.contains(&number) {
+            let line = format!("Step {number}, cited: {}", call(step));
+            vec![paragraph("strong", &line), text]
+        } else {
+            vec![details(
+                &format!("Step {number}: {}", call(step)),
+                vec![text],
+            )]
+        })
+    });
+    let mut parts = vec![
+        paragraph("small quiet", &one.summary()),
+        paragraph("verbatim", &one.conclusion),
+    ];
+    if !one.command.is_empty() {
+        let warning = "The model suggests this command. Check it before you run it.";
+        parts.push(paragraph("quiet", warning));
+        parts.push(paragraph("passage code", &one.command));
+    }
+    parts.push(paragraph("", &one.ending));
+    parts.push(list("rows", steps.collect(), ""));
+    panel(heading, parts)
+}
