@@ -2,6 +2,7 @@
 //! opinions are added when they arrive.
 
 use super::answer::parse_answer;
+use super::cache::{AnswerCache, QuestionKey};
 use super::combine::apply_model_opinions;
 use super::consultation::{
     DiagnosedCause, ModelCallState, ModelConsultation, ModelCost, compare_with_diagnosis,
@@ -65,6 +66,7 @@ struct ModelPanelState {
 pub struct ModelAssistedEngine<M> {
     evidence: EvidenceEngine,
     panel: ModelPanel<M>,
+    cache: Option<AnswerCache>,
     state: Mutex<ModelPanelState>,
 }
 
@@ -88,8 +90,16 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
         Self {
             evidence,
             panel,
+            cache: None,
             state: Mutex::new(state),
         }
+    }
+
+    /// Reuses answers for later incidents with the same evidence.
+    #[must_use]
+    pub fn with_cache(mut self, cache: AnswerCache) -> Self {
+        self.cache = Some(cache);
+        self
     }
 
     fn lock_state(&self) -> MutexGuard<'_, ModelPanelState> {
@@ -134,6 +144,15 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
             question.passages.retain(|passage| !passage.text.is_empty());
         }
         let question = Arc::new(question);
+        let cache_key = Arc::new(QuestionKey::new(&question, incident, &subject));
+        let reuse = |model: &M| {
+            let (cache, name) = (self.cache.as_ref()?, model.model());
+            cache.reuse(name, &cache_key, context.now, |answer| {
+                check_answer(name, answer, &question, incident, context).is_ok()
+            })
+        };
+        let reused: Vec<_> = self.panel.models.iter().map(reuse).collect();
+        let is_reused = reused.iter().any(Option::is_some);
         let mut state = self.lock_state();
         let earlier = state.consultations.get(&incident.id);
         let rounds = earlier.map_or(0, |c| c.rounds) + 1;
@@ -141,14 +160,20 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
             || vec![ModelCost::default(); self.panel.models.len()],
             |c| c.bills.clone(),
         );
-        let calls = (0..self.panel.models.len())
-            .map(|place| {
-                self.start_model_call(&state, place, incident, &question, rounds, context.now)
+        let calls = (0..)
+            .zip(reused)
+            .map(|(place, reused)| match reused {
+                Some(answer) => ModelCallState::Finished(Ok(answer)),
+                None => {
+                    self.start_model_call(&state, place, incident, &question, rounds, context.now)
+                }
             })
             .collect();
         let consultation = ModelConsultation {
             subject,
             question,
+            cache_key,
+            is_reused,
             calls,
             bills,
             rounds,
@@ -264,10 +289,17 @@ impl<M: ModelClient> ModelAssistedEngine<M> {
             // Another call of `diagnose` may already have stored this answer.
             if matches!(&consultation.calls[place], ModelCallState::Running { key: running } if *running == key)
             {
+                let cost = ModelCost {
+                    tokens: usage.map_or(0, picket_core::opinion::TokenUsage::tokens),
+                    micro_usd: cost_micro_usd,
+                };
                 let bill = &mut consultation.bills[place];
-                bill.tokens += usage.map_or(0, picket_core::opinion::TokenUsage::tokens);
-                bill.micro_usd += cost_micro_usd;
+                bill.tokens += cost.tokens;
+                bill.micro_usd += cost.micro_usd;
                 let answer = text.and_then(|text| parse_answer(&text, &consultation.question));
+                if let (Some(cache), Ok(answer)) = (&self.cache, &answer) {
+                    cache.remember(model.model(), &consultation.cache_key, answer, cost, now);
+                }
                 consultation.calls[place] = ModelCallState::Finished(answer);
             }
         }
@@ -349,6 +381,17 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
         let needed = diagnosed_cause(&analysis.diagnosis)
             .and_then(|(cause, _)| catalogue.get(cause))
             .map_or(1.0, |cause| self.evidence.required_confidence(cause));
-        Ok(apply_model_opinions(catalogue, analysis, opinions, needed))
+        let mut diagnosis = apply_model_opinions(catalogue, analysis, opinions, needed);
+        let state = self.lock_state();
+        if state
+            .consultations
+            .get(&incident.id)
+            .is_some_and(|c| c.is_reused)
+        {
+            diagnosis
+                .sentence
+                .push_str(" (A model's answer is reused from an earlier incident.)");
+        }
+        Ok(diagnosis)
     }
 }

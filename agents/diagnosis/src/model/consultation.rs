@@ -1,6 +1,7 @@
 //! Tracks the calls to language models for one incident, and their answers.
 
 use super::answer::ModelAnswer;
+use super::cache::QuestionKey;
 use super::judge::find_scored_cause;
 use super::question::ModelQuestion;
 use crate::reason::ScoredCause;
@@ -37,6 +38,9 @@ pub(super) struct ModelCost {
 pub(super) struct ModelConsultation {
     pub subject: DiagnosedCause,
     pub question: Arc<ModelQuestion>,
+    pub cache_key: Arc<QuestionKey>,
+    /// Whether an answer came from the cache.
+    pub is_reused: bool,
     /// The state of the call to each configured model.
     pub calls: Vec<ModelCallState>,
     pub bills: Vec<ModelCost>,

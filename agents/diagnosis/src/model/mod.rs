@@ -8,6 +8,7 @@
 
 mod advised;
 mod answer;
+mod cache;
 mod combine;
 mod consultation;
 mod judge;
@@ -15,4 +16,5 @@ mod prompt;
 mod question;
 
 pub use advised::{ModelAssistedEngine, ModelPanel};
+pub use cache::{AnswerCache, CacheHit};
 pub use question::ModelQuestion;

@@ -19,6 +19,8 @@ pub struct Models {
     pub hour_cap_usd: f64,
     /// Spending cap per incident or question, in US dollars.
     pub incident_cap_usd: f64,
+    /// How long an answer is reused for later incidents with the same evidence; `0s` for never.
+    pub cache_ttl: Span,
     /// Prices by model name. A trailing `*` matches any suffix. A model without a configured or
     /// built-in price is assumed to be expensive.
     pub prices: BTreeMap<String, ModelPrice>,
@@ -38,6 +40,7 @@ impl Default for Models {
             max_output_tokens: 4096,
             hour_cap_usd: 5.0,
             incident_cap_usd: 1.0,
+            cache_ttl: Span::from_s(24 * 3600),
             prices: BTreeMap::new(),
             effort: BTreeMap::new(),
             anthropic: ModelServer::default(),
