@@ -6,8 +6,8 @@ use crate::link::HubDescription;
 use crate::records::{RecordQuery, Records, read_from_mesh};
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, Query, Request, State};
-use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
@@ -36,6 +36,7 @@ pub const ACCEPT_INCIDENT: &str = "/accept-incident";
 /// Returns a [`HubDescription`].
 pub const HUB: &str = "/hub";
 
+const SUBMIT: &str = "/v1/submit";
 const HIDDEN_TEXT: &str = "(outside the scope of your role)";
 /// The coordinator's limit for a command.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -119,7 +120,7 @@ pub fn router(
         record_reads: Semaphore::new(RECORD_READS_AT_ONCE),
     });
     Router::new()
-        .route(&format!("{PREFIX}/v1/submit"), post(submit))
+        .route(&format!("{PREFIX}{SUBMIT}"), post(submit))
         .route(&format!("{PREFIX}/v1/{{*name}}"), get(read))
         .route(&format!("{PREFIX}{RECORDS}"), post(read_records))
         .route(&format!("{PREFIX}{ACCEPT_INCIDENT}"), post(accept_incident))
@@ -140,6 +141,13 @@ async fn act_as_user(
 ) -> Result<Response, Problem> {
     let headers = request.headers().clone();
     let session = relay.sign_in.session(&headers).await?;
+    // The coordinator refuses the commands of such a token itself.
+    let path = request.uri().path().strip_prefix(PREFIX);
+    let is_harmless = request.method() == Method::GET || matches!(path, Some(RECORDS | SUBMIT));
+    if session.is_read_only && !is_harmless {
+        let why = "this token is read-only".to_owned();
+        return Err(Problem(StatusCode::FORBIDDEN, why));
+    }
     let Ok(_slot) = relay.calls.try_acquire() else {
         let why = "too many commands are in progress at this dashboard";
         return Err(Problem(StatusCode::TOO_MANY_REQUESTS, why.to_owned()));

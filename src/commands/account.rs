@@ -54,12 +54,18 @@ pub enum TokenCommand {
         /// How long the token is valid, at most `366d`.
         #[arg(long, default_value = "90d", value_name = "TIME")]
         expires: Span,
+        /// Create a token that reads with your own roles and can change nothing, for at most `90d`.
+        #[arg(long)]
+        read_only: bool,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
     /// List the tokens, without their secrets.
     Ls {
+        /// List your read-only tokens; for an admin, those of all users.
+        #[arg(long)]
+        read_only: bool,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -68,6 +74,9 @@ pub enum TokenCommand {
     Revoke {
         /// Name of the token.
         name: String,
+        /// Revoke a read-only token. An admin names another user's as `USER/NAME`.
+        #[arg(long)]
+        read_only: bool,
         /// Print JSON.
         #[arg(long)]
         json: bool,
@@ -157,31 +166,47 @@ pub async fn run_token(wiring: &Wiring, command: &TokenCommand) -> anyhow::Resul
 }
 
 async fn manage_tokens(wiring: &Wiring, command: &TokenCommand) -> anyhow::Result<()> {
+    let path = |read_only| {
+        if read_only {
+            api::READ_ONLY_TOKENS
+        } else {
+            api::TOKENS
+        }
+    };
     match command {
         TokenCommand::Create {
             name,
             expires,
+            read_only,
             json,
         } => {
+            anyhow::ensure!(
+                !read_only || Login::active().is_some(),
+                "a read-only token belongs to a user: run `picket login URL`, and leave out --config"
+            );
             let new = NewServiceToken {
                 name: name.clone(),
                 lifetime_ms: expires.ms(),
             };
-            let request = request(wiring, Method::POST, api::TOKENS)?.json(&new);
+            let request = request(wiring, Method::POST, path(*read_only))?.json(&new);
             let Secret { secret, expires_at } = read_json::<Secret>(request).await?;
             if *json {
                 let report = json!({ "name": name, "token": secret, "expires_at": expires_at });
                 return print_json(&report);
             }
+            let rights = if *read_only {
+                "can read what you can".to_owned()
+            } else {
+                format!("has the roles of service:{name}")
+            };
             eprintln!(
-                "The token is shown only now, and expires at {}. It has the roles of \
-                 service:{name}.",
+                "The token is shown only now, and expires at {}. It {rights}.",
                 expires_at.to_rfc3339()
             );
             println!("{secret}");
         }
-        TokenCommand::Ls { json } => {
-            let request = request(wiring, Method::GET, api::TOKENS)?;
+        TokenCommand::Ls { read_only, json } => {
+            let request = request(wiring, Method::GET, path(*read_only))?;
             let tokens: Vec<ServiceToken> = read_json(request).await?;
             if *json {
                 return print_json(&tokens);
@@ -189,9 +214,14 @@ async fn manage_tokens(wiring: &Wiring, command: &TokenCommand) -> anyhow::Resul
             let row = |one: ServiceToken| [one.name, one.expires_at.to_rfc3339(), one.created_by];
             let rows: Vec<_> = tokens.into_iter().map(row).collect();
             let header = ["TOKEN", "EXPIRES", "CREATED BY"];
-            table::print(header, &rows, "no service tokens");
+            let kind = if *read_only { "read-only" } else { "service" };
+            table::print(header, &rows, &format!("no {kind} tokens"));
         }
-        TokenCommand::Revoke { name, json } => remove(wiring, api::TOKENS, name, *json).await?,
+        TokenCommand::Revoke {
+            name,
+            read_only,
+            json,
+        } => remove(wiring, path(*read_only), name, *json).await?,
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use picket_core::ids::Principal;
 use picket_state_machine::snapshot;
 use std::sync::Arc;
 
+pub(super) const PATH: &str = "/v1/backup";
 const CALL_NAME: &str = "backup";
 
 pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
@@ -21,7 +22,7 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
     )
     .with_binary_response();
     vec![DocumentedRoute {
-        path: "/v1/backup",
+        path: PATH,
         handler: get(download_backup),
         operation: operation.with_error_statuses(&[403, 429, 503]),
     }]

@@ -1,13 +1,15 @@
 //! Decides who calls: the owner of the certificate, or a user for whom it acts. Credentials are
 //! verified here, so the log holds only the result.
 
-use super::Node;
 use super::error::Problem;
+use super::{Node, backup_route};
 use crate::pki;
 use axum::extract::FromRequestParts;
-use axum::http::HeaderMap;
 use axum::http::request::Parts;
-use picket_core::access::token::{CHAT_USER_HEADER, CONFIRMATION_HEADER, verify_user};
+use axum::http::{HeaderMap, Method};
+use picket_core::access::token::{
+    CHAT_USER_HEADER, CONFIRMATION_HEADER, TokenClaims, TokenError, verify_user,
+};
 use picket_core::access::{User, UserKind, check_name};
 use picket_core::ids::Principal;
 use picket_core::time::Timestamp;
@@ -29,7 +31,9 @@ impl FromRequestParts<Arc<Node>> for Caller {
             let why = "the caller is not authenticated";
             return Err(Problem::internal("the connection", why));
         };
-        identify(node, peer, &parts.headers).map(Self)
+        // A backup holds more than any read shows.
+        let only_reads = parts.method == Method::GET && parts.uri.path() != backup_route::PATH;
+        identify(node, peer, &parts.headers, only_reads).map(Self)
     }
 }
 
@@ -41,7 +45,12 @@ fn header<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Pro
         .map_err(|_| Problem::unauthenticated(CALL_NAME, format!("`{name}` is not UTF-8")))
 }
 
-fn identify(node: &Node, peer: &Principal, headers: &HeaderMap) -> Result<Principal, Problem> {
+fn identify(
+    node: &Node,
+    peer: &Principal,
+    headers: &HeaderMap,
+    only_reads: bool,
+) -> Result<Principal, Problem> {
     let credentials = (
         header(headers, "authorization")?,
         header(headers, CONFIRMATION_HEADER)?,
@@ -51,7 +60,7 @@ fn identify(node: &Node, peer: &Principal, headers: &HeaderMap) -> Result<Princi
         (_, (None, None, None)) => Ok(peer.clone()),
         (Principal::Dashboard | Principal::SignIn, (Some(bearer), confirmation, None)) => {
             let token = bearer.strip_prefix("Bearer ").unwrap_or_default();
-            user_of_token(node, token, confirmation).map(Principal::from)
+            user_of_token(node, token, confirmation, only_reads).map(Principal::from)
         }
         (Principal::Notifier, (None, None, Some(name))) => {
             check_name(name).map_err(|why| Problem::unauthenticated(CALL_NAME, why))?;
@@ -67,7 +76,12 @@ fn identify(node: &Node, peer: &Principal, headers: &HeaderMap) -> Result<Princi
     }
 }
 
-fn user_of_token(node: &Node, token: &str, confirmation: Option<&str>) -> Result<User, Problem> {
+fn user_of_token(
+    node: &Node,
+    token: &str,
+    confirmation: Option<&str>,
+    only_reads: bool,
+) -> Result<User, Problem> {
     // The key is read for each call, so that sign-in can be added, and its key replaced, without
     // restarting the nodes. Another node may have the key, so the caller should try that one.
     let key = match node.pki_dir.as_deref().map(pki::read_token_verifying_key) {
@@ -87,7 +101,15 @@ fn user_of_token(node: &Node, token: &str, confirmation: Option<&str>) -> Result
             ));
         }
     };
-    verify_user(token, confirmation, &key, wall_clock()).map_err(|error| {
+    let user = match TokenClaims::verify_read_only(token, &key, wall_clock()) {
+        Err(TokenError::Signature) => verify_user(token, confirmation, &key, wall_clock()),
+        Ok(claims) if !only_reads => {
+            let why = format!("this token of {} is read-only", claims.user());
+            return Err(Problem::forbidden(CALL_NAME, why));
+        }
+        read_only => read_only.map(|claims| claims.user()),
+    };
+    user.map_err(|error| {
         let why = format!("the user's token or confirmation is not valid: {error}");
         Problem::unauthenticated(CALL_NAME, why)
     })

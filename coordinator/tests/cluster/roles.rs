@@ -413,6 +413,26 @@ async fn reads_show_only_the_scope_of_a_role() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn read_only_token_of_an_admin_reads_and_changes_nothing() {
+    let mesh = Mesh::start().await;
+    let key = pki::read_token_signing_key(&mesh.group.pki_dir()).unwrap();
+    let token = mesh.token("admin", 60_000);
+    let claims = TokenClaims::verify(token.expose(), &key.verifying_key(), in_ms(0)).unwrap();
+    let reader = mesh.dashboard.on_behalf_of(OnBehalfOf::Token {
+        token: Secret::new(claims.sign_read_only(&key).unwrap()),
+        confirmation: None,
+    });
+    assert_eq!(reader.entries(0).await.unwrap()[0].id, mesh.entry.id);
+    for command in [mesh.approval(0), Command::Stop { keep_undos: false }] {
+        let error = reader.submit_once(command).await.unwrap_err();
+        assert!(error.to_string().contains("read-only"), "{error}");
+    }
+    let error = reader.read_json("backup", &[]).await.unwrap_err();
+    assert!(error.to_string().contains("read-only"), "{error}");
+    assert!(!mesh.admin.status().await.unwrap().stop.set);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_valid_credentials_from_the_right_process_name_a_user() {
     let mesh = Mesh::start().await;
     let foreign = TokenClaims {

@@ -33,6 +33,7 @@ pub struct Caller {
     principal: Principal,
     /// The user's token for the coordinator; `None` without sign-in.
     pub token: Option<Secret>,
+    is_read_only: bool,
 }
 
 impl<S: Send + Sync> FromRequestParts<S> for Caller {
@@ -79,8 +80,12 @@ async fn serve(
         .get::<MatchedPath>()
         .map(MatchedPath::as_str);
     let route = ROUTES.iter().find(|route| Some(route.path) == path);
-    let needed = route.ok_or_else(|| Failure::not_found("route"))?.role;
+    let route = route.ok_or_else(|| Failure::not_found("route"))?;
+    let needed = route.role;
     let caller = Caller::identify(server, &parts.headers).await?;
+    if caller.is_read_only && route.is_write {
+        return Err(Failure::forbidden("This token is read-only.".to_owned()));
+    }
     if caller.access.role().map(to_api_role) < Some(needed) {
         let role = format!("{needed:?}").to_lowercase();
         return Err(Failure::forbidden(format!(
@@ -105,8 +110,8 @@ async fn serve(
 impl Caller {
     /// Checks the session, if sign-in is on, and looks up the roles.
     pub async fn identify(server: Arc<ServerState>, headers: &HeaderMap) -> Result<Self, Failure> {
-        let (principal, token) = match &server.sign_in {
-            None => (server.person.clone(), None),
+        let (principal, token, is_read_only) = match &server.sign_in {
+            None => (server.person.clone(), None, false),
             Some(sign_in) => {
                 let session = sign_in
                     .session(headers)
@@ -124,7 +129,11 @@ impl Caller {
                     groups: session.groups.into_iter().collect(),
                     ..User::new(kind, &session.name)
                 };
-                (user.into(), Some(Secret::new(session.token)))
+                (
+                    user.into(),
+                    Some(Secret::new(session.token)),
+                    session.is_read_only,
+                )
             }
         };
         let mut access = known_access(&server, &principal);
@@ -142,6 +151,7 @@ impl Caller {
             access,
             principal,
             token,
+            is_read_only,
         })
     }
 

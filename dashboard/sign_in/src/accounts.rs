@@ -1,4 +1,6 @@
-//! Local users, service tokens and sessions. It holds hashes, and no secret.
+//! Local users, tokens and sessions. It holds hashes, and no secret.
+
+mod read_only;
 
 use crate::api::{self, NewServiceToken, NewUser, Secret};
 use crate::failure::Failure;
@@ -97,6 +99,9 @@ struct StoredToken {
 pub(crate) struct Accounts {
     users: BTreeMap<String, LocalUser>,
     tokens: BTreeMap<String, StoredToken>,
+    /// By `USER/NAME`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    read_only_tokens: BTreeMap<String, read_only::ReadOnlyToken>,
     /// By the hash of the session's secret.
     sessions: BTreeMap<String, OpenSession>,
     /// True once the first admin has a password, or was removed.
@@ -305,11 +310,12 @@ impl Accounts {
         self.sessions.remove(hash);
     }
 
-    /// Returns true if a session ended.
+    /// Also revokes these users' read-only tokens. Returns true if a session or a token ended.
     pub(crate) fn end_sessions(&mut self, must_end: impl Fn(&Identity) -> bool) -> bool {
-        let before = self.sessions.len();
+        let before = self.sessions.len() + self.read_only_tokens.len();
         self.sessions.retain(|_, open| !must_end(&open.identity));
-        self.sessions.len() < before
+        self.read_only_tokens.retain(|_, one| !must_end(&one.owner));
+        self.sessions.len() + self.read_only_tokens.len() < before
     }
 }
 

@@ -1,4 +1,4 @@
-//! The JSON routes: the caller's session, and the management of local users and service tokens.
+//! The JSON routes: the caller's session, and the management of local users and tokens.
 
 use crate::accounts::{Accounts, FIRST_ADMIN, Identity, Source};
 use crate::api::{NewServiceToken, NewUser, Secret, ServiceToken, Session, User};
@@ -17,10 +17,11 @@ pub(crate) async fn session(
     State(service): Shared,
     Extension(visit): Extension<Visit>,
 ) -> Result<Json<Session>, Failure> {
-    let session = service.session_of(&visit).await?;
+    let (session, is_read_only) = service.credential_of(&visit).await?;
     let identity = session.identity;
     Ok(Json(Session {
-        token: service.picket_token(&identity)?,
+        token: service.picket_token(&identity, is_read_only)?,
+        is_read_only,
         is_service: identity.source == Source::Service,
         name: identity.name,
         groups: identity.groups,
@@ -143,5 +144,63 @@ pub(crate) async fn revoke_token(
     let name = visit.query.get("name");
     service.accounts.change(|all| all.revoke_token(name))?;
     tracing::info!(service = name, by = admin.name, "service token revoked");
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Returns the person who has signed in. A service's token could outlive the service's own.
+async fn person_of(service: &SignInService, visit: &Visit) -> Result<Identity, Failure> {
+    let identity = service.session_of(visit).await?.identity;
+    if identity.source == Source::Service {
+        return Err(Failure::forbidden(
+            "Only a person has read-only tokens: run `picket login`.",
+        ));
+    }
+    Ok(identity)
+}
+
+/// Returns the user whose read-only tokens the caller manages; `None` for those of all users.
+async fn managed_user(service: &SignInService, visit: &Visit) -> Result<Option<String>, Failure> {
+    match Admin::of(service, visit).await {
+        Ok(_) => Ok(None),
+        Err(failure) if matches!(visit.peer, Principal::Human(_)) => Err(failure),
+        Err(_) => Ok(Some(person_of(service, visit).await?.name)),
+    }
+}
+
+pub(crate) async fn list_read_only_tokens(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+) -> Result<Json<Vec<ServiceToken>>, Failure> {
+    let user = managed_user(&service, &visit).await?;
+    let list = |all: &Accounts| all.read_only_tokens(user.as_deref());
+    Ok(Json(service.accounts.read(list)))
+}
+
+pub(crate) async fn create_read_only_token(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+    Json(new): Json<NewServiceToken>,
+) -> Result<Json<Secret>, Failure> {
+    let owner = person_of(&service, &visit).await?;
+    let token = service
+        .accounts
+        .change(|all| all.create_read_only_token(&new, &owner, service.now()))?;
+    tracing::info!(name = new.name, by = owner.name, "read-only token created");
+    Ok(Json(token))
+}
+
+pub(crate) async fn revoke_read_only_token(
+    State(service): Shared,
+    Extension(visit): Extension<Visit>,
+) -> Result<StatusCode, Failure> {
+    let user = managed_user(&service, &visit).await?;
+    let name = match visit.query.get("name") {
+        full if full.contains('/') => full.to_owned(),
+        own => format!("{}/{own}", person_of(&service, &visit).await?.name),
+    };
+    service
+        .accounts
+        .change(|all| all.revoke_read_only_token(&name, user.as_deref()))?;
+    tracing::info!(name, "read-only token revoked");
     Ok(StatusCode::NO_CONTENT)
 }

@@ -26,6 +26,9 @@ pub const USERS: &str = "/auth/api/users";
 /// GET lists [`ServiceToken`]s, POST takes a [`NewServiceToken`], and DELETE with `?name=` revokes
 /// one.
 pub const TOKENS: &str = "/auth/api/tokens";
+/// Like [`TOKENS`], for the read-only tokens that users create for themselves. Their names are
+/// `USER/NAME`. An admin sees and revokes those of all users.
+pub const READ_ONLY_TOKENS: &str = "/auth/api/read-only-tokens";
 
 /// The name in the certificate of the sign-in process, whatever its address.
 pub const HOST_NAME: &str = "sign-in.picket";
@@ -44,6 +47,9 @@ pub struct Session {
     /// The name of the user or service.
     pub name: String,
     pub is_service: bool,
+    /// True for a read-only token, with which every change must be refused.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_read_only: bool,
     pub groups: Vec<String>,
     /// When the session or service token ends, in real time.
     pub expires_at: Timestamp,

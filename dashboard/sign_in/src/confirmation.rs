@@ -28,7 +28,7 @@ impl SignInService {
         confirmation: Option<Secret>,
     ) -> Result<CoordinatorClient, Failure> {
         Ok(self.coordinator.on_behalf_of(OnBehalfOf::Token {
-            token: Secret::new(self.picket_token(user)?),
+            token: Secret::new(self.picket_token(user, false)?),
             confirmation,
         }))
     }

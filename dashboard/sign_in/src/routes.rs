@@ -52,6 +52,12 @@ pub fn router(service: Arc<SignInService>) -> Router {
                 .post(admin_routes::create_token)
                 .delete(admin_routes::revoke_token),
         )
+        .route(
+            api::READ_ONLY_TOKENS,
+            get(admin_routes::list_read_only_tokens)
+                .post(admin_routes::create_read_only_token)
+                .delete(admin_routes::revoke_read_only_token),
+        )
         .layer(DefaultBodyLimit::max(api::BODY_BYTES_MAX))
         .layer(from_fn_with_state(service.clone(), guard))
         .with_state(service)

@@ -233,14 +233,28 @@ impl SignInService {
         lock(&self.roles).clone()
     }
 
-    /// Returns the session or service token of a request.
+    /// Returns the session or service token of a request. It refuses a read-only token.
     pub(crate) async fn session_of(&self, visit: &Visit) -> Result<OpenSession, Failure> {
+        match self.credential_of(visit).await? {
+            (session, false) => Ok(session),
+            _ => Err(Failure::forbidden("This token is read-only.")),
+        }
+    }
+
+    /// Returns whom the session or token of a request names, and true if it is read-only.
+    pub(crate) async fn credential_of(
+        &self,
+        visit: &Visit,
+    ) -> Result<(OpenSession, bool), Failure> {
         let credential = visit
             .credential()
             .ok_or_else(|| Failure::signed_out("You are not signed in."))?;
         let (hash, now) = (secret::hash(credential), self.now());
-        let session = self.accounts.read(|accounts| accounts.session(&hash, now));
-        let session = session.ok_or_else(|| {
+        let found = self.accounts.read(|all| match all.session(&hash, now) {
+            Some(session) => Some((session, false)),
+            None => Some((all.read_only_session(&hash, now)?, true)),
+        });
+        let (session, is_read_only) = found.ok_or_else(|| {
             Failure::signed_out("The session has ended, or the token is not valid. Sign in again.")
         })?;
         let identity = &session.identity;
@@ -255,7 +269,7 @@ impl SignInService {
                 return Err(Failure::signed_out(identity.why_no_access()));
             }
         }
-        Ok(session)
+        Ok((session, is_read_only))
     }
 
     /// Opens a session for a user with a role. `hash` is that of the session's secret.
@@ -266,7 +280,7 @@ impl SignInService {
         if !identity.has_role(&roles) {
             return Err(Failure::forbidden(identity.why_no_access()));
         }
-        self.picket_token(&identity)?;
+        self.picket_token(&identity, false)?;
         let (now, user) = (self.now(), identity.principal());
         let session = OpenSession {
             identity,
@@ -279,7 +293,11 @@ impl SignInService {
         Ok(())
     }
 
-    pub(crate) fn picket_token(&self, identity: &Identity) -> Result<String, Failure> {
+    pub(crate) fn picket_token(
+        &self,
+        identity: &Identity,
+        is_read_only: bool,
+    ) -> Result<String, Failure> {
         let mut groups: BTreeSet<String> = identity.groups.iter().cloned().collect();
         if groups.len() > TOKEN_GROUPS_MAX {
             let roles = self.known_roles().unwrap_or_default();
@@ -295,8 +313,12 @@ impl SignInService {
             groups,
             expires_at: self.now().plus_ms(TOKEN_LIFETIME_MS),
         };
-        claims
-            .sign(&self.settings.token_key)
+        let sign = if is_read_only {
+            TokenClaims::sign_read_only
+        } else {
+            TokenClaims::sign
+        };
+        sign(&claims, &self.settings.token_key)
             .map_err(|why| Failure::forbidden(format!("No token can be made: {why}.")))
     }
 

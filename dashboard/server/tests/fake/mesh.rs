@@ -176,6 +176,7 @@ impl SignIn for FakeSignIn {
             .map(|name| Session {
                 name: name.to_owned(),
                 is_service: name == "bot",
+                is_read_only: name == "reader",
                 groups: Vec::new(),
                 expires_at: now().plus_ms(60_000),
                 token: name.to_owned(),

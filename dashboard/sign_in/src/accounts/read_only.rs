@@ -1,0 +1,93 @@
+//! The tokens with which a user lets a program read in their name.
+
+use super::{
+    Accounts, DAY_MS, ExpiringHash, Identity, OpenSession, SERVICE_TOKEN_PREFIX, check_name,
+    check_room,
+};
+use crate::api::{NewServiceToken, Secret, ServiceToken};
+use crate::failure::Failure;
+use crate::secret;
+use picket_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// It bounds how long a token keeps a group that the provider has taken away.
+const LIFETIME_MAX_DAYS: i64 = 90;
+const PER_USER_MAX: usize = 8;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct ReadOnlyToken {
+    token: ExpiringHash,
+    pub(super) owner: Identity,
+}
+
+impl Accounts {
+    pub(crate) fn create_read_only_token(
+        &mut self,
+        new: &NewServiceToken,
+        owner: &Identity,
+        now: Timestamp,
+    ) -> Result<Secret, Failure> {
+        check_name(&new.name)?;
+        if !(1..=LIFETIME_MAX_DAYS * DAY_MS).contains(&new.lifetime_ms) {
+            return Err(Failure::invalid(format!(
+                "A read-only token must expire within {LIFETIME_MAX_DAYS} days."
+            )));
+        }
+        let all = &mut self.read_only_tokens;
+        all.retain(|_, one| now < one.token.expires_at);
+        let name = format!("{}/{}", owner.name, new.name);
+        let own = all.values().filter(|one| one.owner.name == owner.name);
+        if all.contains_key(&name) || own.count() >= PER_USER_MAX {
+            return Err(Failure::conflict(format!(
+                "You can have {PER_USER_MAX} read-only tokens, with different names. `picket token \
+                 ls --read-only` lists them."
+            )));
+        }
+        check_room(all.len(), "read-only tokens")?;
+        let secret = Secret {
+            secret: format!("{SERVICE_TOKEN_PREFIX}{}", secret::generate()),
+            expires_at: now.plus_ms(new.lifetime_ms),
+        };
+        let (token, owner) = (ExpiringHash::of(&secret), owner.clone());
+        all.insert(name, ReadOnlyToken { token, owner });
+        Ok(secret)
+    }
+
+    /// Lists the tokens of one user, or of all.
+    pub(crate) fn read_only_tokens(&self, user: Option<&str>) -> Vec<ServiceToken> {
+        let all = self.read_only_tokens.iter();
+        all.filter(|(_, one)| user.is_none_or(|user| one.owner.name == user))
+            .map(|(name, one)| ServiceToken {
+                name: name.clone(),
+                expires_at: one.token.expires_at,
+                created_by: one.owner.principal().to_string(),
+            })
+            .collect()
+    }
+
+    /// Revokes a token that [`Self::read_only_tokens`] lists for `user`.
+    pub(crate) fn revoke_read_only_token(
+        &mut self,
+        name: &str,
+        user: Option<&str>,
+    ) -> Result<(), Failure> {
+        let found = self.read_only_tokens.get(name);
+        if !found.is_some_and(|one| user.is_none_or(|user| one.owner.name == user)) {
+            return Err(Failure::not_found(format!(
+                "There is no token {name}. `picket token ls --read-only` lists them."
+            )));
+        }
+        self.read_only_tokens.remove(name);
+        Ok(())
+    }
+
+    /// Returns the owner of the read-only token whose secret has this hash.
+    pub(crate) fn read_only_session(&self, hash: &str, now: Timestamp) -> Option<OpenSession> {
+        let mut all = self.read_only_tokens.values();
+        let found = all.find(|one| one.token.accepts(hash, now))?;
+        Some(OpenSession {
+            identity: found.owner.clone(),
+            expires_at: found.token.expires_at,
+        })
+    }
+}
