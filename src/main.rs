@@ -3,7 +3,7 @@
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
     account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, hold,
-    incident, kb, lease, login, member, model, openapi, phase, pki, policy, reference, replay,
+    incident, kb, lease, login, mcp, member, model, openapi, phase, pki, policy, reference, replay,
     role, savings, shadow, support_bundle, top, uninstall,
 };
 use picket::lab::{self, LabCommand};
@@ -109,6 +109,11 @@ enum Command {
     /// Create, list and revoke the tokens with which scripts sign in.
     #[command(subcommand)]
     Token(account::TokenCommand),
+    /// Offer Picket's read-only tools to an assistant, as an MCP server on standard input and
+    /// output.
+    ///
+    /// It needs PICKET_URL, and in PICKET_TOKEN a token from `picket token create --read-only`.
+    Mcp,
     /// Check all configured components and suggest fixes.
     Doctor(doctor::DoctorOptions),
     /// Show agents' autonomy phases, open incidents and open actions, refreshed every two seconds.
@@ -343,6 +348,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Logout { json } => login::logout(json).await?,
         Command::User(command) => account::run_user(&wiring()?, &command).await?,
         Command::Token(command) => account::run_token(&wiring()?, &command).await?,
+        Command::Mcp => mcp::run().await?,
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Top(options) => top::run(&wiring()?, &options).await?,
         Command::Savings(options) if options.needs_mesh() => {

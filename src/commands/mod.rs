@@ -17,6 +17,7 @@ pub mod incident;
 pub mod kb;
 pub mod lease;
 pub mod login;
+pub mod mcp;
 pub mod member;
 pub mod model;
 pub mod openapi;
