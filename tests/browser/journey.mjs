@@ -1,7 +1,7 @@
 // node journey.mjs BASE_URL LOGIN ENTRY_ID
 //
 // Signs in at the identity provider, reads the incident whose action ENTRY_ID waits for approval, approves the action,
-// undoes it, judges the diagnosis, tightens the FinOps policy after a preview, and presses STOP.
+// undoes it, judges the diagnosis, confirms a post-mortem and finds it, tightens the FinOps policy after a preview, and presses STOP.
 import { CheckFailed, confirm, run, until } from "./browser.mjs";
 
 const [base, login, entry] = process.argv.slice(2);
@@ -59,6 +59,20 @@ async function judge(page) {
   await page.locator(".judged", { hasText: login }).waitFor();
 }
 
+async function confirmAndFindPostMortem(page) {
+  await button(page, "Edit and confirm").click();
+  const editor = page.getByLabel("Markdown");
+  await editor.fill(`${await editor.inputValue()}A zeppelin sale filled the cache.`);
+  await button(page, "Confirm…").click();
+  await confirm(page);
+  await page.getByText("confirmed it at").waitFor();
+  await editor.waitFor({ state: "detached" });
+  await link(page, "Ask").click();
+  await page.getByLabel("Question").fill("was there a zeppelin?");
+  await button(page, "Ask").click();
+  await page.locator(".passage", { hasText: "sale filled the cache" }).waitFor();
+}
+
 async function tightenPolicy(page) {
   await page.click("[data-agent=finops]");
   await link(page, "Policy").click();
@@ -100,7 +114,7 @@ if (!entry) {
 }
 let current = signIn;
 async function journey(page) {
-  for (current of [signIn, readIncident, approveAndUndo, judge, tightenPolicy, stop, findOwnRecords]) {
+  for (current of [signIn, readIncident, approveAndUndo, judge, confirmAndFindPostMortem, tightenPolicy, stop, findOwnRecords]) {
     console.log(current.name);
     await current(page);
   }

@@ -25,7 +25,7 @@ async function addresses(page) {
     const known = (await get("/api/clusters")).reduce((sum, cluster) => sum + cluster.workloads, 0);
     return workloads === 0 || (known >= workloads && (await get("/api/incidents")).items.length > 0);
   });
-  const lists = ["incidents", "approvals", "actions", "findings", "services", "agents", "clusters", "audit"];
+  const lists = ["incidents", "approvals", "actions", "findings", "services", "ask", "agents", "clusters", "audit"];
   const pages = [["overview", "/"], ...lists.map((list) => [list, `/${list}`])];
   if ((await get("/api/me")).can.includes("access")) pages.push(["access", "/access"]);
 
@@ -95,6 +95,12 @@ await run(async (page, context) => {
   await page.evaluate(readFileSync(packageFile("axe-core", "axe.min.js"), "utf8"));
   for (const [title, path] of await addresses(page)) {
     await show(page, path);
+    // Only the tests' own dashboards are asked, because a question can cost money.
+    if (title === "ask" && process.env.PICKET_WORKLOADS) {
+      await page.getByLabel("Question").fill("why do pods lose memory?");
+      await page.keyboard.press("Enter");
+      await page.getByText("has no language model").waitFor();
+    }
     problems.push(...(await inspect(page, title)));
   }
   // The dialog is opened and never confirmed. A user who may not resume has no button during a STOP.

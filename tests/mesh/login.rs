@@ -120,6 +120,12 @@ async fn assert_teams_are_apart(run: &SignedInRun) {
         "no finding",
     );
     assert_fails(&mut command(run, "lee", "user ls"), "may not manage");
+    assert!(print(run, "admin", "ask any incidents today").contains("inc-bank"));
+    let answer = print(run, "lee", "ask --json any incidents today");
+    assert!(
+        answer.contains("inc-shop") && !answer.contains("bank"),
+        "{answer}"
+    );
     print(run, "lee", "savings");
     print(run, "lee", "incident adjudicate inc-shop --correct");
 }

@@ -1,6 +1,7 @@
 //! Tests the API over real HTTP: the snapshot, live changes and resuming them, the buttons, and
 //! requests that must be rejected.
 
+mod ask;
 mod episodes;
 mod fake;
 mod pages;

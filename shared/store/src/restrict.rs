@@ -149,6 +149,12 @@ pub fn restrict_incident(record: &IncidentRecord, access: &Access) -> Option<Inc
     }
     let mask = NameMask::new(access, services_named_in(record));
     let incident = &mut shown.incident;
+    // The model could read all the incident's namespaces, and may retell them without a name.
+    let sees_all = incident.services.iter().all(|service| {
+        access.sees(&Target::service(service).of_agent(incident.agent))
+            || (service.namespace.is_empty() && mask.shows(service))
+    });
+    shown.investigation.take_if(|_| !sees_all);
     incident.fingerprint = mask.apply(&incident.fingerprint);
     incident.services.retain(|service| mask.shows(service));
     incident

@@ -9,10 +9,11 @@ use crate::wire::CommandResult;
 use axum::Json;
 use axum::extract::Path;
 use axum::response::Response;
-use picket_core::access::Permission;
+use picket_core::access::{Permission, Target};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::incidents::{IncidentDetail, PostMortemRequest};
+use picket_investigation::Scope;
 use picket_store::{ConfirmedPostMortem, StoreRequest, format_utc, services_named_in};
 
 const TEXT_BYTES_MAX: usize = 32 * 1024;
@@ -30,20 +31,27 @@ async fn find(
     Ok((record, parts.post_mortem))
 }
 
+/// Narrows the caller to the incident's own team, which will read the confirmed text. A draft for
+/// an admin would quote other teams' logs and changes. Without teams, it hides nothing.
+fn least_reader(mut caller: Caller, mut record: IncidentRecord) -> Caller {
+    let polled = caller.server.polled.borrow().clone();
+    let has_teams = polled.roles.as_ref().is_none_or(|roles| {
+        let mut bindings = roles.bindings.all.iter();
+        bindings.any(|one| !one.scope.shows(&Target::mesh()))
+    });
+    if has_teams {
+        record.incident.services.clear();
+        caller.access = Scope::of_incident(&record.incident).access().clone();
+    }
+    caller
+}
+
 pub async fn export(caller: Caller, Path(id): Path<String>) -> Result<Response, Failure> {
     let (record, confirmed) = find(&caller, &id).await?;
     let text = match confirmed.and_then(|one| one.shown_to(&caller.access)) {
         Some(confirmed) => confirmed.text,
         None => {
-            let Json(mut detail) = incidents::show(caller, Path(id)).await?;
-            // The post-mortem has more readers than an investigation of several namespaces, and a
-            // model can describe another team's workload without naming it.
-            let (own, all) = (&record.incident.service, &record.incident.services);
-            let is_one_team = all.iter().all(|other| {
-                other.cluster == own.cluster
-                    && [own.namespace.as_str(), ""].contains(&other.namespace.as_str())
-            });
-            detail.investigation.take_if(|_| !is_one_team);
+            let Json(detail) = incidents::show(least_reader(caller, record), Path(id)).await?;
             draft(&detail)
         }
     };

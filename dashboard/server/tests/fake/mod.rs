@@ -22,7 +22,7 @@ use picket_core::scope::{FencingToken, Scope};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Clock;
 use picket_core::time::Timestamp;
-use picket_dashboard_server::{Dashboard, DashboardConfig};
+use picket_dashboard_server::{Dashboard, DashboardConfig, QuestionModel};
 use picket_store::{SqliteStore, StoreService};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -394,22 +394,29 @@ pub async fn start_dashboard() -> RunningDashboard {
 }
 
 pub async fn start_dashboard_with_sandbox(sandbox: bool) -> RunningDashboard {
-    start(DashboardConfig {
+    let config = DashboardConfig {
         sandbox,
         ..DashboardConfig::default()
-    })
-    .await
+    };
+    start(config, None).await
 }
 
 pub async fn start_dashboard_with_sign_in() -> RunningDashboard {
-    start(DashboardConfig {
-        sign_in: Some(Arc::new(FakeSignIn)),
-        ..DashboardConfig::default()
-    })
-    .await
+    start(config_with_sign_in(), None).await
 }
 
-async fn start(config: DashboardConfig) -> RunningDashboard {
+pub async fn start_dashboard_with_model(model: Arc<dyn QuestionModel>) -> RunningDashboard {
+    start(config_with_sign_in(), Some(model)).await
+}
+
+fn config_with_sign_in() -> DashboardConfig {
+    DashboardConfig {
+        sign_in: Some(Arc::new(FakeSignIn)),
+        ..DashboardConfig::default()
+    }
+}
+
+async fn start(config: DashboardConfig, model: Option<Arc<dyn QuestionModel>>) -> RunningDashboard {
     let config = DashboardConfig {
         person: "kim".into(),
         poll_ms: 100,
@@ -417,6 +424,7 @@ async fn start(config: DashboardConfig) -> RunningDashboard {
         ..config
     };
     let (mesh, dashboard) = (FakeMesh::new(), Dashboard::bind(config).await.unwrap());
+    let dashboard = dashboard.with_model(model);
     let address = dashboard.address();
     let (stop, stopped) = oneshot::channel::<()>();
     let clock: Clock = Arc::new(now);

@@ -10,6 +10,7 @@ use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::{AgentKind, EntryId, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::{Freshness, IncidentRecord};
+use picket_core::investigation::{Conclusion, Investigation, InvestigationEnd, InvestigationStep};
 use picket_core::ledger::EntryState;
 use picket_core::ports::Bus as _;
 use picket_core::proposal::{Proposal, Work};
@@ -127,6 +128,28 @@ fn sample_evidence(id: &str, source: EvidenceSource, text: &str, weight: f64) ->
         text: text.into(),
         weight,
         at: now().plus_ms(-9_000),
+    }
+}
+
+/// Returns an investigation that has this text wherever a model or a tool writes one.
+pub fn investigation(text: &str) -> Investigation {
+    let step = InvestigationStep {
+        tool: "log_patterns".to_owned(),
+        arguments: text.to_owned(),
+        excerpt: text.to_owned(),
+        failed: false,
+    };
+    Investigation {
+        model: "scripted".to_owned(),
+        steps: vec![step.clone(), step],
+        conclusion: Some(Conclusion {
+            text: text.to_owned(),
+            citations: vec![2],
+            command: Some(text.to_owned()),
+            ..Conclusion::default()
+        }),
+        end: InvestigationEnd::Answered,
+        ..Investigation::default()
     }
 }
 

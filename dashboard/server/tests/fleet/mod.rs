@@ -172,6 +172,7 @@ async fn publish_incident(running: &RunningDashboard, index: usize) {
         at_fault.name
     );
     let mut record = samples::with_diagnosis(record, &sentence);
+    record.investigation = Some(Box::new(samples::investigation(&sentence)));
     if !index.is_multiple_of(5) {
         record = samples::mark_resolved(record);
     }

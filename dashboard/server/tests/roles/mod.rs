@@ -19,7 +19,8 @@ const USERS: [(&str, routes::Role); 4] = [
     ("viewer", routes::Role::Viewer),
 ];
 /// A service token cannot use these, whatever its role.
-const FOR_PEOPLE: [Route; 7] = [
+const FOR_PEOPLE: [Route; 8] = [
+    routes::CONFIRM_POST_MORTEM,
     routes::APPROVE,
     routes::DENY,
     routes::JUDGE,
@@ -52,8 +53,11 @@ fn binding(subject: &str, role: Role, namespaces: &[&str]) -> Binding {
 }
 
 /// Starts a dashboard with sign-in, with the records of the teams `shop` and `treasury`.
-async fn start_with_teams() -> RunningDashboard {
-    let running = fake::start_dashboard_with_sign_in().await;
+pub async fn start_with_teams() -> RunningDashboard {
+    add_teams(fake::start_dashboard_with_sign_in().await).await
+}
+
+pub async fn add_teams(running: RunningDashboard) -> RunningDashboard {
     let mut all = Role::ALL
         .map(|role| binding(&format!("user:{role}"), role, &[]))
         .to_vec();
@@ -82,6 +86,7 @@ fn path_of(route: &Route, team: u32) -> String {
         Some("findings") => format!("f-{team}"),
         Some("clusters") => "east".to_owned(),
         Some("agents") => "sre".to_owned(),
+        Some("tools") => "incidents".to_owned(),
         _ => "req-1".to_owned(),
     };
     route.of(&id)
@@ -111,7 +116,7 @@ async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) 
         "resolution": "settled", "correct": true, "phase": "observe",
         "until_ms": fake::now().0 + 60_000, "version": version, "comment": "a test",
         "form": { "limits": { "cooldown_ms": 3_600_000 } }, "required": switches,
-        "binding": { "subject": "user:new", "role": "viewer" },
+        "question": "cart", "text": "a test", "binding": { "subject": "user:new", "role": "viewer" },
     });
     post_as(running, name, &path, &body).await
 }
@@ -145,14 +150,10 @@ async fn every_route_is_refused_below_its_role_by_the_dashboard_and_by_the_coord
             assert!(sent.iter().all(|(who, _)| *who == user(name)), "{sent:?}");
             commands.extend(sent.into_iter().map(|(_, command)| command));
         }
-        let has_no_command = [
-            routes::ACCEPT,
-            routes::VALIDATE_POLICY,
-            routes::PREVIEW_POLICY,
-        ];
+        let has_no_command = [routes::ACCEPT, routes::CONFIRM_POST_MORTEM];
         assert_eq!(
             commands.is_empty(),
-            !route.is_post || has_no_command.contains(route),
+            !route.is_write || has_no_command.contains(route),
             "{route:?}"
         );
         assert_eq!(
@@ -175,7 +176,7 @@ async fn every_route_is_refused_below_its_role_by_the_dashboard_and_by_the_coord
         if FOR_PEOPLE.contains(route) {
             assert_eq!(call(&running, "bot", route, 1).await.0, 403, "{route:?}");
         }
-        if route.is_post && *route != routes::STOP {
+        if route.is_post && ![routes::STOP, routes::CALL_TOOL, routes::ASK].contains(route) {
             let (status, text) = call(&running, "outsider", route, 1).await;
             assert!(matches!(status, 403 | 404), "{route:?}: {status} {text}");
         }
@@ -232,6 +233,7 @@ async fn no_route_shows_a_team_the_workloads_of_another() {
         routes::OVERVIEW,
         routes::INCIDENTS,
         routes::INCIDENT,
+        routes::POST_MORTEM,
         routes::ENTRIES,
         routes::APPROVALS,
         routes::FINDINGS,

@@ -1,0 +1,172 @@
+//! Questions, tools, investigations and post-mortems, as the users of two teams see them.
+
+use super::pages::{get_as, post_as, wait_for};
+use super::roles::{add_teams, start_with_teams};
+use super::*;
+use futures::future::BoxFuture;
+use picket_core::ids::ServiceId;
+use picket_core::investigation::{Investigation, InvestigationEnd};
+use picket_dashboard_api::ask::Answer;
+use picket_dashboard_api::routes;
+use picket_dashboard_server::QuestionModel;
+use picket_investigation::{Scope, Sources, call_tool};
+use serde_json::json;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+async fn ask(running: &RunningDashboard, user: &str, question: &str) -> Answer {
+    let body = json!({ "question": question });
+    let (status, text) = post_as(running, user, routes::ASK.path, &body).await;
+    assert_eq!(status, 200, "{text}");
+    serde_json::from_str(&text).unwrap()
+}
+
+async fn search(running: &RunningDashboard, user: &str, question: &str) -> String {
+    let found = ask(running, user, question).await.found;
+    found.into_iter().map(|step| step.text).collect()
+}
+
+#[tokio::test]
+async fn tools_and_searches_have_the_scope_of_the_caller() {
+    let running = start_with_teams().await;
+    let (path, id) = (routes::CALL_TOOL.of("incident"), json!({ "id": "inc-2" }));
+    for (user, sees) in [("viewer", true), ("shopper", false)] {
+        let (status, text) = post_as(&running, user, &path, &id).await;
+        assert_eq!((status, text.contains("treasury")), (200, sees), "{text}");
+        assert_eq!(text.contains(r#""is_error":false"#), sees, "{text}");
+        let found = search(&running, user, "why did vault-ledger fail?").await;
+        assert_eq!(found.contains("inc-2"), sees, "{found}");
+    }
+    for (path, body, status) in [
+        (routes::CALL_TOOL.of("delete"), json!({}), 404),
+        (path, json!([]), 422),
+        (routes::ASK.of(""), json!({ "question": " " }), 400),
+        (
+            routes::ASK.of(""),
+            json!({ "question": "x".repeat(1_001) }),
+            400,
+        ),
+    ] {
+        assert_eq!(post_as(&running, "viewer", &path, &body).await.0, status);
+    }
+    running.shut_down().await;
+}
+
+/// Answers with the list of incidents, gives up, or waits for the test, as the question says.
+struct ScriptedModel {
+    started: Semaphore,
+    released: Semaphore,
+}
+
+impl QuestionModel for ScriptedModel {
+    fn answer<'a>(
+        &'a self,
+        sources: &'a dyn Sources,
+        scope: &'a Scope,
+        question: &'a str,
+    ) -> BoxFuture<'a, Investigation> {
+        Box::pin(async move {
+            if question == "give up" {
+                return Investigation {
+                    end: InvestigationEnd::OutOfCalls,
+                    ..Investigation::default()
+                };
+            }
+            if question == "wait" {
+                self.started.add_permits(1);
+                drop(self.released.acquire().await);
+            }
+            let listed = call_tool(sources, scope, "incidents", &json!({})).await;
+            samples::investigation(&listed.unwrap().text())
+        })
+    }
+}
+
+#[tokio::test]
+async fn a_model_answers_within_the_scope_and_a_search_stands_in_for_it() {
+    let model = Arc::new(ScriptedModel {
+        started: Semaphore::new(0),
+        released: Semaphore::new(0),
+    });
+    let running = add_teams(fake::start_dashboard_with_model(model.clone()).await).await;
+    let answer = ask(&running, "shopper", "what happened?").await;
+    let text = answer.investigation.unwrap().conclusion;
+    assert!(text.contains("inc-1") && !text.contains("inc-2"), "{text}");
+    assert_eq!((answer.found.len(), answer.notice.as_str()), (0, ""));
+
+    let answer = ask(&running, "shopper", "give up").await;
+    assert!(answer.notice.contains("no answer"), "{answer:?}");
+    assert!(answer.investigation.unwrap().ending.contains("calls"));
+
+    let third = async {
+        drop(model.started.acquire_many(2).await);
+        let answer = ask(&running, "viewer", "cart").await;
+        model.released.add_permits(2);
+        answer
+    };
+    let waiting = || ask(&running, "viewer", "wait");
+    let (first, _, third) = tokio::join!(waiting(), waiting(), third);
+    assert!(first.investigation.is_some() && third.investigation.is_none());
+    assert!(third.notice.contains("busy") && !third.found.is_empty());
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_post_mortem_is_found_once_confirmed_and_only_by_those_who_see_its_incident() {
+    let running = start_with_teams().await;
+    let mut record = samples::with_diagnosis(
+        samples::undiagnosed_incident("inc-1", "cart"),
+        "cart logs <img src=x>\n# ![a](b)",
+    );
+    let other = ServiceId::new("east", "treasury", "vault-ledger");
+    record.incident.services.push(other);
+    record.investigation = Some(Box::new(samples::investigation("the neighbour leaks")));
+    samples::publish_incident(&running.bus, &record).await;
+    let page = routes::INCIDENT.of("inc-1");
+    wait_for(&running, "viewer", &page, "the neighbour leaks").await;
+    assert!(
+        !get_as(&running, "shopper", &page)
+            .await
+            .1
+            .contains("neighbour")
+    );
+
+    let export = routes::POST_MORTEM.of("inc-1");
+    let (_, draft) = get_as(&running, "admin", &export).await;
+    let is_text = draft.contains(r"cart logs \<img src=x\> \# !\[a\](b)");
+    assert!(is_text && !draft.contains("neighbour"), "{draft}");
+    assert!(
+        !search(&running, "shopper", "timeline")
+            .await
+            .contains("Timeline")
+    );
+
+    let confirm = routes::CONFIRM_POST_MORTEM.of("inc-1");
+    let own = format!("{draft}A zeppelin sale filled the cache.\n");
+    let body = json!({ "text": format!("{own}The zeppelin slowed vault-ledger.\n") });
+    assert_eq!(post_as(&running, "approver", &confirm, &body).await.0, 200);
+    assert_eq!(
+        get_as(&running, "shopper", &export).await,
+        (200, own.clone())
+    );
+    assert!(
+        get_as(&running, "shopper", &page)
+            .await
+            .1
+            .contains("user:approver")
+    );
+    for (user, sale, vault) in [
+        ("viewer", true, true),
+        ("shopper", true, false),
+        ("outsider", false, false),
+    ] {
+        let found = search(&running, user, "was there a zeppelin?").await;
+        let shown = (found.contains("filled the"), found.contains("vault"));
+        assert_eq!(shown, (sale, vault), "{user}: {found}");
+    }
+    for (user, text, status) in [("shopper", own.as_str(), 403), ("admin", " ", 400)] {
+        let body = json!({ "text": text });
+        assert_eq!(post_as(&running, user, &confirm, &body).await.0, status);
+    }
+    running.shut_down().await;
+}
