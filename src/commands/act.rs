@@ -93,6 +93,10 @@ pub async fn run(wiring: &Wiring, command: &ActCommand) -> anyhow::Result<()> {
                 .with_context(|| format!("no ledger entry `{id}`"))?;
             let stop_epoch = client.status().await?.stop.epoch;
             if !json {
+                if let Some(model) = &entry.proposal.model {
+                    let model = super::role::on_one_line(model);
+                    println!("A language model ({model}) named this cause.");
+                }
                 println!(
                     "{}\n{}\ndigest {}",
                     entry.proposal.sentence,

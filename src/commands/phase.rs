@@ -148,6 +148,9 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
             let mut phases = Vec::new();
             for (agent, view) in &status.phases {
                 phases.push((*agent, view.state.phase));
+                if let Some(record) = view.state.models {
+                    println!("{agent}'s proposals by models: {record}");
+                }
                 for (cluster, grant) in &view.state.assist_in {
                     let why = super::role::on_one_line(&grant.why);
                     println!(

@@ -71,8 +71,12 @@ fn print_overview(overview: &MeshOverview, rows_max: usize) {
     table::print(header, &Vec::from_iter(incidents), "no open incidents");
     println!();
     let actions = overview.actions.iter().take(rows_max).map(|entry| {
-        let undo = if entry.parent.is_some() { "undo: " } else { "" };
-        let action = format!("{undo}{}", entry.work.action().sentence());
+        let mark = match (&entry.parent, &entry.proposal.model) {
+            (Some(_), _) => "undo: ",
+            (None, Some(_)) => "by a model: ",
+            (None, None) => "",
+        };
+        let action = format!("{mark}{}", entry.work.action().sentence());
         [entry.id.to_string(), format!("{:?}", entry.state), action]
     });
     table::print(

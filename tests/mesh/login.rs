@@ -1,5 +1,6 @@
 //! Tests the command line of a user who has only the dashboard's address.
 
+use crate::environment;
 use crate::run::{assert_fails, picket, run_successfully};
 use crate::signed_in_run::{HUB, PASSWORD, SignedInRun, signed_in_config};
 use picket_core::access::Role;
@@ -130,6 +131,30 @@ async fn assert_teams_are_apart(run: &SignedInRun) {
     print(run, "lee", "incident adjudicate inc-shop --correct");
 }
 
+/// Lets the official Python client read through `picket mcp`, and returns the token that it used.
+fn assert_assistant_only_reads(run: &SignedInRun) -> String {
+    assert_fails(&mut command(run, "lee", "mcp"), "can change things");
+    let token = print(run, "lee", "token create assistant --read-only");
+    let variables = [("PICKET_URL", &*run.url), ("PICKET_TOKEN", token.trim())];
+    let mut client = Command::new(environment::venv_python());
+    client
+        .arg(format!("{}/mcp_client.py", environment::PYTHON_TESTS_DIR))
+        .arg(picket().get_program())
+        .args(["inc-shop", "inc-bank"])
+        .envs(variables);
+    let answers: Value = serde_json::from_str(&run_successfully(&mut client)).unwrap();
+    let tools = picket_investigation::TOOLS.iter().map(|tool| tool.name);
+    assert_eq!(answers["tools"], Value::from_iter(tools));
+    let (own, foreign) = (&answers["inc-shop"], &answers["inc-bank"]);
+    assert_eq!(own["is_error"], false, "{own}");
+    assert!(own["text"].as_str().unwrap().contains("shop/"), "{own}");
+    assert_eq!(foreign["is_error"], true, "{foreign}");
+    for line in ["stop", "incident accept inc-shop --why fine"] {
+        assert_fails(command(run, "script", line).envs(variables), "read-only");
+    }
+    token.trim().to_owned()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn command_line_works_through_the_dashboard_alone() {
     let run = SignedInRun::start(signed_in_config()).await;
@@ -153,6 +178,7 @@ async fn command_line_works_through_the_dashboard_alone() {
     secrets.push(set_password(&run, &link).await);
     log_in(&run, "lee");
     assert_teams_are_apart(&run).await;
+    secrets.push(assert_assistant_only_reads(&run));
     assert_fails(&mut command(&run, "admin", "db status"), "pass --config");
 
     let token = print(&run, "admin", "token create ci").trim().to_owned();

@@ -224,6 +224,9 @@ pub struct Gate {
     pub correct: u32,
     /// Number of graded incidents for which the agent made no diagnosis.
     pub abstained: u32,
+    /// The record of the proposals whose cause a model named, in words; empty if there is none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub models: String,
     /// Number of invariant violations counted against the agent since its track record began.
     pub violations: u32,
     /// Fraction of the graded diagnoses that were correct; `None` if none has been graded.

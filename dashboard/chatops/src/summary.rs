@@ -224,6 +224,13 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
         ("Approval needed because", approval_reason(entry)),
         ("Digest", sanitize_line(&shown, DIGEST_DIGITS_SHOWN)),
     ];
+    if let Some(model) = &proposal.model {
+        let named = format!("the language model {model}");
+        facts.insert(
+            1,
+            ("Named by", sanitize_line(&named, FIELD_VALUE_CHARS_MAX)),
+        );
+    }
     if let Some(revert) = entry.work.action().remediation.revert() {
         let text = |value: &FieldValue| {
             value

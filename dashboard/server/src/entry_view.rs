@@ -18,6 +18,7 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     let undo = matches!(entry.work, Work::Undo { .. });
     let reversibility = action.kind().reversibility();
     let sentence = action.sentence();
+    let cause = words::cause_label(entry.proposal.cause);
     Entry {
         id: entry.id.to_string(),
         state: state_view(entry, entry.state),
@@ -38,7 +39,10 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
         severity_proposed: entry.proposal.severity.number(),
         cost_pods: entry.cost_pods,
         confidence: entry.proposal.confidence,
-        cause: words::cause_label(entry.proposal.cause),
+        cause: match &entry.proposal.model {
+            Some(model) => format!("{cause}, named by the model {model}"),
+            None => cause,
+        },
         sentence: entry.proposal.sentence.clone(),
         asked_because: approval_reason(entry, phase),
         rules: checked_limits(entry),

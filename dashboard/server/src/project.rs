@@ -323,6 +323,7 @@ pub fn build_safety_view(polled: &PolledState, rule: &GateRule) -> Safety {
                         episodes: state.episodes,
                         correct: state.correct,
                         abstained: state.abstained,
+                        models: state.models.map(|one| one.to_string()).unwrap_or_default(),
                         violations: state.violations,
                         accuracy: gate.accuracy,
                         low: gate.accuracy_low,

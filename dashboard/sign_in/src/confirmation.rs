@@ -62,12 +62,15 @@ impl SignInService {
             });
             found.map(|entry| {
                 let (action, first) = (entry.work.action(), entry.first_approved_by.as_deref());
-                vec![
+                let mut facts = vec![
                     ("Change", action.sentence()),
                     ("Workload", action.service.to_string()),
                     ("Reason", entry.proposal.sentence.clone()),
                     ("Approved by", first.unwrap_or("nobody yet").to_owned()),
-                ]
+                ];
+                let model = entry.proposal.model.clone();
+                facts.extend(model.map(|model| ("Cause named by the model", model)));
+                facts
             })
         };
         let mut facts = facts.ok_or_else(|| {

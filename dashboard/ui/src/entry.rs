@@ -81,6 +81,7 @@ fn ask(verb: &Verb, entry: &Entry) {
         ("Action", entry.action.clone()),
         ("Service", entry.service.clone()),
         ("Reason", entry.sentence.clone()),
+        ("Cause", entry.cause.clone()),
         (
             "Disruption",
             format!("at most {pods} unavailable at a time"),

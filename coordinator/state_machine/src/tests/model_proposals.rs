@@ -72,6 +72,20 @@ fn needs_approval_in_autonomous_and_its_harm_counts_against_the_agent() {
 }
 
 #[test]
+fn low_confidence_is_left_to_the_approver() {
+    let mut w = World::new();
+    let unsure = Proposal {
+        confidence: 0.4,
+        ..more_memory(1)
+    };
+    assert_eq!(w.expect_denied(unsure.clone()), [L::Confidence]);
+    let (id, _) = w.propose(by_model(unsure));
+    assert_eq!(w.violated_rules(&id), [L::NeedsPerson, L::Confidence]);
+    approve(&mut w, &id);
+    w.claim(&id);
+}
+
+#[test]
 fn verdicts_count_for_the_models_and_as_abstentions_of_the_agent() {
     let settings = Settings {
         judge_one_in: 1,

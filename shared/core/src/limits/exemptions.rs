@@ -1,7 +1,7 @@
 //! The cases in which a limit does not deny an action, from rule level 6 on.
 
 use super::LimitRule;
-use crate::action::Remediation;
+use crate::action::{Remediation, Reversibility};
 use crate::cause::Cause;
 use crate::facts::ServiceFacts;
 use crate::proposal::Proposal;
@@ -63,13 +63,20 @@ pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
 }
 
 /// Returns true if a violation of `rule` is shown to the approver and does not deny the proposal.
-/// This holds for cheap remedies with severity 1 or 2, which never run without approval (I7).
+/// This holds for cheap remedies with severity 1 or 2, which never run without approval (I7). A
+/// model's proposal never does either, and exists only because the agent's confidence was low.
 #[must_use]
 pub fn is_left_to_approver(
     rule: LimitRule,
     proposal: &Proposal,
     known: Option<&ServiceFacts>,
 ) -> bool {
+    if proposal.model.is_some()
+        && rule == LimitRule::Confidence
+        && proposal.action.kind().reversibility() != Reversibility::None
+    {
+        return true;
+    }
     let is_cheap = match proposal.action.remediation {
         Remediation::RolloutRestart => true,
         Remediation::Scale { replicas, from } => {

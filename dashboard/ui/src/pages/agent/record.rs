@@ -68,6 +68,7 @@ fn record(detail: AgentDetail) -> AnyView {
             ),
         ),
         ("Violations", gate.violations.to_string()),
+        ("Proposals by models", gate.models.clone()),
     ]);
     let accuracy = panel(
         "Accuracy",
