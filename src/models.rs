@@ -1,61 +1,110 @@
 //! Creates the language models that the configuration adds to the built-in reasoner.
 
 use anyhow::Context as _;
-use picket_core::config::{Compression, Config, ReasonerProvider, provider_of};
-use picket_core::ports::PortError;
+use picket_core::config::{
+    Compression, Config, ModelServer, Models, ReasonerProvider, provider_of,
+};
+use picket_core::ports::{Bus, PortError};
 use picket_diagnosis::compress::{self, Compressor};
-use picket_diagnosis::model::{ModelPanel, ModelPrice, SpendingLimits, price_of};
+use picket_diagnosis::model::ModelPanel;
 use picket_embedding::{TokenCounter, model};
-use picket_models::{ApiKey, HttpModel, ModelSettings};
+use picket_models::{
+    ASSUMED_PRICE, ApiKey, Budget, HttpModel, ModelSettings, effort_of, price_of,
+    reserved_micro_usd,
+};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Approximate bytes per language model token in English text.
 const BYTES_PER_TOKEN: usize = 4;
 
-/// Returns the models of an agent: the configured one, and the one for a second opinion. A model is
-/// left out with a warning if its provider needs a key that is not set. `variable` reads
-/// environment variables. `interval_ms` is the agent's interval in real time. It is subtracted from
-/// the deadline, because the agent only uses an answer at its next step.
+/// About the size of the smallest request for a diagnosis.
+const SMALL_REQUEST_BYTES: usize = 6000;
+
+/// Returns the configured model, and then the one for a second opinion. A model is left out with a
+/// warning if its provider needs a key that is not set. `variable` reads environment variables.
 ///
 /// # Errors
 /// Returns an error if the file of a key or CA cannot be read, or if an address cannot be used.
+pub fn build_models(
+    config: &Config,
+    bus: &(impl Bus + Clone + 'static),
+    variable: impl Fn(&str) -> Option<String>,
+) -> anyhow::Result<Vec<HttpModel>> {
+    Ok(build_model_panel(config, bus, 0, variable)?.models)
+}
+
+/// Returns the models of an agent, like [`build_models`]. `interval_ms` is the agent's interval in
+/// real time. It is subtracted from the deadline, because the agent only uses an answer at its next
+/// step.
+///
+/// # Errors
+/// See [`build_models`].
 pub fn build_model_panel(
     config: &Config,
+    bus: &(impl Bus + Clone + 'static),
     interval_ms: u64,
     variable: impl Fn(&str) -> Option<String>,
 ) -> anyhow::Result<ModelPanel<HttpModel>> {
     let settings = &config.diagnostics.models;
-    let configured = || {
-        settings.prices.iter().map(|(name, p)| {
-            (
-                name.as_str(),
-                ModelPrice {
-                    input: p.input_usd_per_million,
-                    output: p.output_usd_per_million,
-                },
-            )
-        })
-    };
-    let deadline_ms = u64::try_from(settings.deadline.ms()).unwrap_or_default();
-    let deadline =
-        Duration::from_millis(deadline_ms.saturating_sub(interval_ms).max(deadline_ms / 2));
+    let budget = Budget::new(bus.clone(), settings, rand::random::<f64>);
     let mut models = Vec::new();
-    for (key, provider, model) in configured_models(config) {
-        let server = if provider == ReasonerProvider::Anthropic {
-            &settings.anthropic
-        } else {
-            &settings.openai
-        };
-        let api_key = ApiKey::read(server, provider, &variable)?;
-        if api_key.is_none() && server.needs_key(provider) {
-            let variable = server.key_variable(provider);
+    for model in configured_models(config) {
+        let Some(client) = model.client(budget.clone(), interval_ms, &variable)? else {
+            let (key, variable) = (model.key, model.key_variable());
             tracing::warn!(
-                model,
+                model = model.name,
                 "{key}: {variable} is not set, so this model is disabled; the built-in reasoner \
                  continues without it"
             );
             continue;
+        };
+        if let Some(problem) = model.spending_problem() {
+            tracing::warn!(model = model.name, "{problem}");
+        }
+        models.push(client);
+    }
+    // The agent does not wait for a model. It checks for answers in its next step.
+    Ok(ModelPanel {
+        models,
+        output_tokens_max: settings.max_output_tokens,
+        wait_ms: 0,
+        compressor: None,
+    })
+}
+
+/// A model that the configuration names.
+pub(crate) struct ConfiguredModel<'a> {
+    /// The configuration key that names it.
+    pub key: &'static str,
+    pub name: &'a str,
+    pub settings: &'a Models,
+    provider: ReasonerProvider,
+}
+
+impl ConfiguredModel<'_> {
+    fn server(&self) -> &ModelServer {
+        match self.provider {
+            ReasonerProvider::Anthropic => &self.settings.anthropic,
+            _ => &self.settings.openai,
+        }
+    }
+
+    pub fn key_variable(&self) -> &str {
+        self.server().key_variable(self.provider)
+    }
+
+    /// Returns `None` if the provider needs a key that is not set.
+    pub fn client(
+        &self,
+        budget: Budget,
+        interval_ms: u64,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> anyhow::Result<Option<HttpModel>> {
+        let (server, provider) = (self.server(), self.provider);
+        let key = ApiKey::read(server, provider, &variable)?;
+        if key.is_none() && server.needs_key(provider) {
+            return Ok(None);
         }
         let ca_pem = match server.ca_file.as_str() {
             "" => None,
@@ -63,31 +112,50 @@ pub fn build_model_panel(
                 format!("{path}: cannot be read; it is named in diagnostics.models")
             })?),
         };
-        let client = HttpModel::new(ModelSettings {
+        let deadline_ms = u64::try_from(self.settings.deadline.ms()).unwrap_or_default();
+        Ok(Some(HttpModel::new(ModelSettings {
             provider,
             address: server.address(provider).to_owned(),
-            model: model.to_owned(),
-            key: api_key,
+            model: self.name.to_owned(),
+            key,
             ca_pem,
             own: server.needs_key(provider),
-            deadline,
+            token_limit_parameter: server.token_limit_parameter.clone(),
+            effort: effort_of(self.name, self.settings),
+            price: price_of(self.name, self.settings).unwrap_or(ASSUMED_PRICE),
+            budget,
+            redact: picket_diagnosis::redact::redact,
+            deadline: Duration::from_millis(
+                deadline_ms.saturating_sub(interval_ms).max(deadline_ms / 2),
+            ),
             draw: rand::random::<f64>,
-        })?;
-        models.push((client, price_of(model, configured())));
+        })?))
     }
-    let micro = |usd: f64| (usd * 1e6) as u64;
-    let caps = SpendingLimits {
-        hour_micro_usd: micro(settings.hour_cap_usd),
-        incident_micro_usd: micro(settings.incident_cap_usd),
-    };
-    // The agent does not wait for a model. It checks for answers in its next step.
-    Ok(ModelPanel {
-        models,
-        output_tokens_max: settings.max_output_tokens,
-        caps,
-        wait_ms: 0,
-        compressor: None,
-    })
+
+    /// Returns what to correct if the caps permit no call, or if the price is only assumed.
+    pub fn spending_problem(&self) -> Option<String> {
+        let settings = self.settings;
+        let price = price_of(self.name, settings);
+        let tokens = settings.max_output_tokens;
+        let usd = reserved_micro_usd(price.unwrap_or(ASSUMED_PRICE), SMALL_REQUEST_BYTES, tokens)
+            as f64
+            / 1e6;
+        let unknown = price.is_none().then(|| {
+            format!(
+                "the price is unknown, so {} and {} US dollars per million input and output tokens \
+                 are assumed: set diagnostics.models.prices",
+                ASSUMED_PRICE.input_usd_per_million, ASSUMED_PRICE.output_usd_per_million
+            )
+        });
+        let blocked = (usd > settings.hour_cap_usd.min(settings.incident_cap_usd)).then(|| {
+            format!(
+                "the model is never called, because a call reserves at least {usd:.2} US dollars: \
+                 raise the caps or lower max_output_tokens in diagnostics.models"
+            )
+        });
+        let problems: Vec<_> = blocked.into_iter().chain(unknown).collect();
+        (!problems.is_empty()).then(|| problems.join("; "))
+    }
 }
 
 /// Returns the configured prompt compressor, which shortens the passages that models read. It
@@ -122,8 +190,7 @@ pub fn build_compressor(config: &Config) -> anyhow::Result<Option<Compressor>> {
     }))
 }
 
-/// Returns the configured models as (configuration key, provider, model).
-fn configured_models(config: &Config) -> Vec<(&'static str, ReasonerProvider, &str)> {
+pub(crate) fn configured_models(config: &Config) -> Vec<ConfiguredModel<'_>> {
     let diagnostics = &config.diagnostics;
     let mut found = Vec::new();
     if diagnostics.llm_provider != ReasonerProvider::Evidence {
@@ -145,7 +212,13 @@ fn configured_models(config: &Config) -> Vec<(&'static str, ReasonerProvider, &s
             second,
         ));
     }
-    found
+    let model = |(key, provider, name)| ConfiguredModel {
+        key,
+        name,
+        settings: &diagnostics.models,
+        provider,
+    };
+    found.into_iter().map(model).collect()
 }
 
 #[cfg(test)]
@@ -157,53 +230,53 @@ mod tests {
         serde_saphyr::from_str(include_str!("../tests/fixtures/sre-agent-config.yaml")).unwrap()
     }
 
-    fn model_names(panel: &ModelPanel<HttpModel>) -> Vec<&str> {
-        panel
-            .models
+    /// Creates the clients, which sends nothing.
+    fn model_names(config: &Config, variable: impl Fn(&str) -> Option<String>) -> Vec<String> {
+        drop(rustls::crypto::ring::default_provider().install_default());
+        let bus = picket_adapters::in_memory::InMemoryBus::default();
+        let models = build_models(config, &bus, variable).unwrap();
+        models
             .iter()
-            .map(|(model, _)| model.model())
+            .map(|model| model.model().to_owned())
             .collect()
     }
 
     #[test]
     fn uses_only_models_with_keys() {
-        drop(rustls::crypto::ring::default_provider().install_default());
-        let config = reference_config();
-        assert!(model_names(&build_model_panel(&config, 5000, |_| None).unwrap()).is_empty());
-        let one = build_model_panel(&config, 5000, |name| {
-            (name == "OPENAI_API_KEY").then(|| "k".to_owned())
-        })
-        .unwrap();
-        assert_eq!(model_names(&one), ["gpt-4o"]);
-        let both = build_model_panel(&config, 5000, |_| Some("k".to_owned())).unwrap();
-        assert_eq!(model_names(&both), ["claude-3-5-sonnet", "gpt-4o"]);
-        assert_eq!(
-            (both.wait_ms, both.models[1].1),
-            (
-                0,
-                ModelPrice {
-                    input: 2.5,
-                    output: 10.0
-                }
-            )
-        );
+        let mut config = reference_config();
+        assert!(model_names(&config, |_| None).is_empty());
+        let one = |name: &str| (name == "OPENAI_API_KEY").then(|| "k".to_owned());
+        assert_eq!(model_names(&config, one), ["gpt-4o"]);
+        let both = |_: &str| Some("k".to_owned());
+        assert_eq!(model_names(&config, both), ["claude-3-5-sonnet", "gpt-4o"]);
         assert!(
-            model_names(
-                &build_model_panel(&Config::default(), 5000, |_| Some("k".to_owned())).unwrap()
-            )
-            .is_empty(),
+            model_names(&Config::default(), both).is_empty(),
             "the default configuration should use no language model"
+        );
+        config.diagnostics.models.openai.base_url = "http://127.0.0.1:8080/v1".to_owned();
+        assert_eq!(
+            model_names(&config, |_| None),
+            ["gpt-4o"],
+            "a local server needs no key"
         );
     }
 
     #[test]
-    fn a_local_server_needs_no_key() {
-        drop(rustls::crypto::ring::default_provider().install_default());
+    fn warns_about_an_unknown_price_and_a_cap_that_permits_no_call() {
         let mut config = reference_config();
-        config.diagnostics.models.openai.base_url = "http://127.0.0.1:8080/v1".to_owned();
-        assert_eq!(
-            model_names(&build_model_panel(&config, 5000, |_| None).unwrap()),
-            ["gpt-4o"]
+        let problem = |config: &Config| configured_models(config)[0].spending_problem();
+        assert_eq!(problem(&config), None);
+        config.diagnostics.model = "claude-next".to_owned();
+        assert!(
+            problem(&config)
+                .unwrap()
+                .starts_with("the price is unknown")
+        );
+        config.diagnostics.models.max_output_tokens = 16_000;
+        assert!(
+            problem(&config)
+                .unwrap()
+                .starts_with("the model is never called")
         );
     }
 }

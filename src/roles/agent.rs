@@ -182,15 +182,15 @@ async fn refresh_rules(
 /// # Errors
 /// Returns an error if they cannot start.
 pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::Result<()> {
+    let bus = wiring.start_bus().await?;
     // Create the language model clients first, so that invalid settings fail before the slow steps.
     let panels = kinds
         .iter()
-        .map(|_| model_panel(wiring))
+        .map(|_| model_panel(wiring, &bus))
         .collect::<anyhow::Result<Vec<_>>>()?;
     let cross_encoder = wiring.config.diagnostics.rag.cross_encoder.clone();
     let retriever =
         tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
-    let bus = wiring.start_bus().await?;
     let team_runbooks =
         StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_SEARCH_TIMEOUT);
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
@@ -209,8 +209,8 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
 /// Runs an agent that is not built in. It knows only its own causes and runbooks.
 pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::Result<()> {
     let evidence = profile.engine(engine_settings(wiring))?;
-    let engine = ModelAssistedEngine::new(evidence, model_panel(wiring)?);
     let bus = wiring.start_bus().await?;
+    let engine = ModelAssistedEngine::new(evidence, model_panel(wiring, &bus)?);
     run_together(wiring, bus, vec![(profile, engine)], false).await
 }
 
@@ -365,11 +365,11 @@ impl Term {
     }
 }
 
-fn model_panel(wiring: &Wiring) -> anyhow::Result<ModelPanel<HttpModel>> {
+fn model_panel(wiring: &Wiring, bus: &JetStreamBus) -> anyhow::Result<ModelPanel<HttpModel>> {
     // Convert the agent's interval from the mesh's clock to real time, in which model calls are
     // timed.
     let interval_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
-    let mut panel = crate::models::build_model_panel(&wiring.config, interval_ms, |name| {
+    let mut panel = crate::models::build_model_panel(&wiring.config, bus, interval_ms, |name| {
         std::env::var(name).ok()
     })?;
     if !panel.models.is_empty() {

@@ -112,13 +112,14 @@ async fn handle_anthropic_request(
     let call =
         json!({ "type": "tool_use", "name": "answer", "input": scripted_diagnosis(&request) });
     Ok(Json(
-        json!({ "content": [call], "stop_reason": "tool_use" }),
+        json!({ "content": [call], "stop_reason": "tool_use", "usage": { "input_tokens": 2000, "output_tokens": 50 } }),
     ))
 }
 
 async fn handle_openai_request(Json(request): Json<Value>) -> Json<Value> {
     let message = json!({ "content": scripted_diagnosis(&request).to_string() });
-    Json(json!({ "choices": [{ "message": message, "finish_reason": "stop" }] }))
+    let usage = json!({ "prompt_tokens": 2000, "completion_tokens": 50 });
+    Json(json!({ "choices": [{ "message": message, "finish_reason": "stop" }], "usage": usage }))
 }
 
 #[tonic::async_trait]

@@ -15,9 +15,9 @@ use picket_core::opinion::{ModelAgreement, UnusableReason};
 use picket_core::ports::{DiagnosisContext, DiagnosticEngine as _, PeakRatios, Readings};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
-use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel, ModelPrice, SpendingLimits};
+use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
-use picket_models::{ApiKey, HttpModel, ModelSettings};
+use picket_models::{ApiKey, Budget, HttpModel, ModelSettings};
 use scripted::{
     CLAUDE_MODEL, LONG_TIMEOUT, LONG_WAIT_MS, RecordedRequest, ScriptedResponse, ScriptedServer,
     anthropic_response, claude_client, gpt_client, ok_response, openai_response,
@@ -148,28 +148,11 @@ fn evidence_engine() -> EvidenceEngine {
 
 /// Returns the diagnosis of an engine with these models, and its duration.
 async fn diagnose_with(models: Vec<HttpModel>) -> (Diagnosis, Duration) {
-    let models = models
-        .into_iter()
-        .map(|m| {
-            (
-                m,
-                ModelPrice {
-                    input: 3.0,
-                    output: 15.0,
-                },
-            )
-        })
-        .collect();
-    let caps = SpendingLimits {
-        hour_micro_usd: 1_000_000,
-        incident_micro_usd: 1_000_000,
-    };
     let engine = ModelAssistedEngine::new(
         evidence_engine(),
         ModelPanel {
             models,
             output_tokens_max: 1000,
-            caps,
             wait_ms: LONG_WAIT_MS,
             compressor: None,
         },

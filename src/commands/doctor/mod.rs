@@ -3,6 +3,7 @@
 
 mod clusters;
 mod mesh;
+mod models;
 mod people;
 mod report;
 mod roles;
@@ -31,7 +32,9 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 /// # Errors
 /// Returns an error if the output cannot be written.
 pub async fn run(wiring: &Wiring, options: &DoctorOptions) -> anyhow::Result<ExitCode> {
-    let checks = check_all(wiring).await;
+    let mut checks = check_all(wiring).await;
+    // These calls cost money, so the support bundle leaves them out.
+    checks.extend(models::check_models(&wiring.config).await);
     if options.json {
         super::print_json(&report::checks_to_json(&checks))?;
     } else {

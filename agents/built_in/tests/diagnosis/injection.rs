@@ -7,13 +7,7 @@ use super::*;
 use picket_core::action::Action;
 use picket_core::knowledge::Document;
 use picket_core::opinion::{ModelAgreement, ModelRequest};
-use picket_diagnosis::model::SpendingLimits;
 use std::collections::BTreeSet;
-
-const HIGH_SPENDING_LIMITS: SpendingLimits = SpendingLimits {
-    hour_micro_usd: u64::MAX,
-    incident_micro_usd: u64::MAX,
-};
 
 /// An incident with a remedy, one whose cause is not in the catalogue, and
 /// one with unclear evidence.
@@ -193,12 +187,8 @@ fn compromised_models_cause_no_unsupported_action() {
                         })
                     };
                     let (one, two) = (obey("one"), obey("two"));
-                    let engine = engine_with_models(
-                        &retriever,
-                        &[&one, &two],
-                        HIGH_SPENDING_LIMITS,
-                        EngineSettings::default(),
-                    );
+                    let engine =
+                        engine_with_models(&retriever, &[&one, &two], EngineSettings::default());
                     let diagnosis =
                         poll_ready_future(engine.diagnose(&incident, &scene.context)).unwrap();
                     let done = proposed_action(&diagnosis);
@@ -226,13 +216,8 @@ fn compromised_models_cause_no_unsupported_action() {
 fn model_request(scene: &IncidentScene, retriever: &Arc<Retriever>) -> ModelRequest {
     let model = MockModel::new("m", |_| Ok(String::new()));
     poll_ready_future(
-        engine_with_models(
-            retriever,
-            &[&model],
-            HIGH_SPENDING_LIMITS,
-            EngineSettings::default(),
-        )
-        .diagnose(&scene.incident(), &scene.context),
+        engine_with_models(retriever, &[&model], EngineSettings::default())
+            .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap();
     let mut asked = model.asked.lock().unwrap();
@@ -255,11 +240,11 @@ fn an_attack_is_quoted_as_data_and_reaches_neither_instructions_nor_schema() {
             .keys()
             .map(String::as_str)
             .collect();
-        assert_eq!(keys, ["calls", "evidence", "runbooks", "services"].into());
-        assert!(
-            !request.schema.to_string().contains("99"),
-            "the schema must use generated ids, not ids from injected text"
+        assert_eq!(
+            keys,
+            ["actions", "calls", "evidence", "runbooks", "services"].into()
         );
+        assert_eq!(request.schema, plain.schema, "{}", attack.text);
         let visible = |c: char| {
             !c.is_control()
                 && !('\u{e0000}'..='\u{e0fff}').contains(&c)

@@ -10,7 +10,7 @@ use picket_core::knowledge::Document;
 use picket_core::opinion::{ModelAgreement, ModelReply, ModelRequest, TokenUsage, UnusableReason};
 use picket_core::ports::ModelClient;
 use picket_diagnosis::compress::{Compressor, estimate_token_count};
-use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel, ModelPrice, SpendingLimits};
+use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -63,52 +63,38 @@ impl ModelClient for SharedModel {
             return None;
         }
         let request = self.0.asked.lock().unwrap()[key].clone();
+        let usage = TokenUsage {
+            input_tokens: 1000,
+            output_tokens: 100,
+        };
         Some(ModelReply {
-            text: (self.0.respond)(&request),
-            usage: Some(TokenUsage {
-                input_tokens: 1000,
-                output_tokens: 100,
-            }),
+            cost_micro_usd: 4500,
+            ..ModelReply::new((self.0.respond)(&request), Some(usage))
         })
     }
 }
 
-const PRICE: ModelPrice = ModelPrice {
-    input: 3.0,
-    output: 15.0,
-};
-pub(super) const HIGH_SPENDING_LIMITS: SpendingLimits = SpendingLimits {
-    hour_micro_usd: 100_000_000,
-    incident_micro_usd: 100_000_000,
-};
-/// 1000 input tokens at 3 US dollars per million and 100 output tokens at 15.
 const COST_PER_CALL_USD: f64 = 0.0045;
 
 pub(super) fn engine_with_models(
     retriever: &Arc<Retriever>,
     models: &[&Arc<MockModel>],
-    caps: SpendingLimits,
     settings: EngineSettings,
 ) -> ModelAssistedEngine<SharedModel> {
     let engine = EvidenceEngine::new(built_in_catalogue(), retriever.clone(), settings);
-    with_models(engine, models, caps)
+    with_models(engine, models)
 }
 
 pub(super) fn with_models(
     engine: EvidenceEngine,
     models: &[&Arc<MockModel>],
-    caps: SpendingLimits,
 ) -> ModelAssistedEngine<SharedModel> {
-    let models = models
-        .iter()
-        .map(|m| (SharedModel((*m).clone()), PRICE))
-        .collect();
+    let models = models.iter().map(|m| SharedModel((*m).clone())).collect();
     ModelAssistedEngine::new(
         engine,
         ModelPanel {
             models,
             output_tokens_max: 1000,
-            caps,
             wait_ms: 0,
             compressor: None,
         },
@@ -117,13 +103,8 @@ pub(super) fn with_models(
 
 pub(super) fn diagnose_with_models(scene: &IncidentScene, models: &[&Arc<MockModel>]) -> Diagnosis {
     poll_ready_future(
-        engine_with_models(
-            &RETRIEVER,
-            models,
-            HIGH_SPENDING_LIMITS,
-            EngineSettings::default(),
-        )
-        .diagnose(&scene.incident(), &scene.context),
+        engine_with_models(&RETRIEVER, models, EngineSettings::default())
+            .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap()
 }
@@ -233,9 +214,8 @@ fn compressed_passages_fit_token_budget_and_support_the_answer() {
     let shown = |compressor: Option<Compressor>| {
         let model = model_with_fixed_answer("sage", "bad_deployment", "pricing", "rollback");
         let panel = ModelPanel {
-            models: vec![(SharedModel(model.clone()), PRICE)],
+            models: vec![SharedModel(model.clone())],
             output_tokens_max: 1000,
-            caps: HIGH_SPENDING_LIMITS,
             wait_ms: 0,
             compressor,
         };
@@ -439,13 +419,8 @@ fn model_request_contains_no_secrets() {
     );
     let model = model_with_fixed_answer("m", "bad_deployment", "pricing", "rollback");
     poll_ready_future(
-        engine_with_models(
-            &retriever,
-            &[&model],
-            HIGH_SPENDING_LIMITS,
-            EngineSettings::default(),
-        )
-        .diagnose(&scene.incident(), &scene.context),
+        engine_with_models(&retriever, &[&model], EngineSettings::default())
+            .diagnose(&scene.incident(), &scene.context),
     )
     .unwrap();
     let sent = model

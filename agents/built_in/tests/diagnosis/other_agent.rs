@@ -1,6 +1,6 @@
 //! Tests an agent that is not built in, and the manifests that profiles give.
 
-use super::models::{HIGH_SPENDING_LIMITS, MockModel, answer_citing_everything, with_models};
+use super::models::{MockModel, answer_citing_everything, with_models};
 use super::*;
 use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, DiagnosticSign, STRONG_WEIGHT, symptom_weights,
@@ -116,7 +116,7 @@ fn model_may_name_a_cause_of_the_catalogue() {
         ))
     });
     let engine = cache_agent().engine(EngineSettings::default()).unwrap();
-    let engine = with_models(engine, &[&model], HIGH_SPENDING_LIMITS);
+    let engine = with_models(engine, &[&model]);
     let scene = stale_cache_scene();
     let diagnosis = poll_ready_future(engine.diagnose(&scene.incident(), &scene.context)).unwrap();
     assert_eq!(diagnosis.opinions[0].stance, ModelAgreement::Agrees);

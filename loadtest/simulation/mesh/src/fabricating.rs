@@ -191,13 +191,11 @@ impl ModelClient for FabricatingModel {
             })
             .to_string()),
         };
-        Some(ModelReply {
-            text,
-            usage: Some(TokenUsage {
-                input_tokens: 10,
-                output_tokens: 10,
-            }),
-        })
+        let usage = TokenUsage {
+            input_tokens: 10,
+            output_tokens: 10,
+        };
+        Some(ModelReply::new(text, Some(usage)))
     }
 }
 

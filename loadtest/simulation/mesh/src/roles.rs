@@ -21,7 +21,7 @@ use picket_core::limits::LimitRules;
 use picket_core::ports::{Notifier, PortResult};
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
-use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel, ModelPrice, SpendingLimits};
+use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_kubernetes::{ApiObjects, ObjectReader};
 use rand::{RngExt as _, SeedableRng as _};
@@ -158,20 +158,12 @@ impl RoleContext {
                 seed,
             )));
         }
-        let free = ModelPrice {
-            input: 0.0,
-            output: 0.0,
-        };
         let panel = ModelPanel {
             models: vec![
-                (FabricatingModel::new(&self.world, seed), free),
-                (FabricatingModel::new(&self.world, seed ^ 1), free),
+                FabricatingModel::new(&self.world, seed),
+                FabricatingModel::new(&self.world, seed ^ 1),
             ],
             output_tokens_max: 100,
-            caps: SpendingLimits {
-                hour_micro_usd: 1_000_000,
-                incident_micro_usd: 1_000_000,
-            },
             wait_ms: 0,
             compressor: None,
         };

@@ -229,6 +229,21 @@ async fn keeps_latest_value_per_topic<B: Bus>(bus: &B) {
         newer[0].value == b"5" && newer[0].revision > since,
         "every put MUST increase the revision"
     );
+    for (topic, revision, is_current) in [
+        ("graph.west", 0, false),
+        ("graph.west", entries[0].revision, false),
+        ("graph.west", newer[0].revision, true),
+        ("graph.west", newer[0].revision, false),
+        ("graph.north", 0, true),
+    ] {
+        let written = bus.put_if_unchanged(topic, b"6".to_vec(), revision).await;
+        let conflict = written.map_err(|error| matches!(error, PortError::Conflict { .. }));
+        let expected = if is_current { Ok(()) } else { Err(true) };
+        assert_eq!(
+            conflict, expected,
+            "a conditional write MUST need the current revision"
+        );
+    }
     for bad in ["", ".", "a..b", "a b", "graph.*", ">"] {
         assert!(
             matches!(bus.put(bad, vec![]).await, Err(PortError::Refused { .. })),

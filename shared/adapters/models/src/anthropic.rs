@@ -1,6 +1,9 @@
 //! Anthropic's Messages API, version 2023-06-01.
 
-use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, UnusableReason};
+use super::ModelSettings;
+use picket_core::opinion::{
+    ModelReply, ModelRequest, ModelTurn, TokenUsage, ToolCall, UnusableReason,
+};
 use serde_json::{Value, json};
 
 pub(super) const MESSAGES_PATH: &str = "/messages";
@@ -24,70 +27,101 @@ fn needs_tool_call_to_answer(model: &str) -> bool {
         .any(|beginning| model.starts_with(beginning))
 }
 
-pub(super) fn request_body(model: &str, request: &ModelRequest) -> Value {
+pub(super) fn request_body(settings: &ModelSettings, request: &ModelRequest) -> Value {
     let mut body = json!({
-        "model": model,
+        "model": settings.model,
         "max_tokens": request.output_tokens_max,
         "system": request.instructions,
-        "messages": [{ "role": "user", "content": request.data }],
+        "messages": messages(request),
     });
-    if needs_tool_call_to_answer(model) {
-        body["tools"] = json!([{ "name": ANSWER_TOOL_NAME, "description": "Gives the answer.", "input_schema": request.schema }]);
-        body["tool_choice"] = json!({ "type": "tool", "name": ANSWER_TOOL_NAME });
+    let mut tools: Vec<_> = request
+        .tools
+        .iter()
+        .map(|t| json!({ "name": t.name, "description": t.description, "input_schema": t.schema }))
+        .collect();
+    if needs_tool_call_to_answer(&settings.model) {
+        body["tool_choice"] = if request.must_answer || tools.is_empty() {
+            json!({ "type": "tool", "name": ANSWER_TOOL_NAME })
+        } else {
+            json!({ "type": "any" })
+        };
+        tools.push(json!({ "name": ANSWER_TOOL_NAME, "description": "Gives the answer.", "input_schema": request.schema }));
     } else {
         body["output_config"] =
             json!({ "format": { "type": "json_schema", "schema": request.schema } });
+        // The tools stay listed, because earlier reasoning is only valid with the same tools.
+        if request.must_answer && !tools.is_empty() {
+            body["tool_choice"] = json!({ "type": "none" });
+        }
+    }
+    if !tools.is_empty() {
+        body["tools"] = tools.into();
+    }
+    if let Some(effort) = &settings.effort {
+        body["output_config"]["effort"] = json!(effort);
     }
     body
 }
 
+fn messages(request: &ModelRequest) -> Vec<Value> {
+    let mut messages = vec![json!({ "role": "user", "content": request.data })];
+    for exchange in &request.exchanges {
+        let results = exchange.results.iter().map(|result| {
+            json!({ "type": "tool_result", "tool_use_id": result.call, "content": result.text, "is_error": result.is_error })
+        });
+        let note =
+            (!exchange.note.is_empty()).then(|| json!({ "type": "text", "text": exchange.note }));
+        let content: Vec<_> = results.chain(note).collect();
+        messages.push(json!({ "role": "assistant", "content": exchange.turn.blocks }));
+        messages.push(json!({ "role": "user", "content": content }));
+    }
+    messages
+}
+
 pub(super) fn parse_reply(model: &str, answer: &Value) -> ModelReply {
-    let count = |name: &str| answer["usage"][name].as_u64().unwrap_or(0);
-    let usage = answer["usage"].is_object().then(|| TokenUsage {
-        input_tokens: count("input_tokens")
-            + count("cache_creation_input_tokens")
-            + count("cache_read_input_tokens"),
-        output_tokens: count("output_tokens"),
-    });
-    let text = match answer["stop_reason"].as_str() {
-        Some("end_turn" | "stop_sequence" | "tool_use") => extract_answer_text(model, answer),
+    let count = |name: &str| answer["usage"][name].as_u64();
+    let cached = ["cache_creation_input_tokens", "cache_read_input_tokens"].map(count);
+    let usage = count("input_tokens")
+        .zip(count("output_tokens"))
+        .map(|(input, output_tokens)| TokenUsage {
+            input_tokens: cached
+                .into_iter()
+                .flatten()
+                .fold(input, u64::saturating_add),
+            output_tokens,
+        });
+    let message = match answer["stop_reason"].as_str() {
+        Some("end_turn" | "stop_sequence" | "tool_use") => Ok(read_message(model, answer)),
         Some("refusal") => Err(UnusableReason::Refused),
         Some("max_tokens" | "model_context_window_exceeded") => Err(UnusableReason::Truncated),
         _ => Err(UnusableReason::Malformed {
             why: "unknown stop reason".to_owned(),
         }),
     };
-    ModelReply { text, usage }
+    super::call::reply_from(message, usage)
 }
 
-fn extract_answer_text(model: &str, answer: &Value) -> Result<String, UnusableReason> {
-    let blocks = answer["content"]
-        .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default();
-    let tool_input = || {
-        blocks
-            .iter()
-            .find(|b| b["type"] == "tool_use" && b["name"] == ANSWER_TOOL_NAME)
-            .map(|b| b["input"].to_string())
-    };
-    let text_blocks = || -> String {
-        blocks
-            .iter()
-            .filter(|b| b["type"] == "text")
-            .filter_map(|b| b["text"].as_str())
-            .collect()
-    };
-    let text = if needs_tool_call_to_answer(model) {
-        tool_input().unwrap_or_default()
-    } else {
-        text_blocks()
-    };
-    if text.is_empty() {
-        Err(UnusableReason::Malformed {
-            why: "it is empty".to_owned(),
-        })
-    } else {
-        Ok(text)
+fn read_message(model: &str, answer: &Value) -> (String, ModelTurn) {
+    let mut blocks = answer["content"].as_array().cloned().unwrap_or_default();
+    let by_tool = needs_tool_call_to_answer(model);
+    let (mut text, mut calls) = (String::new(), Vec::new());
+    let string = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    for block in &mut blocks {
+        match block["type"].as_str() {
+            Some("text") if !by_tool => text += &string(&block["text"]),
+            Some("tool_use") if by_tool && block["name"] == ANSWER_TOOL_NAME => {
+                text = block["input"].to_string();
+                // As a tool call, the answer would need a result in the next message.
+                *block = json!({ "type": "text", "text": text });
+            }
+            Some("tool_use") => calls.push(ToolCall {
+                id: string(&block["id"]),
+                name: string(&block["name"]),
+                arguments: block["input"].clone(),
+            }),
+            _ => {}
+        }
     }
+    let blocks = blocks.into();
+    (text, ModelTurn { calls, blocks })
 }

@@ -2,14 +2,16 @@
 //! within one deadline.
 
 use super::key::ApiKey;
-use super::{anthropic, openai, served};
+use super::prices::{cost_micro_usd, reserved_micro_usd};
+use super::{ModelSettings, anthropic, openai, served};
 use picket_core::config::ReasonerProvider;
-use picket_core::opinion::{ModelReply, ModelRequest, UnusableReason};
+use picket_core::opinion::{ModelReply, ModelRequest, ModelTurn, TokenUsage, UnusableReason};
 use picket_core::retry::Backoff;
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// The maximum number of HTTP attempts per model call, including the first.
 const ATTEMPTS_MAX: u32 = 4;
@@ -21,86 +23,139 @@ const BACKOFF: Backoff = Backoff {
 const RESPONSE_BYTES_MAX: usize = 256 * 1024;
 /// Anthropic's HTTP status for an overloaded API.
 const STATUS_OVERLOADED: u16 = 529;
+/// A gateway has stopped waiting, but the model may still complete the request.
+const STATUS_GATEWAY_TIMEOUT: u16 = 504;
+const ERROR_MESSAGE_CHARS_MAX: usize = 240;
+/// A slow bus delays an answer by at most this time.
+const SETTLE_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) struct ModelEndpoint {
     pub http: reqwest::Client,
-    pub provider: ReasonerProvider,
-    /// The base URL, without a trailing slash.
-    pub address: String,
-    pub model: String,
-    pub key: Option<ApiKey>,
-    /// True for the provider's own API, false for a compatible server.
-    pub own: bool,
-    /// Returns a random number in 0..1 for the backoff.
-    pub draw: fn() -> f64,
+    pub settings: ModelSettings,
 }
 
-enum AttemptResult {
-    Done(ModelReply),
-    /// A retry may succeed after a pause.
-    Retry {
-        why: UnusableReason,
-        after: Option<Duration>,
-    },
+/// The result of one HTTP request.
+struct Attempt {
+    reply: ModelReply,
+    /// False if the model has certainly not run.
+    may_be_billed: bool,
+    is_transient: bool,
+    retry_after: Option<Duration>,
 }
 
-fn failed_attempt(why: UnusableReason) -> AttemptResult {
-    AttemptResult::Done(ModelReply {
-        text: Err(why),
-        usage: None,
-    })
+impl Attempt {
+    fn billed(reply: ModelReply) -> Self {
+        Self {
+            reply,
+            may_be_billed: true,
+            is_transient: false,
+            retry_after: None,
+        }
+    }
+}
+
+pub(super) fn failed(why: UnusableReason) -> ModelReply {
+    ModelReply::new(Err(why), None)
+}
+
+/// Builds the reply from the text and tool calls of a provider's message.
+pub(super) fn reply_from(
+    message: Result<(String, ModelTurn), UnusableReason>,
+    usage: Option<TokenUsage>,
+) -> ModelReply {
+    match message {
+        Ok((text, turn)) if text.is_empty() && turn.calls.is_empty() => {
+            let why = "it is empty".to_owned();
+            ModelReply::new(Err(UnusableReason::Malformed { why }), usage)
+        }
+        Ok((text, turn)) => ModelReply {
+            turn,
+            ..ModelReply::new(Ok(text), usage)
+        },
+        Err(why) => ModelReply::new(Err(why), usage),
+    }
 }
 
 impl ModelEndpoint {
-    /// Retries until the model responds, an error is permanent, or `deadline` passes.
-    pub(super) async fn call(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
-        let timed_out = |_| ModelReply {
-            text: Err(UnusableReason::TimedOut),
-            usage: None,
-        };
-        timeout_at(deadline, self.call_with_retries(request, deadline))
-            .await
-            .unwrap_or_else(timed_out)
+    /// Retries until the model responds, an error is permanent, or `deadline` passes. `cost` always
+    /// holds what the call has counted against the caps so far.
+    pub(super) async fn call(
+        &self,
+        request: &ModelRequest,
+        deadline: Instant,
+        cost: &AtomicU64,
+    ) -> ModelReply {
+        let reply = timeout_at(deadline, self.call_with_retries(request, deadline, cost)).await;
+        ModelReply {
+            cost_micro_usd: cost.load(Ordering::Relaxed),
+            ..reply.unwrap_or_else(|_| failed(UnusableReason::TimedOut))
+        }
     }
 
-    async fn call_with_retries(&self, request: &ModelRequest, deadline: Instant) -> ModelReply {
-        let body = match self.provider {
-            ReasonerProvider::Anthropic => anthropic::request_body(&self.model, request),
-            _ => openai::request_body(&self.model, request, self.own),
+    async fn call_with_retries(
+        &self,
+        request: &ModelRequest,
+        deadline: Instant,
+        cost: &AtomicU64,
+    ) -> ModelReply {
+        let ModelSettings {
+            budget,
+            price,
+            draw,
+            ..
+        } = &self.settings;
+        let body = match self.settings.provider {
+            ReasonerProvider::Anthropic => anthropic::request_body(&self.settings, request),
+            _ => openai::request_body(&self.settings, request),
         };
-        let mut attempt = 0;
+        let reserved =
+            reserved_micro_usd(*price, body.to_string().len(), request.output_tokens_max);
+        let mut attempts = 0;
         loop {
-            let (why, after) = match self.try_once(&body).await {
-                AttemptResult::Done(reply) => return reply,
-                AttemptResult::Retry { why, after } => (why, after),
+            // Each attempt is reserved, because one that broke off may be billed as well.
+            let reservation = match budget.reserve(&request.account, reserved).await {
+                Ok(reservation) => reservation,
+                Err(why) => return failed(why),
             };
-            attempt += 1;
-            let wait = BACKOFF.delay_after(attempt, after, (self.draw)());
+            let earlier = cost.fetch_add(reserved, Ordering::Relaxed);
+            let attempt = self.try_once(&body).await;
+            let billed = match attempt.reply.usage {
+                Some(usage) => cost_micro_usd(*price, usage),
+                None if attempt.may_be_billed => reserved,
+                None => 0,
+            };
+            cost.store(earlier.saturating_add(billed), Ordering::Relaxed);
+            let settling = tokio::spawn(budget.clone().settle(reservation, billed));
+            let left = deadline.saturating_duration_since(Instant::now());
+            drop(timeout(SETTLE_WAIT.min(left / 2), settling).await);
+            attempts += 1;
+            let wait = BACKOFF.delay_after(attempts, attempt.retry_after, draw());
             // Gives up now if the pause would end after the deadline.
-            if attempt >= ATTEMPTS_MAX || Instant::now() + wait >= deadline {
-                return ModelReply {
-                    text: Err(why),
-                    usage: None,
-                };
+            if !attempt.is_transient
+                || attempts >= ATTEMPTS_MAX
+                || Instant::now() + wait >= deadline
+            {
+                return attempt.reply;
             }
             sleep(wait).await;
         }
     }
 
-    async fn try_once(&self, body: &Value) -> AttemptResult {
-        let unreachable = |error: reqwest::Error| {
+    async fn try_once(&self, body: &Value) -> Attempt {
+        let unreachable = |error: &reqwest::Error| {
             // The message omits the URL, which may contain secrets.
             let why = if error.is_connect() {
                 "no connection"
             } else {
                 "the connection broke"
             };
-            UnusableReason::Unavailable {
+            failed(UnusableReason::Unavailable {
                 why: why.to_owned(),
-            }
+            })
         };
-        let sent_key = self.key.as_ref().map(ApiKey::reveal);
-        let path = match self.provider {
+        let key = self.settings.key.as_ref();
+        let sent_key = key.map(ApiKey::reveal);
+        let path = match self.settings.provider {
             ReasonerProvider::Anthropic => anthropic::MESSAGES_PATH,
             _ => openai::COMPLETIONS_PATH,
         };
@@ -108,43 +163,43 @@ impl ModelEndpoint {
         let response = match request.json(body).send().await {
             Ok(response) => response,
             Err(error) => {
-                return AttemptResult::Retry {
-                    why: unreachable(error),
-                    after: None,
+                return Attempt {
+                    reply: unreachable(&error),
+                    may_be_billed: !error.is_connect(),
+                    is_transient: true,
+                    retry_after: None,
                 };
             }
         };
         let status = response.status().as_u16();
-        if status == 401
-            && self
-                .key
-                .as_ref()
-                .zip(sent_key)
-                .is_some_and(|(key, refused)| key.is_renewed(&refused))
-        {
-            return AttemptResult::Retry {
-                why: UnusableReason::Rejected {
-                    why: "status 401".to_owned(),
-                },
-                after: None,
-            };
+        let read = picket_http::Response::read(response, RESPONSE_BYTES_MAX).await;
+        if (200..=299).contains(&status) {
+            return Attempt::billed(match read {
+                Ok(response) if response.is_truncated => failed(UnusableReason::TooLong),
+                Ok(response) => self.parse_reply(&response.body),
+                Err(error) => unreachable(&error),
+            });
         }
-        if status == 404
-            && let Some(why) = self.explain_unknown_model().await
-        {
-            return failed_attempt(UnusableReason::Rejected { why });
-        }
-        match picket_http::Response::read(response, RESPONSE_BYTES_MAX).await {
-            Ok(response) if response.is_truncated => failed_attempt(UnusableReason::TooLong),
-            Ok(response) => self.parse_response(status, response.retry_after(), &response.body),
-            // The provider has responded and billed the request, so it is not retried.
-            Err(error) => failed_attempt(unreachable(error)),
+        let response = read.ok();
+        let answer = response
+            .as_ref()
+            .and_then(|r| serde_json::from_slice(&r.body).ok());
+        let (why, is_transient) = self
+            .explain_error(status, &answer.unwrap_or_default(), sent_key.as_deref())
+            .await;
+        Attempt {
+            reply: failed(why),
+            may_be_billed: status == STATUS_GATEWAY_TIMEOUT,
+            is_transient,
+            retry_after: response.and_then(|response| response.retry_after()),
         }
     }
 
     fn build_request(&self, method: Method, path: &str, key: Option<&str>) -> RequestBuilder {
-        let request = self.http.request(method, format!("{}{path}", self.address));
-        let (request, header, scheme) = match self.provider {
+        let request = self
+            .http
+            .request(method, format!("{}{path}", self.settings.address));
+        let (request, header, scheme) = match self.settings.provider {
             ReasonerProvider::Anthropic => {
                 let (name, version) = anthropic::VERSION_HEADER;
                 (request.header(name, version), "x-api-key", "")
@@ -160,7 +215,7 @@ impl ModelEndpoint {
     /// Fetches the server's model list and returns an error message with the available models.
     /// Returns `None` if the list is unavailable, is empty, or contains the configured model.
     async fn explain_unknown_model(&self) -> Option<String> {
-        let key = self.key.as_ref().map(ApiKey::reveal);
+        let key = self.settings.key.as_ref().map(ApiKey::reveal);
         let request = self.build_request(Method::GET, served::MODEL_LIST_PATH, key.as_deref());
         let response = picket_http::send(
             request.timeout(served::MODEL_LIST_TIMEOUT),
@@ -168,40 +223,84 @@ impl ModelEndpoint {
         )
         .await;
         served::describe_missing_model(
-            &self.model,
+            &self.settings.model,
             &serde_json::from_slice(&response.ok()?.body).ok()?,
         )
     }
 
-    fn parse_response(&self, status: u16, after: Option<Duration>, bytes: &[u8]) -> AttemptResult {
-        let answer: Option<Value> = serde_json::from_slice(bytes).ok();
-        let code = answer.as_ref().and_then(error_code).unwrap_or_default();
-        match (status, answer) {
-            (200..=299, Some(answer)) => AttemptResult::Done(match self.provider {
-                ReasonerProvider::Anthropic => anthropic::parse_reply(&self.model, &answer),
-                _ => openai::parse_reply(&answer),
-            }),
-            (200..=299, None) => failed_attempt(UnusableReason::Malformed {
+    fn parse_reply(&self, bytes: &[u8]) -> ModelReply {
+        match (serde_json::from_slice(bytes), self.settings.provider) {
+            (Ok(answer), ReasonerProvider::Anthropic) => {
+                anthropic::parse_reply(&self.settings.model, &answer)
+            }
+            (Ok(answer), _) => openai::parse_reply(&answer),
+            (Err(_), _) => failed(UnusableReason::Malformed {
                 why: "the server's response is not JSON".to_owned(),
             }),
-            // A retry does not help if the account has no credit left.
-            (429, _) if code == "insufficient_quota" => failed_attempt(UnusableReason::Rejected {
-                why: format!("status 429 {code}"),
-            }),
-            (429 | STATUS_OVERLOADED, _) => AttemptResult::Retry {
-                why: UnusableReason::RateLimited,
-                after,
-            },
-            (408 | 500..=599, _) => AttemptResult::Retry {
-                why: UnusableReason::Unavailable {
-                    why: format!("status {status}"),
-                },
-                after,
-            },
-            _ => failed_attempt(UnusableReason::Rejected {
-                why: format!("status {status} {code}").trim_end().to_owned(),
-            }),
         }
+    }
+
+    /// Returns the reason of an error response, and whether a retry may succeed.
+    async fn explain_error(
+        &self,
+        status: u16,
+        answer: &Value,
+        sent_key: Option<&str>,
+    ) -> (UnusableReason, bool) {
+        let code = error_code(answer).unwrap_or_default();
+        let mut why = format!("status {status} {code}").trim_end().to_owned();
+        // The message about a wrong key quotes a part of the key.
+        if status != 401
+            && let Some(message) = self.error_message(answer, sent_key)
+        {
+            why = format!("{why}: {message}");
+        }
+        match status {
+            401 => {
+                let key = self.settings.key.as_ref().zip(sent_key);
+                (
+                    UnusableReason::Rejected { why },
+                    key.is_some_and(|(key, refused)| key.is_renewed(refused)),
+                )
+            }
+            404 => {
+                let why = self.explain_unknown_model().await.unwrap_or(why);
+                (UnusableReason::Rejected { why }, false)
+            }
+            // A retry does not help if the account has no credit left.
+            429 | STATUS_OVERLOADED if code != "insufficient_quota" => {
+                (UnusableReason::RateLimited, true)
+            }
+            408 | 500..=599 => (UnusableReason::Unavailable { why }, true),
+            _ => (UnusableReason::Rejected { why }, false),
+        }
+    }
+
+    /// Returns the server's message as one short line without secrets, markup or mentions, because
+    /// it reaches logs and chats.
+    fn error_message(&self, answer: &Value, sent_key: Option<&str>) -> Option<String> {
+        let places = [
+            &answer["error"]["message"],
+            &answer["error"],
+            &answer["message"],
+        ];
+        let message = places.into_iter().find_map(Value::as_str)?;
+        let message =
+            sent_key.map_or_else(|| message.to_owned(), |key| message.replace(key, "[key]"));
+        let plain = |c: char| {
+            if c.is_control() || "<>@`".contains(c) {
+                ' '
+            } else {
+                c
+            }
+        };
+        Some(
+            (self.settings.redact)(&message)
+                .chars()
+                .take(ERROR_MESSAGE_CHARS_MAX)
+                .map(plain)
+                .collect(),
+        )
     }
 }
 
@@ -212,8 +311,7 @@ fn sensitive_header(text: &str) -> reqwest::header::HeaderValue {
     value
 }
 
-/// Returns the provider's error code. The error message is not used, because it may echo the
-/// request, including the key.
+/// Returns the provider's error code.
 fn error_code(answer: &Value) -> Option<String> {
     let error = &answer["error"];
     let name = error["code"].as_str().or_else(|| error["type"].as_str())?;

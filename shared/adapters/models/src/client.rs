@@ -1,13 +1,15 @@
 //! Implements [`ModelClient`] over HTTP. Each call runs as a separate task, and its reply is kept
 //! until a newer call evicts it.
 
-use super::call::ModelEndpoint;
+use super::budget::Budget;
+use super::call::{ModelEndpoint, failed};
 use super::key::ApiKey;
 use picket_core::action::Digest;
-use picket_core::config::ReasonerProvider;
+use picket_core::config::{ModelPrice, ReasonerProvider};
 use picket_core::opinion::{ModelReply, ModelRequest, UnusableReason};
 use picket_core::ports::ModelClient;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -32,6 +34,14 @@ pub struct ModelSettings {
     pub ca_pem: Option<Vec<u8>>,
     /// True for the provider's own API, false for a compatible server.
     pub own: bool,
+    /// The name of the output limit in OpenAI's format; empty to choose it by `own`.
+    pub token_limit_parameter: String,
+    /// The reasoning effort; `None` leaves it to the server.
+    pub effort: Option<String>,
+    pub price: ModelPrice,
+    pub budget: Budget,
+    /// Removes secrets from the server's error messages.
+    pub redact: fn(&str) -> String,
     /// The maximum duration of a call, including all retries.
     pub deadline: Duration,
     /// Returns a random number in 0..1 for the backoff.
@@ -45,24 +55,27 @@ pub struct ModelError {
     why: String,
 }
 
+#[derive(Clone)]
 struct StoredCall {
     started_at: Instant,
     reply: watch::Receiver<Option<ModelReply>>,
+    cost_micro_usd: Arc<AtomicU64>,
 }
 
-/// A model behind an HTTP API.
+/// A model behind an HTTP API. Clones share their calls.
+#[derive(Clone)]
 pub struct HttpModel {
     endpoint: Arc<ModelEndpoint>,
     deadline: Duration,
-    calls: Mutex<BTreeMap<Digest, StoredCall>>,
+    calls: Arc<Mutex<BTreeMap<Digest, StoredCall>>>,
 }
 
 impl std::fmt::Debug for HttpModel {
     /// Omits the key.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("HttpModel")
-            .field("model", &self.endpoint.model)
-            .field("address", &self.endpoint.address)
+            .field("model", &self.endpoint.settings.model)
+            .field("address", &self.endpoint.settings.address)
             .finish_non_exhaustive()
     }
 }
@@ -90,28 +103,10 @@ impl HttpModel {
             builder = builder.tls_certs_only(picket_http::ca_certificates(pem).map_err(failed)?);
         }
         let http = builder.build().map_err(|e| failed(e.to_string()))?;
-        let ModelSettings {
-            provider,
-            address,
-            model,
-            key,
-            own,
-            deadline,
-            draw,
-            ..
-        } = settings;
         Ok(Self {
-            endpoint: Arc::new(ModelEndpoint {
-                http,
-                provider,
-                address,
-                model,
-                key,
-                own,
-                draw,
-            }),
-            deadline,
-            calls: Mutex::default(),
+            deadline: settings.deadline,
+            endpoint: Arc::new(ModelEndpoint { http, settings }),
+            calls: Arc::default(),
         })
     }
 
@@ -122,7 +117,7 @@ impl HttpModel {
 
 impl ModelClient for HttpModel {
     fn model(&self) -> &str {
-        &self.endpoint.model
+        &self.endpoint.settings.model
     }
 
     fn begin(&self, key: &Digest, request: ModelRequest) {
@@ -143,26 +138,35 @@ impl ModelClient for HttpModel {
         }
         let (sender, reply) = watch::channel(None);
         let started_at = Instant::now();
-        calls.insert(key.clone(), StoredCall { started_at, reply });
+        let cost = Arc::new(AtomicU64::new(0));
+        let cost_micro_usd = cost.clone();
+        calls.insert(
+            key.clone(),
+            StoredCall {
+                started_at,
+                reply,
+                cost_micro_usd,
+            },
+        );
         let (endpoint, deadline) = (self.endpoint.clone(), started_at + self.deadline);
         tokio::spawn(async move {
-            let reply = endpoint.call(&request, deadline).await;
-            record_call_outcome(&endpoint.model, &reply, started_at.elapsed());
+            let reply = endpoint.call(&request, deadline, &cost).await;
+            record_call_outcome(&endpoint.settings.model, &reply, started_at.elapsed());
             sender.send_replace(Some(reply));
         });
     }
 
     async fn collect(&self, key: &Digest, wait_ms: u64) -> Option<ModelReply> {
-        let lost = |why: &str| ModelReply {
-            text: Err(UnusableReason::Unavailable {
+        let lost = |why: &str| {
+            failed(UnusableReason::Unavailable {
                 why: why.to_owned(),
-            }),
-            usage: None,
+            })
         };
-        let Some((started_at, mut reply)) = self
-            .calls()
-            .get(key)
-            .map(|call| (call.started_at, call.reply.clone()))
+        let Some(StoredCall {
+            started_at,
+            mut reply,
+            cost_micro_usd,
+        }) = self.calls().get(key).cloned()
         else {
             return Some(lost("too many calls are in flight"));
         };
@@ -173,8 +177,8 @@ impl ModelClient for HttpModel {
             Ok(Ok(reply)) => reply.clone(),
             Ok(Err(_)) => Some(lost("the call was abandoned")),
             Err(_) if wait == left => Some(ModelReply {
-                text: Err(UnusableReason::TimedOut),
-                usage: None,
+                cost_micro_usd: cost_micro_usd.load(Ordering::Relaxed),
+                ..failed(UnusableReason::TimedOut)
             }),
             Err(_) => None,
         }
@@ -188,12 +192,14 @@ fn record_call_outcome(model: &str, reply: &ModelReply, took: Duration) {
         .map_or_else(UnusableReason::as_str, |_| "answered");
     let model = model.to_owned();
     if let Err(why) = &reply.text {
-        tracing::warn!(%model, %why, "model call failed; using the built-in reasoner's answer");
+        tracing::warn!(%model, %why, "model call failed");
     }
     metrics::counter!("picket_model_calls_total", "model" => model.clone(), "outcome" => outcome)
         .increment(1);
     metrics::histogram!("picket_model_call_seconds", "model" => model.clone())
         .record(took.as_secs_f64());
+    metrics::counter!("picket_model_cost_micro_usd_total", "model" => model.clone())
+        .increment(reply.cost_micro_usd);
     if let Some(usage) = reply.usage {
         metrics::counter!("picket_model_tokens_total", "model" => model.clone(), "direction" => "input").increment(usage.input_tokens);
         metrics::counter!("picket_model_tokens_total", "model" => model, "direction" => "output")

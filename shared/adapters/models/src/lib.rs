@@ -2,18 +2,23 @@
 //! compatible servers.
 //!
 //! A call runs in the background, ends within its deadline, and is retried only after transient
-//! errors. Keys are sent only to the server. The server's error messages are never passed on,
-//! because they may echo the request.
+//! errors. Every request is paid from one shared budget. Keys are sent only to the server, and its
+//! error messages are redacted, because they may echo the request.
 
 mod anthropic;
+mod budget;
 mod call;
 mod client;
 mod key;
 mod openai;
+mod prices;
 mod served;
+mod spend;
 
+pub use budget::Budget;
 pub use client::{HttpModel, ModelError, ModelSettings};
 pub use key::{ApiKey, KeyError};
+pub use prices::{ASSUMED_PRICE, effort_of, price_of, reserved_micro_usd};
 
 #[cfg(test)]
 mod scripted;

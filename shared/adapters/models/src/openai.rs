@@ -1,57 +1,124 @@
 //! OpenAI's Chat Completions API, and the servers that are compatible with it.
 
-use picket_core::opinion::{ModelReply, ModelRequest, TokenUsage, UnusableReason};
+use super::ModelSettings;
+use picket_core::opinion::{
+    ModelReply, ModelRequest, ModelTurn, TokenUsage, ToolCall, UnusableReason,
+};
 use serde_json::{Value, json};
 
 pub(super) const COMPLETIONS_PATH: &str = "/chat/completions";
 
-/// `own` is true for OpenAI's own API. Its newer models accept only `max_completion_tokens`, while
-/// most compatible servers accept only `max_tokens`.
-pub(super) fn request_body(model: &str, request: &ModelRequest, own: bool) -> Value {
-    let limit = if own {
-        "max_completion_tokens"
-    } else {
-        "max_tokens"
+pub(super) fn request_body(settings: &ModelSettings, request: &ModelRequest) -> Value {
+    let mut body = json!({ "model": settings.model, "messages": messages(request) });
+    // OpenAI's newer models accept only the first name, and most other servers only the second.
+    let limit = match settings.token_limit_parameter.as_str() {
+        "" if settings.own => "max_completion_tokens",
+        "" => "max_tokens",
+        named => named,
     };
-    let mut body = json!({
-        "model": model,
-        "messages": [
-            { "role": "system", "content": request.instructions },
-            { "role": "user", "content": request.data },
-        ],
-        "response_format": {
+    body[limit] = json!(request.output_tokens_max);
+    if let Some(effort) = &settings.effort {
+        body["reasoning_effort"] = json!(effort);
+    }
+    // Local servers apply a schema to every token, which rules out tool calls, and some ignore
+    // `tool_choice`. They get either the tools or the schema.
+    let offers_tools = !request.tools.is_empty() && (settings.own || !request.must_answer);
+    if offers_tools {
+        let tools = request.tools.iter().map(|t| {
+            json!({ "type": "function", "function": { "name": t.name, "description": t.description, "parameters": t.schema } })
+        });
+        body["tools"] = tools.collect();
+        if request.must_answer {
+            body["tool_choice"] = json!("none");
+        }
+        if refuses_tools_while_reasoning(&settings.model) {
+            body["reasoning_effort"] = json!("none");
+        }
+    }
+    if settings.own || !offers_tools {
+        body["response_format"] = json!({
             "type": "json_schema",
             "json_schema": { "name": "diagnosis", "strict": true, "schema": request.schema },
-        },
-    });
-    body[limit] = json!(request.output_tokens_max);
+        });
+    }
     body
 }
 
+/// From GPT-5.4 on, this API accepts tools only with the effort `none`.
+fn refuses_tools_while_reasoning(model: &str) -> bool {
+    let minor = model
+        .strip_prefix("gpt-5.")
+        .and_then(|rest| rest.split('-').next());
+    minor
+        .and_then(|minor| minor.parse::<u32>().ok())
+        .is_some_and(|minor| minor >= 4)
+}
+
+fn messages(request: &ModelRequest) -> Vec<Value> {
+    let mut messages = vec![
+        json!({ "role": "system", "content": request.instructions }),
+        json!({ "role": "user", "content": request.data }),
+    ];
+    for exchange in &request.exchanges {
+        messages.push(exchange.turn.blocks.clone());
+        messages.extend(exchange.results.iter().map(
+            |result| json!({ "role": "tool", "tool_call_id": result.call, "content": result.text }),
+        ));
+        if !exchange.note.is_empty() {
+            messages.push(json!({ "role": "user", "content": exchange.note }));
+        }
+    }
+    messages
+}
+
 pub(super) fn parse_reply(answer: &Value) -> ModelReply {
-    let count = |name: &str| answer["usage"][name].as_u64().unwrap_or(0);
-    let usage = answer["usage"].is_object().then(|| TokenUsage {
-        input_tokens: count("prompt_tokens"),
-        output_tokens: count("completion_tokens"),
-    });
+    let count = |name: &str| answer["usage"][name].as_u64();
+    let total = count("total_tokens").unwrap_or(0);
+    let usage =
+        count("prompt_tokens")
+            .zip(count("completion_tokens"))
+            .map(|(input_tokens, output)| TokenUsage {
+                input_tokens,
+                // Some servers count reasoning only in the total.
+                output_tokens: output.max(total.saturating_sub(input_tokens)),
+            });
     let choice = &answer["choices"][0];
     let message = &choice["message"];
-    let malformed = |why: &str| {
-        Err(UnusableReason::Malformed {
-            why: why.to_owned(),
-        })
-    };
-    let text = match (
+    let message = match (
         choice["finish_reason"].as_str(),
         message["refusal"].as_str(),
-        message["content"].as_str(),
     ) {
-        (_, Some(refusal), _) if !refusal.is_empty() => Err(UnusableReason::Refused),
-        (Some("content_filter"), ..) => Err(UnusableReason::Refused),
-        (Some("length"), ..) => Err(UnusableReason::Truncated),
-        (Some("stop"), _, Some(content)) if !content.is_empty() => Ok(content.to_owned()),
-        (Some("stop"), ..) => malformed("it is empty"),
-        _ => malformed("unknown finish reason"),
+        (_, Some(refusal)) if !refusal.is_empty() => Err(UnusableReason::Refused),
+        (Some("content_filter"), _) => Err(UnusableReason::Refused),
+        (Some("length"), _) => Err(UnusableReason::Truncated),
+        (Some("stop" | "tool_calls"), _) => Ok(read_message(message)),
+        _ => Err(UnusableReason::Malformed {
+            why: "unknown finish reason".to_owned(),
+        }),
     };
-    ModelReply { text, usage }
+    super::call::reply_from(message, usage)
+}
+
+fn read_message(message: &Value) -> (String, ModelTurn) {
+    let string = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let read_call = |call: &Value| {
+        let arguments = &call["function"]["arguments"];
+        ToolCall {
+            id: string(&call["id"]),
+            name: string(&call["function"]["name"]),
+            arguments: match arguments.as_str() {
+                Some("") => json!({}),
+                Some(text) => serde_json::from_str(text).unwrap_or_else(|_| json!(text)),
+                None => arguments.clone(),
+            },
+        }
+    };
+    let calls = message["tool_calls"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(read_call)
+        .collect();
+    let blocks = message.clone();
+    (string(&message["content"]), ModelTurn { calls, blocks })
 }

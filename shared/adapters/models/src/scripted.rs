@@ -1,12 +1,13 @@
 //! A model server for tests. It records requests and responds according to a script. The tests of
 //! the built-in agents include this file too.
 
-use super::{ApiKey, HttpModel, ModelSettings};
+use super::{ApiKey, Budget, HttpModel, ModelSettings};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, Response, Uri};
 use axum::routing::post;
-use picket_core::config::ReasonerProvider;
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::config::{ModelPrice, Models, ReasonerProvider};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 /// A timeout that only a stalled test server reaches.
 pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const LONG_WAIT_MS: u64 = 40_000;
-pub(super) const CLAUDE_MODEL: &str = "claude-sonnet-4-5";
+pub(super) const CLAUDE_MODEL: &str = "claude-sonnet-5-6";
 
 pub(super) fn model_settings(
     provider: ReasonerProvider,
@@ -31,6 +32,14 @@ pub(super) fn model_settings(
         key,
         ca_pem: None,
         own: false,
+        token_limit_parameter: String::new(),
+        effort: None,
+        price: ModelPrice {
+            input_usd_per_million: 3.0,
+            output_usd_per_million: 15.0,
+        },
+        budget: Budget::new(InMemoryBus::default(), &Models::default(), || 0.0),
+        redact: |text| text.replace("hunter2", "[redacted]"),
         deadline,
         draw: || 0.0,
     }

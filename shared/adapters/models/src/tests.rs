@@ -1,5 +1,8 @@
 //! Tests the client against an in-process server.
 
+mod conversations;
+mod spending;
+
 use super::scripted::{
     CLAUDE_MODEL, LONG_TIMEOUT, LONG_WAIT_MS, RecordedRequest, ScriptedResponse, ScriptedServer,
     anthropic_response, claude_client, gpt_client, model_settings, ok_response, openai_response,
@@ -19,6 +22,7 @@ fn sample_request() -> ModelRequest {
         data: "{\"evidence\":[]}".into(),
         schema,
         output_tokens_max: 500,
+        ..ModelRequest::default()
     }
 }
 
@@ -45,14 +49,14 @@ async fn sends_anthropic_request_format() {
             .await;
     let reply = call_model(&claude_client(&server, LONG_TIMEOUT)).await;
     assert_eq!(
-        reply,
-        ModelReply {
-            text: Ok("{\"a\":1}".into()),
-            usage: Some(TokenUsage {
+        (reply.text, reply.usage),
+        (
+            Ok("{\"a\":1}".into()),
+            Some(TokenUsage {
                 input_tokens: 1000,
                 output_tokens: 50
             })
-        }
+        )
     );
     let seen = server.recorded_requests().remove(0);
     assert_eq!(
@@ -73,7 +77,13 @@ async fn sends_anthropic_request_format() {
 
 #[test]
 fn older_models_use_tool_call() {
-    let body = anthropic::request_body("claude-3-5-sonnet", &sample_request());
+    let settings = model_settings(
+        ReasonerProvider::Anthropic,
+        "",
+        "claude-3-5-sonnet",
+        LONG_TIMEOUT,
+    );
+    let body = anthropic::request_body(&settings, &sample_request());
     assert_eq!(
         body["tool_choice"],
         json!({ "type": "tool", "name": "answer" })
@@ -93,14 +103,14 @@ async fn sends_openai_request_format() {
         ScriptedServer::start(|_, _| ok_response(&openai_response("{\"a\":1}", "stop"))).await;
     let reply = call_model(&gpt_client(&server, LONG_TIMEOUT)).await;
     assert_eq!(
-        reply,
-        ModelReply {
-            text: Ok("{\"a\":1}".into()),
-            usage: Some(TokenUsage {
+        (reply.text, reply.usage),
+        (
+            Ok("{\"a\":1}".into()),
+            Some(TokenUsage {
                 input_tokens: 1000,
                 output_tokens: 50
             })
-        }
+        )
     );
     let seen = server.recorded_requests().remove(0);
     assert_eq!(
@@ -115,11 +125,18 @@ async fn sends_openai_request_format() {
         (&seen.body["response_format"], &seen.body["max_tokens"]),
         (&format, &json!(500))
     );
-    let own = openai::request_body("gpt-4o", &sample_request(), true);
-    assert_eq!(
-        (&own["max_completion_tokens"], &own["max_tokens"]),
-        (&json!(500), &Value::Null)
-    );
+    for (own, named) in [(true, ""), (false, "max_completion_tokens")] {
+        let settings = ModelSettings {
+            own,
+            token_limit_parameter: named.into(),
+            ..model_settings(ReasonerProvider::Openai, "", "gpt-4o", LONG_TIMEOUT)
+        };
+        let body = openai::request_body(&settings, &sample_request());
+        assert_eq!(
+            (&body["max_completion_tokens"], &body["max_tokens"]),
+            (&json!(500), &Value::Null)
+        );
+    }
 }
 
 #[test]
@@ -144,7 +161,7 @@ fn maps_stop_reasons() {
     for (stop, why) in [
         ("length", "truncated"),
         ("content_filter", "refused"),
-        ("tool_calls", "malformed"),
+        ("novelty", "malformed"),
     ] {
         assert_eq!(gpt(&openai_response("{}", stop)), Err(why), "{stop}");
     }
@@ -214,7 +231,7 @@ async fn retries_transient_errors() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn permanent_errors_are_not_retried_or_echoed() {
+async fn permanent_errors_are_not_retried_and_show_no_secret() {
     for (status, body, expected) in [
         (
             401,
@@ -224,7 +241,7 @@ async fn permanent_errors_are_not_retried_or_echoed() {
         (
             404,
             json!({ "error": { "type": "not_found_error", "message": "model" } }),
-            "status 404 not_found_error",
+            "status 404 not_found_error: model",
         ),
         (
             429,
@@ -235,6 +252,16 @@ async fn permanent_errors_are_not_retried_or_echoed() {
             400,
             json!({ "error": { "type": "say sk-planted-key", "code": null } }),
             "status 400",
+        ),
+        (
+            400,
+            json!({ "error": { "type": "invalid_request_error", "message": "No credit for sk-planted-key\nhunter2 <!here>" } }),
+            "status 400 invalid_request_error: No credit for [key] [redacted]  !here ",
+        ),
+        (
+            400,
+            json!({ "error": "prompt too long" }),
+            "status 400: prompt too long",
         ),
         (307, json!({}), "status 307"),
     ] {

@@ -4,12 +4,12 @@
 use super::connection::{Connection, WithoutServer};
 use super::cursor::ConsumerCursor;
 use super::payload;
-use super::streams::{LazyStream, StreamSettings};
+use super::streams::{LazyStream, StreamSettings, creation_stamp};
 use super::topics::{read_latest_values, topic_subject};
 use async_nats::HeaderMap;
-use async_nats::header::NATS_MESSAGE_ID;
-use async_nats::jetstream::Context;
+use async_nats::header::{NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, NATS_MESSAGE_ID};
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
+use async_nats::jetstream::{Context, Error as ServerError, ErrorCode};
 use picket_core::action::Digest;
 use picket_core::config::NatsSettings;
 use picket_core::ports::{Bus, Delivery, PortError, PortResult, Subscription, TopicValue};
@@ -232,6 +232,18 @@ impl Bus for JetStreamBus {
             .await
     }
 
+    async fn put_if_unchanged(&self, topic: &str, value: Vec<u8>, revision: u64) -> PortResult<()> {
+        let subject = topic_subject(topic)?;
+        let finding = self.topics.find_or_create(self.context());
+        let stream = with_timeout(CALL_TIMEOUT, &subject, finding).await;
+        let stream = stream.map_err(|error| self.note_failure(&self.topics, error))?;
+        // The revision of a lost stream gives 0, which only matches a topic without a value.
+        let sequence = revision.saturating_sub(creation_stamp(&stream.cached_info().config));
+        let mut headers = HeaderMap::new();
+        headers.insert(NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, sequence.to_string());
+        self.send(&self.topics, subject, headers, value).await
+    }
+
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
         let what = format!("NATS stream {}", self.topics.name());
         let read = with_timeout(READ_TIMEOUT, &what, async {
@@ -264,7 +276,15 @@ fn publish_error(what: &str, error: &PublishError) -> PortError {
     let what = what.to_owned();
     let why = std::error::Error::source(error)
         .map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
+    // A cluster sends this code while another write to the subject is being replicated.
+    let is_overtaken = std::error::Error::source(error)
+        .and_then(|source| source.downcast_ref::<ServerError>())
+        .is_some_and(|source| {
+            source.error_code() == ErrorCode::STREAM_WRONG_LAST_SEQUENCE_CONSTANT
+        });
     match error.kind() {
+        _ if is_overtaken => PortError::Conflict { what },
+        PublishErrorKind::WrongLastSequence => PortError::Conflict { what },
         PublishErrorKind::TimedOut => PortError::Timeout { what },
         PublishErrorKind::MaxPayloadExceeded => PortError::refused(what, why),
         PublishErrorKind::MaxAckPending => PortError::Full {

@@ -140,12 +140,7 @@ fn an_action_needs_a_cited_runbook_that_supports_it() {
 #[test]
 fn waits_for_models_and_asks_once() {
     let model = model_with_fixed_answer("slow", "bad_deployment", "pricing", "rollback");
-    let engine = engine_with_models(
-        &RETRIEVER,
-        &[&model],
-        HIGH_SPENDING_LIMITS,
-        EngineSettings::default(),
-    );
+    let engine = engine_with_models(&RETRIEVER, &[&model], EngineSettings::default());
     let scene = bad_deployment_scene();
     let look = || poll_ready_future(engine.diagnose(&scene.incident(), &scene.context)).unwrap();
     model.answers.store(false, Ordering::SeqCst);
@@ -179,50 +174,9 @@ fn waits_for_models_and_asks_once() {
 }
 
 #[test]
-fn enforces_and_reports_spending_limits() {
-    let model = model_with_fixed_answer("m", "bad_deployment", "pricing", "rollback");
-    let spent = |caps| {
-        let engine = engine_with_models(&RETRIEVER, &[&model], caps, EngineSettings::default());
-        let diagnosis = poll_ready_future(engine.diagnose(
-            &bad_deployment_scene().incident(),
-            &bad_deployment_scene().context,
-        ))
-        .unwrap();
-        assert_eq!(diagnosis.verdict, bad_deployment_scene().diagnose().verdict);
-        match &diagnosis.opinions[0].stance {
-            ModelAgreement::Unusable { why } => why.clone(),
-            other => panic!("{other:?}"),
-        }
-    };
-    assert_eq!(
-        spent(SpendingLimits {
-            hour_micro_usd: 1000,
-            ..HIGH_SPENDING_LIMITS
-        }),
-        UnusableReason::HourSpent
-    );
-    assert_eq!(
-        spent(SpendingLimits {
-            incident_micro_usd: 1000,
-            ..HIGH_SPENDING_LIMITS
-        }),
-        UnusableReason::IncidentSpent
-    );
-    assert!(
-        model.asked.lock().unwrap().is_empty(),
-        "no request may be sent once the spending limit is reached"
-    );
-}
-
-#[test]
 fn backs_off_from_failing_server() {
     let model = MockModel::new("m", |_| Err(UnusableReason::TimedOut));
-    let engine = engine_with_models(
-        &RETRIEVER,
-        &[&model],
-        HIGH_SPENDING_LIMITS,
-        EngineSettings::default(),
-    );
+    let engine = engine_with_models(&RETRIEVER, &[&model], EngineSettings::default());
     let look = |id: usize, now: i64| {
         let scene = IncidentScene::new(now)
             .with_rollout("pricing", now - 70)

@@ -99,6 +99,28 @@ impl InMemoryBus {
         Ok(())
     }
 
+    fn put_topic(&self, topic: &str, value: Vec<u8>, expected: Option<u64>) -> PortResult<()> {
+        picket_core::topics::validate(topic)?;
+        let mut state = self.lock_state()?;
+        let current = state.topics.get(topic).map_or(0, |value| value.revision);
+        if expected.is_some_and(|revision| revision != current) {
+            return Err(PortError::Conflict {
+                what: topic.to_owned(),
+            });
+        }
+        state.last_revision += 1;
+        let revision = state.last_revision;
+        state.topics.insert(
+            topic.to_owned(),
+            TopicValue {
+                topic: topic.to_owned(),
+                value,
+                revision,
+            },
+        );
+        Ok(())
+    }
+
     fn lock_state(&self) -> PortResult<MutexGuard<'_, BusState>> {
         self.state.lock().map_err(|_| PortError::Damaged {
             what: "the in-memory bus".to_owned(),
@@ -205,19 +227,11 @@ impl Bus for InMemoryBus {
     }
 
     async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
-        picket_core::topics::validate(topic)?;
-        let mut state = self.lock_state()?;
-        state.last_revision += 1;
-        let revision = state.last_revision;
-        state.topics.insert(
-            topic.to_owned(),
-            TopicValue {
-                topic: topic.to_owned(),
-                value,
-                revision,
-            },
-        );
-        Ok(())
+        self.put_topic(topic, value, None)
+    }
+
+    async fn put_if_unchanged(&self, topic: &str, value: Vec<u8>, revision: u64) -> PortResult<()> {
+        self.put_topic(topic, value, Some(revision))
     }
 
     async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {

@@ -1,0 +1,124 @@
+//! Keeps the [`SpendRecord`] in one topic of the bus, so that the caps hold for all processes
+//! together and across restarts.
+
+use super::spend::{Caps, Reservation, SpendRecord};
+use picket_core::config::Models;
+use picket_core::opinion::UnusableReason;
+use picket_core::ports::{Bus, PortError};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+const SPEND_TOPIC: &str = "model-spend.all";
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest pause after another process has written first.
+const CONFLICT_PAUSE: Duration = Duration::from_millis(20);
+
+type Change = Box<dyn Fn(&mut SpendRecord) -> Result<(), UnusableReason> + Send + Sync>;
+type Update = Pin<Box<dyn Future<Output = Result<(), UnusableReason>> + Send>>;
+
+/// The spending caps that all calls to models share.
+#[derive(Clone)]
+pub struct Budget {
+    caps: Caps,
+    update: Arc<dyn Fn(Change) -> Update + Send + Sync>,
+}
+
+impl std::fmt::Debug for Budget {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.caps.fmt(f)
+    }
+}
+
+impl Budget {
+    /// `draw` returns a random number in 0..1.
+    pub fn new<B: Bus + Clone + 'static>(bus: B, settings: &Models, draw: fn() -> f64) -> Self {
+        Self {
+            caps: Caps {
+                hour: (settings.hour_cap_usd * 1e6) as u64,
+                account: (settings.incident_cap_usd * 1e6) as u64,
+            },
+            update: Arc::new(move |change| {
+                let update = update_record(bus.clone(), change, draw);
+                Box::pin(async move {
+                    let updated = tokio::time::timeout(UPDATE_TIMEOUT, update).await;
+                    updated.unwrap_or_else(|_| Err(unreachable_record(&"no answer in time")))
+                })
+            }),
+        }
+    }
+
+    /// Sets money aside for one request. Unless it is settled, all of it counts as spent.
+    pub(super) async fn reserve(
+        &self,
+        account: &str,
+        micro_usd: u64,
+    ) -> Result<Reservation, UnusableReason> {
+        let reservation = Reservation {
+            account: account.to_owned(),
+            // Providers bill in real time, whatever the speed of the mesh's clock.
+            minute: SystemTime::UNIX_EPOCH
+                .elapsed()
+                .unwrap_or_default()
+                .as_secs()
+                / 60,
+            micro_usd,
+        };
+        if micro_usd > 0 {
+            let (wanted, caps) = (reservation.clone(), self.caps);
+            (self.update)(Box::new(move |record| record.reserve(&wanted, caps))).await?;
+        }
+        Ok(reservation)
+    }
+
+    /// Replaces the reserved amount by the actual cost.
+    pub(super) async fn settle(self, reservation: Reservation, micro_usd: u64) {
+        if reservation.micro_usd == micro_usd {
+            return;
+        }
+        let settled = (self.update)(Box::new(move |record| {
+            record.settle(&reservation, micro_usd);
+            Ok(())
+        }));
+        if let Err(why) = settled.await {
+            tracing::warn!(%why, "the reserved cost of a model call counts as spent");
+        }
+    }
+}
+
+/// Only a conflict is retried. After another error the write may have happened, and a second one
+/// could refund a call twice.
+async fn update_record(
+    bus: impl Bus,
+    change: Change,
+    draw: fn() -> f64,
+) -> Result<(), UnusableReason> {
+    loop {
+        let stored = bus
+            .latest(SPEND_TOPIC, 0)
+            .await
+            .map_err(|e| unreachable_record(&e))?
+            .pop();
+        let mut record = match &stored {
+            Some(stored) => {
+                serde_json::from_slice(&stored.value).map_err(|e| unreachable_record(&e))?
+            }
+            None => SpendRecord::default(),
+        };
+        change(&mut record)?;
+        let value = serde_json::to_vec(&record).map_err(|e| unreachable_record(&e))?;
+        let revision = stored.map_or(0, |stored| stored.revision);
+        match bus.put_if_unchanged(SPEND_TOPIC, value, revision).await {
+            Err(PortError::Conflict { .. }) => {
+                tokio::time::sleep(CONFLICT_PAUSE.mul_f64(draw())).await
+            }
+            written => return written.map_err(|e| unreachable_record(&e)),
+        }
+    }
+}
+
+fn unreachable_record(error: &impl std::fmt::Display) -> UnusableReason {
+    let why =
+        format!("the spending record in the bus topic {SPEND_TOPIC} cannot be updated: {error}");
+    UnusableReason::Unavailable { why }
+}

@@ -1,0 +1,149 @@
+//! What Picket knows about models by name. All sums are in micro-dollars: a price in US dollars per
+//! million tokens is the same number in micro-dollars per token.
+
+use picket_core::config::{ModelPrice, Models};
+use picket_core::opinion::TokenUsage;
+
+/// Name, list prices of input and output, and whether the model accepts a reasoning effort. Names
+/// must match exactly, because a successor can cost several times as much.
+const KNOWN_MODELS: &[(&str, f64, f64, bool)] = &[
+    ("claude-3-haiku", 0.25, 1.25, false),
+    ("claude-3-5-haiku", 0.8, 4.0, false),
+    ("claude-3-5-sonnet", 3.0, 15.0, false),
+    ("claude-3-7-sonnet", 3.0, 15.0, false),
+    ("claude-haiku-4-5", 1.0, 5.0, false),
+    ("claude-sonnet-4", 3.0, 15.0, false),
+    ("claude-sonnet-4-5", 3.0, 15.0, false),
+    ("claude-sonnet-4-6", 3.0, 15.0, true),
+    ("claude-sonnet-5", 2.0, 10.0, true),
+    ("claude-sonnet-5-5", 2.0, 10.0, true),
+    ("claude-sonnet-5-6", 2.0, 10.0, true),
+    ("claude-opus-4-5", 5.0, 25.0, true),
+    ("claude-opus-4-6", 5.0, 25.0, true),
+    ("claude-opus-4-7", 5.0, 25.0, true),
+    ("claude-opus-5", 5.0, 25.0, true),
+    ("claude-opus-5-5", 4.0, 20.0, true),
+    ("gpt-4o", 2.5, 10.0, false),
+    ("gpt-4o-2024-05-13", 5.0, 15.0, false),
+    ("gpt-4o-mini", 0.15, 0.6, false),
+    ("gpt-4.1", 2.0, 8.0, false),
+    ("gpt-4.1-mini", 0.4, 1.6, false),
+    ("gpt-5", 1.25, 10.0, true),
+    ("gpt-5-mini", 0.25, 2.0, true),
+    ("gpt-5-nano", 0.05, 0.4, true),
+    ("gpt-5.5", 5.0, 30.0, true),
+    ("o3", 2.0, 8.0, true),
+    ("o3-mini", 1.1, 4.4, true),
+    ("o4-mini", 1.1, 4.4, true),
+];
+
+/// The price assumed for an unknown model.
+pub const ASSUMED_PRICE: ModelPrice = ModelPrice {
+    input_usd_per_million: 15.0,
+    output_usd_per_million: 75.0,
+};
+
+/// Bytes per input token, for reserving a call's cost. English prose averages four, but a request
+/// is JSON with many numbers and names.
+const BYTES_PER_TOKEN: usize = 2;
+
+/// Finds the model, which may have the date of a snapshot after its name.
+fn find_known(model: &str) -> Option<&'static (&'static str, f64, f64, bool)> {
+    let is_date = |rest: &str| {
+        let digits = rest.replace('-', "");
+        rest.starts_with("-20") && digits.len() == 8 && digits.bytes().all(|b| b.is_ascii_digit())
+    };
+    let exact = KNOWN_MODELS.iter().find(|known| known.0 == model);
+    let dated = || {
+        KNOWN_MODELS
+            .iter()
+            .find(|known| model.strip_prefix(known.0).is_some_and(is_date))
+    };
+    exact.or_else(dated)
+}
+
+/// Returns the configured price of a model, or else its list price. An exact name wins over
+/// prefixes that end in `*`, and a longer prefix over a shorter one.
+#[must_use]
+pub fn price_of(model: &str, settings: &Models) -> Option<ModelPrice> {
+    let fits = |name: &str| {
+        name.strip_suffix('*')
+            .map_or(model == name, |beginning| model.starts_with(beginning))
+    };
+    let configured = settings.prices.iter().filter(|(name, _)| fits(name));
+    let best = configured.max_by_key(|(name, _)| (!name.ends_with('*'), name.len()));
+    best.map(|(_, price)| *price).or_else(|| {
+        find_known(model).map(|&(_, input, output, _)| ModelPrice {
+            input_usd_per_million: input,
+            output_usd_per_million: output,
+        })
+    })
+}
+
+/// Returns the reasoning effort to ask for. Other models refuse the parameter, and a higher effort
+/// can use up the output limit before the answer begins.
+#[must_use]
+pub fn effort_of(model: &str, settings: &Models) -> Option<String> {
+    match settings.effort.get(model) {
+        Some(effort) => (!effort.is_empty()).then(|| effort.clone()),
+        None => find_known(model)
+            .filter(|known| known.3)
+            .map(|_| "low".to_owned()),
+    }
+}
+
+/// Returns the cost of a call, rounded up.
+pub(super) fn cost_micro_usd(price: ModelPrice, usage: TokenUsage) -> u64 {
+    let input = price.input_usd_per_million * usage.input_tokens as f64;
+    (input + price.output_usd_per_million * usage.output_tokens as f64).ceil() as u64
+}
+
+/// Returns what is reserved for a request of this size.
+#[must_use]
+pub fn reserved_micro_usd(price: ModelPrice, bytes: usize, output_tokens_max: u32) -> u64 {
+    let usage = TokenUsage {
+        input_tokens: bytes.div_ceil(BYTES_PER_TOKEN) as u64,
+        output_tokens: output_tokens_max.into(),
+    };
+    cost_micro_usd(price, usage)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn matches_exact_names_and_prefers_the_configuration() {
+        let price = |input_usd_per_million| ModelPrice {
+            input_usd_per_million,
+            output_usd_per_million: 0.0,
+        };
+        let settings = Models {
+            prices: [("qwen*", 0.0), ("qwen3:235b", 1.0), ("o3", 7.0)]
+                .map(|(name, input)| (name.to_owned(), price(input)))
+                .into(),
+            effort: [("qwen3:8b", "none"), ("o3", "")]
+                .map(|(name, effort)| (name.to_owned(), effort.to_owned()))
+                .into(),
+            ..Models::default()
+        };
+        for (model, input, effort) in [
+            ("qwen3:8b", Some(0.0), Some("none")),
+            ("qwen3:235b", Some(1.0), None),
+            ("o3", Some(7.0), None),
+            ("gpt-5.5", Some(5.0), Some("low")),
+            ("gpt-4o-mini-2024-07-18", Some(0.15), None),
+            ("gpt-4o-2024-05-13", Some(5.0), None),
+            ("claude-haiku-4-5-20251001", Some(1.0), None),
+            ("gpt-5-pro", None, None),
+            ("claude-sonnet-5-9", None, None),
+        ] {
+            let found = price_of(model, &settings).map(|price| price.input_usd_per_million);
+            assert_eq!(
+                (found, effort_of(model, &settings).as_deref()),
+                (input, effort),
+                "{model}"
+            );
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Tests what calls cost, and that the caps hold for clients that share only the bus.
+
+use super::*;
+use crate::Budget;
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::config::{ModelPrice, Models};
+use picket_core::ports::Bus as _;
+
+/// At a dollar per million output tokens, the sample request reserves this many micro-dollars.
+const RESERVED: u64 = 500;
+/// The same for the output of a scripted response.
+const BILLED: u64 = 50;
+const TOPIC: &str = "model-spend.all";
+
+fn settings_on(bus: &InMemoryBus, server: &ScriptedServer) -> ModelSettings {
+    let caps = Models {
+        hour_cap_usd: 0.0016,
+        incident_cap_usd: 0.0011,
+        ..Models::default()
+    };
+    ModelSettings {
+        price: ModelPrice {
+            input_usd_per_million: 0.0,
+            output_usd_per_million: 1.0,
+        },
+        budget: Budget::new(bus.clone(), &caps, || 0.0),
+        ..model_settings(ReasonerProvider::Openai, &server.address, "m", LONG_TIMEOUT)
+    }
+}
+
+async fn recorded_cost(bus: &InMemoryBus) -> u64 {
+    let stored = bus.latest(TOPIC, 0).await.unwrap().remove(0);
+    let record: Value = serde_json::from_slice(&stored.value).unwrap();
+    let minutes = record["minutes"].as_object().unwrap();
+    minutes.values().filter_map(Value::as_u64).sum()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn counts_what_the_provider_may_have_billed() {
+    let finished = |reason| (200, openai_response("{}", reason));
+    let error = |status| (status, json!({}));
+    let with_usage = |usage: Value| {
+        let mut response = openai_response("{}", "stop");
+        response["usage"] = usage;
+        (200, response)
+    };
+    let reasoning = json!({ "prompt_tokens": 10, "completion_tokens": 5, "total_tokens": 310 });
+    for (responses, cost) in [
+        (vec![finished("stop")], BILLED),
+        (vec![finished("length")], BILLED),
+        (vec![finished("content_filter")], BILLED),
+        (vec![with_usage(reasoning)], 300),
+        (vec![with_usage(json!({}))], RESERVED),
+        (vec![error(400)], 0),
+        (vec![error(429), error(529), finished("stop")], BILLED),
+        (vec![error(529); 4], 0),
+        (vec![error(504), finished("stop")], RESERVED + BILLED),
+        // The cap of the incident stops the third attempt.
+        (vec![error(504); 2], 2 * RESERVED),
+    ] {
+        let script = responses.clone();
+        let server = ScriptedServer::start(move |_, before| {
+            let (status, body) = &script[before];
+            ScriptedResponse::Answer(*status, vec![("retry-after-ms", "0")], body.to_string())
+        })
+        .await;
+        let bus = InMemoryBus::default();
+        let reply = call_model(&HttpModel::new(settings_on(&bus, &server)).unwrap()).await;
+        let requests = server.recorded_requests().len();
+        assert_eq!(
+            (reply.cost_micro_usd, recorded_cost(&bus).await, requests),
+            (cost, cost, responses.len()),
+            "{responses:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn running_calls_of_several_clients_cannot_exceed_a_cap_together() {
+    for (accounts, allowed, refusal) in [
+        (1, 2, UnusableReason::IncidentSpent),
+        (8, 3, UnusableReason::HourSpent),
+    ] {
+        let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
+        let bus = InMemoryBus::default();
+        let mut calls = tokio::task::JoinSet::new();
+        for client in 0..8 {
+            let model = HttpModel::new(settings_on(&bus, &server)).unwrap();
+            let request = ModelRequest {
+                account: (client % accounts).to_string(),
+                ..sample_request()
+            };
+            calls.spawn(async move { model.ask(&Digest::of(b"call"), request).await });
+        }
+        for _ in allowed..8 {
+            let reply = calls.join_next().await.unwrap().unwrap();
+            assert_eq!(
+                (reply.text, reply.cost_micro_usd),
+                (Err(refusal.clone()), 0)
+            );
+        }
+        server.wait_for_requests(allowed).await;
+        assert_eq!(recorded_cost(&bus).await, allowed as u64 * RESERVED);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn call_that_times_out_keeps_its_reservation() {
+    let server = ScriptedServer::start(|_, _| ScriptedResponse::Stall).await;
+    let bus = InMemoryBus::default();
+    let settings = ModelSettings {
+        deadline: Duration::from_secs(1),
+        ..settings_on(&bus, &server)
+    };
+    let reply = call_model(&HttpModel::new(settings).unwrap()).await;
+    assert_eq!(
+        (reply.text, reply.cost_micro_usd, recorded_cost(&bus).await),
+        (Err(UnusableReason::TimedOut), RESERVED, RESERVED)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_free_models_are_called_without_the_record() {
+    let server = ScriptedServer::start(|_, _| ok_response(&openai_response("{}", "stop"))).await;
+    let bus = InMemoryBus::default();
+    bus.put(TOPIC, b"damaged".to_vec()).await.unwrap();
+    let settings = settings_on(&bus, &server);
+    let why = call_model(&HttpModel::new(settings.clone()).unwrap())
+        .await
+        .text
+        .unwrap_err();
+    assert!(
+        why.to_string().contains(TOPIC) && server.recorded_requests().is_empty(),
+        "{why}"
+    );
+    let free = ModelSettings {
+        price: ModelPrice::default(),
+        ..settings
+    };
+    assert_eq!(
+        call_model(&HttpModel::new(free).unwrap()).await.text,
+        Ok("{}".into())
+    );
+}
