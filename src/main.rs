@@ -112,7 +112,8 @@ enum Command {
     /// Offer Picket's read-only tools to an assistant, as an MCP server on standard input and
     /// output.
     ///
-    /// It needs PICKET_URL, and in PICKET_TOKEN a token from `picket token create --read-only`.
+    /// With sign-in, set PICKET_URL, and PICKET_TOKEN to a token from `picket token create
+    /// --read-only`.
     Mcp,
     /// Check all configured components and suggest fixes.
     Doctor(doctor::DoctorOptions),
@@ -348,7 +349,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Logout { json } => login::logout(json).await?,
         Command::User(command) => account::run_user(&wiring()?, &command).await?,
         Command::Token(command) => account::run_token(&wiring()?, &command).await?,
-        Command::Mcp => mcp::run().await?,
+        Command::Mcp => mcp::run(&wiring()?).await?,
         Command::Doctor(options) => return doctor::run(&wiring()?, &options).await,
         Command::Top(options) => top::run(&wiring()?, &options).await?,
         Command::Savings(options) if options.needs_mesh() => {

@@ -132,7 +132,7 @@ async fn assert_teams_are_apart(run: &SignedInRun) {
 }
 
 /// Lets the official Python client read through `picket mcp`, and returns the token that it used.
-fn assert_assistant_only_reads(run: &SignedInRun) -> String {
+async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
     assert_fails(&mut command(run, "lee", "mcp"), "can change things");
     let token = print(run, "lee", "token create assistant --read-only");
     let variables = [("PICKET_URL", &*run.url), ("PICKET_TOKEN", token.trim())];
@@ -149,9 +149,11 @@ fn assert_assistant_only_reads(run: &SignedInRun) -> String {
     assert_eq!(own["is_error"], false, "{own}");
     assert!(own["text"].as_str().unwrap().contains("shop/"), "{own}");
     assert_eq!(foreign["is_error"], true, "{foreign}");
-    for line in ["stop", "incident accept inc-shop --why fine"] {
-        assert_fails(command(run, "script", line).envs(variables), "read-only");
-    }
+    assert_fails(command(run, "script", "stop").envs(variables), "read-only");
+    let accept = run.request(Method::POST, "/api/cli/accept-incident");
+    let accept = accept.header("x-picket", "1").bearer_auth(token.trim());
+    let refusal = accept.send().await.unwrap().text().await.unwrap();
+    assert!(refusal.contains("read-only"), "{refusal}");
     token.trim().to_owned()
 }
 
@@ -178,7 +180,7 @@ async fn command_line_works_through_the_dashboard_alone() {
     secrets.push(set_password(&run, &link).await);
     log_in(&run, "lee");
     assert_teams_are_apart(&run).await;
-    secrets.push(assert_assistant_only_reads(&run));
+    secrets.push(assert_assistant_only_reads(&run).await);
     assert_fails(&mut command(&run, "admin", "db status"), "pass --config");
 
     let token = print(&run, "admin", "token create ci").trim().to_owned();

@@ -52,6 +52,15 @@ fn slack_body(kind: MessageKind, entry: &LedgerEntry) -> Value {
 }
 
 #[test]
+fn approval_request_names_the_model_that_found_the_cause() {
+    let mut entry = entry_awaiting_approval("act-7");
+    entry.proposal.model = Some("sage".into());
+    let body = slack_body(MessageKind::Ask, &entry);
+    check_body(&body);
+    assert!(body.to_string().contains("the language model sage"));
+}
+
+#[test]
 fn approval_request_contains_all_details() {
     let entry = entry_awaiting_approval("act-7");
     let body = slack_body(MessageKind::Ask, &entry);

@@ -64,6 +64,7 @@ pub async fn add_teams(running: RunningDashboard) -> RunningDashboard {
     all.extend([
         binding("service:bot", Role::Admin, &[]),
         binding("user:second", Role::Admin, &[]),
+        binding("user:reader", Role::Admin, &[]),
         binding("user:shopper", Role::Admin, &["shop"]),
         binding("user:outsider", Role::Admin, &["elsewhere"]),
     ]);
@@ -119,6 +120,16 @@ async fn call(running: &RunningDashboard, name: &str, route: &Route, team: u32) 
         "question": "cart", "text": "a test", "binding": { "subject": "user:new", "role": "viewer" },
     });
     post_as(running, name, &path, &body).await
+}
+
+#[tokio::test]
+async fn read_only_token_of_an_admin_is_refused_at_exactly_the_routes_that_write() {
+    let running = start_with_teams().await;
+    for route in ROUTES {
+        let (status, text) = call(&running, "reader", route, 1).await;
+        assert_eq!(status == 403, route.is_write, "{route:?}: {text}");
+        assert_eq!(running.mesh.take_sent().len(), 0, "{route:?}");
+    }
 }
 
 #[tokio::test]
