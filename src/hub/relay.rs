@@ -227,7 +227,7 @@ impl Relay {
             // With the dot, NATS leaves out the many topics of other clusters.
             let has_many = matches!(
                 family,
-                "evidence" | "inventory" | "names" | "page" | "service" | "usage"
+                "activity" | "evidence" | "inventory" | "names" | "page" | "service" | "usage"
             );
             let dot = if has_many { "." } else { "" };
             prefixes.push(format!("{family}.{cluster}{dot}"));

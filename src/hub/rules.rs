@@ -15,11 +15,13 @@ use picket_core::signal::{Signal, SignalBatch};
 use picket_core::topics::{self, PublishedFacts, PublishedService};
 use picket_core::usage_history::WorkloadHistory;
 use picket_core::workload_names::WorkloadNames;
+use picket_inventory::activity::Activity;
 use picket_store::services_named_in;
 use serde::de::DeserializeOwned;
 
 /// The first tokens of the topics that an observer writes. The second token is its cluster.
-pub const OBSERVER_TOPICS: [&str; 12] = [
+pub const OBSERVER_TOPICS: [&str; 13] = [
+    "activity",
     "evidence",
     "facts",
     "first-look",
@@ -128,6 +130,7 @@ fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool 
     let own_facts = |facts: &ServiceFacts| facts.dependants.iter().all(own);
     match family {
         "inventory" => true,
+        "activity" => holds(value, |one: Activity| one.cluster == *cluster),
         "evidence" => holds(value, |one: PodEvidence| {
             own(&one.service) && one.connections.iter().all(|call| own(&call.peer))
         }),

@@ -14,6 +14,8 @@ use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::topics;
 use picket_detection::exporters::raw_queried_series_names;
+use picket_inventory::activity::ActivitySource;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Real time between two iterations of the observer's loop.
@@ -72,8 +74,11 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let history_file = reader.history_file.clone();
     let saving = (history_file.clone()).map(|file| tokio::spawn(file.save_regularly()));
     let objects = Some(reader.object_source());
-    let mut observer =
-        Observer::new(settings, bus.clone(), coordinator, reader).with_objects(objects);
+    let activity =
+        (history_file.clone()).map(|file| Arc::new(file.history) as Arc<dyn ActivitySource>);
+    let mut observer = Observer::new(settings, bus.clone(), coordinator, reader)
+        .with_objects(objects)
+        .with_activity(activity);
     let mut marker = BusMarker::new(topics::marker_topic(&cluster.into()));
     crate::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");

@@ -4,6 +4,7 @@
 //! Architecture invariant: this crate is pure. Objects and the time are arguments. What was not
 //! read counts as unknown, never as absent.
 
+pub mod activity;
 pub mod fields;
 mod history;
 mod inventory;

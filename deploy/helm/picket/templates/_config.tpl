@@ -85,6 +85,7 @@ authorization {
     { user: agent, password: $AGENT_PASSWORD, permissions: { publish: { deny: [
       "telemetry.>", "replay.>", "topics.grade.>", "topics.notifier.>", "topics.prometheus.>", "topics.stop.>",
       "topics.inventory.>", "topics.facts.>", "topics.service.>", "topics.names.>", "topics.graph.>", "topics.evidence.>",
+      "topics.activity.>",
       "$JS.API.STREAM.UPDATE.>", "$JS.API.STREAM.DELETE.>", "$JS.API.STREAM.PURGE.>", "$JS.API.STREAM.MSG.DELETE.>"
     ] } } }
   ]

@@ -1,6 +1,7 @@
 //! The observer maintains the service graph, reports the state of each service (its "facts") to the
 //! coordinator and grades actions. It is deterministic, read-only and uses no model.
 
+mod activity;
 mod containment;
 mod evidence;
 mod facts;
@@ -20,6 +21,7 @@ mod security_rules;
 pub use objects::ObjectPublisher;
 
 use crate::monitor::WatchedAction;
+use activity::ActivityPublisher;
 use containment::SuspectPod;
 use failures::{Observations, SuspectedFailures};
 use foreign_changes::ExternalChangeTracker;
@@ -42,6 +44,7 @@ use picket_core::time::Timestamp;
 use picket_detection::edges::CallEdgeFinder;
 use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
 use picket_detection::{Acceptance, DetectionSettings, Detector};
+use picket_inventory::activity::ActivitySource;
 use picket_inventory::published::ObjectSource;
 use problems::ProblemIncidents;
 use published::ServicePublisher;
@@ -128,6 +131,7 @@ pub struct Observer<B, C, R> {
     was_posted_in_full: bool,
     published: ServicePublisher,
     objects: Option<ObjectPublisher>,
+    activity: Option<ActivityPublisher>,
     revision_health: RevisionHealthTracker,
     /// The target services of open and recent actions, each with the last time at which it had an
     /// open action.
@@ -186,6 +190,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             was_posted_in_full: false,
             published: ServicePublisher::default(),
             objects: None,
+            activity: None,
             revision_health: RevisionHealthTracker::default(),
             targets: BTreeMap::new(),
             facts_at: None,
@@ -210,6 +215,14 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     pub fn with_objects(mut self, source: Option<Arc<dyn ObjectSource>>) -> Self {
         self.objects =
             source.map(|source| ObjectPublisher::new(self.settings.cluster.clone(), source));
+        self
+    }
+
+    /// Also publishes log patterns and events. Without a source, there are no changes, and only the
+    /// events that arrive as telemetry.
+    #[must_use]
+    pub fn with_activity(mut self, source: Option<Arc<dyn ActivitySource>>) -> Self {
+        self.activity.get_or_insert_default().source = source;
         self
     }
 
@@ -262,7 +275,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let inspected = Box::pin(self.inspect_next_suspect(now)).await;
         self.send_grades(epoch).await?;
         inspected?;
-        // This comes last, because no action may wait for it.
+        // These come last, because no action may wait for them.
+        if let Some(activity) = &mut self.activity {
+            activity.step(&self.bus, &self.settings.cluster, now).await;
+        }
         match &mut self.objects {
             Some(objects) => objects.step(&self.bus, now).await,
             None => Ok(()),
@@ -287,6 +303,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         self.names.forget_published();
         self.problems.forget_published();
         self.graph_at = None;
+        if let Some(activity) = &mut self.activity {
+            activity.forget_published();
+        }
         if let Some(objects) = &mut self.objects {
             objects.forget_published();
         }
@@ -422,6 +441,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     async fn read_telemetry(&mut self, now: Timestamp) -> PortResult<Option<Timestamp>> {
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
+        let activity = &mut self.activity;
         let is_past = !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
         let mut backlog =
             is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
@@ -442,6 +462,9 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 }
                 detector.observe(signal);
                 edges.observe(signal, graph, detector);
+                if let Some(activity) = activity {
+                    activity.observe(signal, detector);
+                }
             })
             .await?;
         self.tick_at = backlog

@@ -20,6 +20,7 @@ use picket_core::ports::{ClusterReader, PortError, PortResult};
 use picket_core::signal::SignalBatch;
 use picket_core::time::{Clock, Timestamp};
 use picket_core::workload_names::WorkloadNames;
+use picket_inventory::activity::{ActivitySource, Occurrence};
 use picket_inventory::published::ObjectSource;
 use picket_inventory::suspects::FailingWorkload;
 use picket_inventory::{History, Inventory, InventoryUpdate, ListedProblem, ProblemTracker};
@@ -117,6 +118,12 @@ impl SharedHistory {
     /// Returns the error of `out`.
     pub fn save(&self, out: impl std::io::Write) -> std::io::Result<()> {
         lock_mirror(&self.0).history().save(out)
+    }
+}
+
+impl ActivitySource for SharedHistory {
+    fn activity_since(&self, since: Timestamp) -> Vec<Occurrence> {
+        lock_mirror(&self.0).inventory().activity_since(since)
     }
 }
 

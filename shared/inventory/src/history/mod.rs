@@ -156,6 +156,10 @@ impl History {
         self.log.in_namespace(namespace)
     }
 
+    pub(crate) fn all_changes(&self) -> impl Iterator<Item = &ObjectChange> {
+        self.log.all()
+    }
+
     /// Returns [`picket_core::revert::state_of`] the object as it is now; `None` if it is gone or
     /// Picket cannot revert it.
     #[must_use]

@@ -17,14 +17,20 @@ impl Outbox {
 
     pub async fn flush<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
         while !self.0.is_empty() {
-            let count = self.0.len().min(CONCURRENT_PUTS);
-            let mut puts = Vec::new();
-            for (topic, value) in &self.0[..count] {
-                puts.push(bus.put(topic, value.clone()));
-            }
-            futures::future::try_join_all(puts).await?;
-            self.0.drain(..count);
+            self.send_some(bus).await?;
         }
+        Ok(())
+    }
+
+    /// Takes one round trip.
+    pub async fn send_some<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
+        let count = self.0.len().min(CONCURRENT_PUTS);
+        let mut puts = Vec::new();
+        for (topic, value) in &self.0[..count] {
+            puts.push(bus.put(topic, value.clone()));
+        }
+        futures::future::try_join_all(puts).await?;
+        self.0.drain(..count);
         Ok(())
     }
 }

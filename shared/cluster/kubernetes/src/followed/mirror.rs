@@ -65,6 +65,10 @@ impl ClusterMirror {
         (self.view.inventory.history, self.clock) = (history, clock);
     }
 
+    pub const fn inventory(&self) -> &picket_inventory::Inventory {
+        &self.view.inventory
+    }
+
     pub const fn history(&self) -> &History {
         &self.view.inventory.history
     }
