@@ -1,5 +1,6 @@
 //! What a tool returns.
 
+use picket_core::ids::IncidentId;
 use picket_core::ports::PortError;
 use picket_knowledge::redact::redact;
 use serde_json::json;
@@ -15,6 +16,8 @@ pub struct ToolOutput {
     lines: Vec<String>,
     /// False if the lines only say that nothing was found.
     pub has_found: bool,
+    /// The incidents that were found, for links.
+    pub incidents: Vec<IncidentId>,
 }
 
 impl ToolOutput {
@@ -35,7 +38,11 @@ impl ToolOutput {
         if !has_found {
             lines.push(if_empty.to_owned());
         }
-        Self { lines, has_found }
+        Self {
+            lines,
+            has_found,
+            incidents: Vec::new(),
+        }
     }
 
     /// Returns the lines for a person.

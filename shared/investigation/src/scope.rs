@@ -1,19 +1,25 @@
 //! What the asker may see.
 
 use picket_core::access::{Access, AccessScope, CallerKind, Grant, Role};
-use picket_core::ids::ServiceId;
+use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::incident::Incident;
 use std::collections::BTreeSet;
 
 /// The clusters, namespaces and agents whose records the tools show.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Scope(Access);
+pub struct Scope {
+    access: Access,
+    blind_to: Option<IncidentId>,
+}
 
 impl Scope {
     /// Shows what the caller's roles show.
     #[must_use]
     pub const fn of_caller(access: Access) -> Self {
-        Self(access)
+        Self {
+            access,
+            blind_to: None,
+        }
     }
 
     /// Shows the namespaces of the incident's services, and the records of its agent there.
@@ -28,7 +34,7 @@ impl Scope {
         let scopes: BTreeSet<_> = services.map(scope_of).collect();
         let role = Role::Viewer;
         let grants = scopes.into_iter().map(|scope| Grant { role, scope });
-        Self(Access {
+        Self::of_caller(Access {
             who: format!("agent:{}", incident.agent),
             kind: CallerKind::Component,
             grants: grants.collect(),
@@ -37,11 +43,33 @@ impl Scope {
 
     #[must_use]
     pub const fn access(&self) -> &Access {
-        &self.0
+        &self.access
     }
 
     #[must_use]
     pub fn sees(&self, service: &ServiceId) -> bool {
-        picket_store::sees_service(&self.0, service)
+        picket_store::sees_service(&self.access, service)
+    }
+
+    /// Also hides this incident, and what models have concluded about others. That keeps a second
+    /// opinion independent.
+    #[must_use]
+    pub fn blind_to(self, incident: IncidentId) -> Self {
+        let blind_to = Some(incident);
+        Self { blind_to, ..self }
+    }
+
+    pub(crate) const fn is_blind(&self) -> bool {
+        self.blind_to.is_some()
+    }
+
+    pub(crate) fn is_blind_to(&self, incident: &IncidentId) -> bool {
+        self.blind_to.as_ref() == Some(incident)
+    }
+
+    /// Returns `None` for all clusters.
+    pub(crate) fn clusters(&self) -> Option<BTreeSet<ClusterName>> {
+        let lists = self.access.grants.iter().map(|grant| &grant.scope.clusters);
+        (!lists.clone().any(BTreeSet::is_empty)).then(|| lists.flatten().cloned().collect())
     }
 }

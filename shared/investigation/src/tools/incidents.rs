@@ -1,0 +1,174 @@
+//! Lists the stored incidents, and shows one in full.
+
+use super::{Call, NOTHING_RECORDED, short_number, variant_name};
+use crate::period::DAY_MS;
+use crate::{ToolError, ToolOutput};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::time::Timestamp;
+use picket_store::{
+    NameMask, PageQuery, StoreRequest, StoreResponse, restrict_incident, services_named_in,
+};
+
+const LISTED_MAX: usize = 20;
+const PAGES_MAX: usize = 10;
+/// An incident can have opened this long before the period in which it is found.
+const EARLIER_MS: i64 = 7 * DAY_MS;
+const ANOMALIES_MAX: usize = 10;
+
+pub(super) async fn list(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
+    let period = call.period(7 * DAY_MS)?;
+    let mut query = PageQuery::new(call.scope.access().clone(), 50);
+    call.text("search")
+        .unwrap_or_default()
+        .clone_into(&mut query.search);
+    query.since = period.from.plus_ms(-EARLIER_MS);
+    query.after = Some((period.until.plus_ms(1), String::new()));
+    let mut found = Vec::new();
+    for _ in 0..PAGES_MAX {
+        let request = StoreRequest::IncidentPage {
+            query: query.clone(),
+        };
+        let page = call.ask(request, |response| match response {
+            StoreResponse::IncidentPage { page } => Some(page),
+            _ => None,
+        });
+        let page = page.await?;
+        let shown = page
+            .items
+            .iter()
+            .filter_map(|one| restrict(call, &one.record));
+        found.extend(shown.filter(|IncidentRecord { incident, .. }| {
+            let is_open = incident.status == IncidentStatus::Open;
+            period.overlaps(
+                incident.opened_at,
+                if is_open {
+                    period.until
+                } else {
+                    incident.updated_at
+                },
+            )
+        }));
+        query.after = page.next;
+        if query.after.is_none() || found.len() > LISTED_MAX {
+            break;
+        }
+    }
+    let has_more = query.after.is_some() || found.len() > LISTED_MAX;
+    let more = has_more.then(|| "There may be older ones. Use `search` or `until`.".to_owned());
+    found.truncate(LISTED_MAX);
+    let lines = found.iter().map(summary).chain(more);
+    let mut output = ToolOutput::new(&format!("Incidents {period}"), lines, NOTHING_RECORDED);
+    output.incidents = found.into_iter().map(|one| one.incident.id).collect();
+    Ok(output)
+}
+
+pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
+    let (id, opened_since) = (call.text("id").unwrap_or_default().into(), Timestamp(0));
+    let parts = call.ask(
+        StoreRequest::IncidentParts { id, opened_since },
+        |response| match response {
+            StoreResponse::IncidentParts { parts } => Some(parts),
+            _ => None,
+        },
+    );
+    let parts = parts.await?;
+    let whole = parts
+        .record
+        .as_ref()
+        .ok_or(ToolError::NotFound("incident"))?;
+    let record = restrict(call, whole).ok_or(ToolError::NotFound("incident"))?;
+    let (access, incident) = (call.scope.access(), &record.incident);
+    let mut lines = vec![summary(&record)];
+    lines.extend(
+        record
+            .decision
+            .iter()
+            .map(|text| format!("Decision: {text}")),
+    );
+    for one in parts
+        .decisions
+        .iter()
+        .filter(|one| access.sees(&one.target()))
+    {
+        let (state, action) = (variant_name(&one.state), &one.proposal.action);
+        let outcome = one
+            .outcome
+            .as_ref()
+            .map(|outcome| format!(": {}", outcome.describe()));
+        lines.push(format!(
+            "Action at {}: {} on {}, {state}{}",
+            one.made_at.to_rfc3339(),
+            variant_name(&action.kind()),
+            action.service,
+            outcome.unwrap_or_default()
+        ));
+    }
+    let conclusion = record
+        .investigation
+        .as_ref()
+        .and_then(|one| one.conclusion.as_ref());
+    lines.extend(conclusion.map(|one| format!("A model's unverified hypothesis: {}", one.text)));
+    for suspect in &record.suspects {
+        lines.push(format!(
+            "Suspect: {}. {}",
+            suspect.sentence(incident.onset),
+            suspect.why
+        ));
+    }
+    let changes = parts
+        .curves
+        .changes
+        .iter()
+        .filter(|one| call.scope.sees(&one.service));
+    for one in changes {
+        lines.push(format!(
+            "Change at {} on {}: {}",
+            one.at.to_rfc3339(),
+            one.service,
+            one.what
+        ));
+    }
+    for one in incident.anomalies.iter().take(ANOMALIES_MAX) {
+        lines.push(format!(
+            "Symptom since {}: {} on {}: {} is {}, expected {}",
+            one.onset.to_rfc3339(),
+            variant_name(&one.symptom),
+            one.service,
+            one.series,
+            short_number(one.value),
+            short_number(one.expected)
+        ));
+    }
+    let evidence = record.diagnosis.iter().flat_map(|one| &one.evidence);
+    lines.extend(evidence.map(|one| format!("Evidence: {}", one.text)));
+    let mask = NameMask::new(access, services_named_in(whole));
+    let lines = lines.iter().map(|line| mask.apply(line));
+    let mut output = ToolOutput::new("Incident", lines, NOTHING_RECORDED);
+    output.incidents.push(incident.id.clone());
+    Ok(output)
+}
+
+fn restrict(call: &Call<'_>, record: &IncidentRecord) -> Option<IncidentRecord> {
+    let mut shown = restrict_incident(record, call.scope.access())?;
+    shown.investigation.take_if(|_| call.scope.is_blind());
+    (!call.scope.is_blind_to(&record.incident.id)).then_some(shown)
+}
+
+fn summary(record: &IncidentRecord) -> String {
+    let incident = &record.incident;
+    let symptoms = Vec::from_iter(incident.symptoms().iter().map(variant_name)).join(", ");
+    let state = match incident.status {
+        IncidentStatus::Open => "still open".to_owned(),
+        IncidentStatus::Resolved => format!("closed {}", incident.updated_at.to_rfc3339()),
+    };
+    let diagnosis = record.diagnosis.as_ref().map(|one| one.sentence.as_str());
+    format!(
+        "{}: {} on {}, opened {}, {state}; {symptoms}. {}",
+        incident.id,
+        incident.severity,
+        incident.service,
+        incident.opened_at.to_rfc3339(),
+        diagnosis.unwrap_or("No diagnosis.")
+    )
+}

@@ -1,0 +1,122 @@
+//! Shows the reduced objects that the observer publishes for the agents' checks. They have no
+//! Secrets, values of variables, commands or arguments.
+
+use super::Call;
+use super::services::Services;
+use crate::{ToolError, ToolOutput};
+use picket_core::access::Target;
+use picket_core::action::Digest;
+use picket_core::ids::ClusterName;
+use picket_inventory::published::{self, INDEX_AGE_MS_MAX, InventoryIndex, KindCoverage};
+use picket_inventory::{Kind, key_of};
+use serde_json::Value;
+
+/// A longer part of an object is split into its fields.
+const LINE_BYTES: usize = 300;
+
+pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
+    let (services, service) = Services::with_named(call).await?;
+    let sees_nodes = call.scope.access().sees(&Target::cluster(&service.cluster));
+    let mut kinds = Kind::FOR_CHECKS.into_iter().filter(|kind| {
+        (kind.is_namespaced() && !kind.is_report()) || (*kind == Kind::Node && sees_nodes)
+    });
+    let allowed = Vec::from_iter(kinds.clone().map(Kind::as_str)).join(", ");
+    let asked = call.text("kind");
+    let name = asked
+        .or(service.kind())
+        .unwrap_or(Kind::Deployment.as_str());
+    let kind = kinds
+        .find(|kind| {
+            [kind.as_str(), kind.plural()]
+                .iter()
+                .any(|one| one.eq_ignore_ascii_case(name))
+        })
+        .ok_or_else(|| ToolError::BadArguments(format!("`kind` must be one of {allowed}")))?;
+    let (own, mut objects) = (service.workload_name(), Vec::new());
+    for shard in read_shards(call, &service.cluster, kind).await? {
+        let list = published::decode_shard(&shard).ok_or_else(|| unpublished(kind))?;
+        for object in list {
+            if let Some((namespace, name)) = key_of(&object)
+                && (namespace == service.namespace || kind == Kind::Node)
+                && (asked.is_some() || name == own)
+            {
+                objects.push((!name.starts_with(own), name, object));
+            }
+        }
+        // Decoding all pods of a large cluster takes long enough to delay other tasks.
+        tokio::task::yield_now().await;
+    }
+    objects.sort_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
+    let mask = services.mask_around(&service);
+    let lines = objects.iter().flat_map(|(_, name, object)| {
+        let mut lines = vec![format!("{} {name}", kind.as_str())];
+        flatten("", object, &mut lines);
+        lines
+    });
+    let heading =
+        format!("Objects around {service} as they are now, with only some of their fields");
+    Ok(ToolOutput::new(
+        &heading,
+        lines.map(|line| mask.apply(&line)),
+        "There is none.",
+    ))
+}
+
+/// The observer's own reason can name other namespaces.
+fn unpublished(kind: Kind) -> ToolError {
+    ToolError::Unavailable(format!(
+        "the bus has no current list of {}: it is being rewritten, the observer is down or may \
+         not read them, or no agent's check asks for them",
+        kind.plural()
+    ))
+}
+
+/// Returns the shards only if a recent index confirms them.
+async fn read_shards(
+    call: &Call<'_>,
+    cluster: &ClusterName,
+    kind: Kind,
+) -> Result<Vec<Vec<u8>>, ToolError> {
+    let index = call
+        .read::<InventoryIndex>(&published::index_topic(cluster))
+        .await?
+        .pop();
+    let index = index.filter(|index| call.sources.now().since_ms(index.at) <= INDEX_AGE_MS_MAX);
+    let coverage = index.and_then(|mut index| index.kinds.remove(kind.as_str()));
+    let Some(KindCoverage::Complete { shards, digest }) = coverage else {
+        return Err(unpublished(kind));
+    };
+    let prefix = published::shard_topic_prefix(cluster, kind);
+    let numbered = call
+        .read_bytes(&prefix)
+        .await?
+        .into_iter()
+        .filter_map(|one| {
+            let number: usize = one.topic.strip_prefix(&prefix)?.parse().ok()?;
+            (number < shards).then_some((number, one.value))
+        });
+    let values = Vec::from_iter(std::collections::BTreeMap::from_iter(numbered).into_values());
+    let digests = Vec::from_iter(values.iter().map(|value| Digest::of(value)));
+    if published::digest_of_shards(&digests) != digest {
+        return Err(unpublished(kind));
+    }
+    Ok(values)
+}
+
+fn flatten(path: &str, value: &Value, lines: &mut Vec<String>) {
+    let json = value.to_string();
+    let is_long = path.is_empty() || json.len() > LINE_BYTES;
+    match value {
+        Value::Object(fields) if is_long => {
+            for (name, inner) in fields {
+                flatten(&format!("{path}.{name}"), inner, lines);
+            }
+        }
+        Value::Array(items) if is_long => {
+            for (index, inner) in items.iter().enumerate() {
+                flatten(&format!("{path}[{index}]"), inner, lines);
+            }
+        }
+        _ => lines.push(format!("  {path}: {json}")),
+    }
+}
