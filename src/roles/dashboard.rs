@@ -44,6 +44,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         proxy_authenticates: settings.dashboard_proxy_authenticates,
         gate: wiring.config.gate_rule(),
         sandbox: crate::sandbox::is_sandbox(wiring)?,
+        runbooks: picket_built_in_agents::built_in_documents(),
         ..DashboardConfig::default()
     };
     let embedded = EmbeddedRoles::start(wiring).await?;
@@ -73,6 +74,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         bus: bus.clone(),
     });
     let page = dashboard
+        .with_model(super::questions::model(&wiring.config, &bus))
         .with_component_health(health.clone(), Arc::new(reporter))
         .run(mesh, wiring.clock_fn(), super::shutdown_signal());
     crate::metrics_endpoint::set_ready(true);

@@ -12,6 +12,7 @@ pub mod hub;
 pub mod notifier;
 pub mod observer;
 pub mod pager;
+mod questions;
 pub mod recorder;
 pub mod sign_in;
 pub(crate) mod site_phase;

@@ -38,6 +38,7 @@ use guard::AllowedHosts;
 use inventory::Inventory;
 use listen::Poller;
 use picket_core::ids::Principal;
+use picket_core::knowledge::Document;
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::phase::GateRule;
 use picket_core::ports::HealthReporter;
@@ -84,6 +85,8 @@ pub struct DashboardConfig {
     pub old_after_ms: u64,
     /// Shows a banner that marks the clusters as a sandbox.
     pub sandbox: bool,
+    /// The built-in runbooks, which questions search.
+    pub runbooks: Vec<Document>,
 }
 
 impl Default for DashboardConfig {
@@ -99,6 +102,7 @@ impl Default for DashboardConfig {
             fresh_within_ms: 60_000,
             old_after_ms: 10_000,
             sandbox: false,
+            runbooks: Vec::new(),
         }
     }
 }
@@ -165,6 +169,7 @@ struct ServerState {
     streams: Arc<Semaphore>,
     long_work: Arc<Semaphore>,
     model: Option<Arc<dyn QuestionModel>>,
+    runbooks: Vec<Document>,
     model_questions: Semaphore,
     tool_reads: Semaphore,
 }
@@ -272,6 +277,7 @@ impl Dashboard {
             streams: Arc::new(Semaphore::new(EVENT_STREAMS_MAX)),
             long_work: Arc::new(Semaphore::new(LONG_WORK_MAX)),
             model: self.model,
+            runbooks: config.runbooks,
             model_questions: Semaphore::new(pages::ask::MODEL_QUESTIONS_MAX),
             tool_reads: Semaphore::new(pages::ask::TOOL_READS_MAX),
             clock,

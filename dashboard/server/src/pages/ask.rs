@@ -9,6 +9,7 @@ use axum::extract::Path;
 use axum::http::StatusCode;
 use futures::future::BoxFuture;
 use picket_core::investigation::{Investigation, InvestigationEnd};
+use picket_core::knowledge::Document;
 use picket_core::ports::TopicValue;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::ask::{
@@ -50,6 +51,10 @@ impl Sources for ServerState {
 
     fn ask_store(&self, request: StoreRequest) -> Call<'_, StoreResponse> {
         self.mesh.ask_store(request)
+    }
+
+    fn documents(&self) -> &[Document] {
+        &self.runbooks
     }
 }
 
