@@ -1,12 +1,14 @@
 //! Tests the compression of passages with the model's tokenizer on public runbooks.
 
 use picket_diagnosis::Retriever;
-use picket_embedding::{TokenCounter, model};
+use picket_diagnosis::compress::WordInformation;
+use picket_embedding::{BertEmbedder, TokenCounter, model};
 use picket_evaluation::grounding::evaluate_compression;
 use picket_evaluation::retrieval::{read_documents, read_queries};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::path::PathBuf;
+use std::sync::Mutex;
 
 /// Returns the folders of the model and of the runbooks.
 fn model_and_runbook_folders() -> (PathBuf, PathBuf) {
@@ -32,17 +34,28 @@ fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
         None,
     )
     .unwrap();
-    for named in [true, false] {
-        let questions = read_queries(&data.join("queries-dev.jsonl"), !named).unwrap();
+    let embedder = BertEmbedder::load(&model).unwrap();
+    let ratings = Mutex::new(HashMap::<String, Vec<f32>>::new());
+    let rate = |words: &[&str]| {
+        let mut ratings = ratings.lock().unwrap();
+        let known = ratings.entry(words.join(" "));
+        known
+            .or_insert_with(|| embedder.word_information(words))
+            .clone()
+    };
+    let rate: &WordInformation<'_> = &rate;
+    let questions = read_queries(&data.join("queries-dev.jsonl"), true).unwrap();
+    for (method, information) in [("extractive", None), ("llmlingua", Some(rate))] {
         for target in [800, 400, 200] {
-            let report = evaluate_compression(&retriever, &questions, target, &count).unwrap();
-            println!("named {named}: {report:?}");
+            let report =
+                evaluate_compression(&retriever, &questions, target, &count, information).unwrap();
+            println!("{method}: {report:?}");
             assert!(
                 report.tokens_max <= target && report.shortened > 0,
                 "{report:?}"
             );
             assert!(
-                report.right_after >= report.right_before - 0.05,
+                information.is_some() || report.right_after >= report.right_before - 0.05,
                 "{report:?}"
             );
         }

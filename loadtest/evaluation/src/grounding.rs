@@ -6,7 +6,7 @@ use picket_core::knowledge::Passage;
 use picket_core::ports::PortResult;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::bm25::Bm25;
-use picket_diagnosis::compress::compress_passages;
+use picket_diagnosis::compress::{WordInformation, compress_passages, is_negation};
 use picket_diagnosis::fence::{Fences, LinePlace};
 use serde::Serialize;
 
@@ -34,6 +34,10 @@ pub struct CompressionReport {
     pub commands_kept: f64,
     /// Share of the numbers in relevant passages that compression keeps.
     pub figures_kept: f64,
+    /// Share of the negations in relevant passages that compression keeps.
+    pub negations_kept: f64,
+    /// Share of the sentences after compression whose words follow each other in the original.
+    pub sentences_intact: f64,
 }
 
 fn best_passage_is_relevant(passages: &[Passage], question: &LabelledQuery) -> bool {
@@ -57,6 +61,33 @@ fn numbers_in(text: &str) -> Vec<&str> {
     words
         .filter(|word| word.starts_with(|c: char| c.is_ascii_digit()))
         .collect()
+}
+
+fn negations_in(text: &str) -> Vec<&str> {
+    text.split_whitespace()
+        .filter(|word| is_negation(word))
+        .collect()
+}
+
+/// Returns how many sentences of the compressed prose are in the original, and how many there are.
+fn count_intact(whole: &str, left: &str) -> (usize, usize) {
+    let spaced = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let (whole, code) = (spaced(whole), code_lines(left));
+    let prose = left
+        .lines()
+        .map(str::trim)
+        .filter(|line| !code.contains(line));
+    let sentences = prose
+        .flat_map(|line| line.split_inclusive(". "))
+        .map(spaced);
+    let sentences: Vec<_> = sentences.filter(|one| one.contains(' ')).collect();
+    (
+        sentences
+            .iter()
+            .filter(|one| whole.contains(one.as_str()))
+            .count(),
+        sentences.len(),
+    )
 }
 
 /// Extracts items, such as code lines, with `of`. Returns how many items of the original text the
@@ -83,6 +114,7 @@ pub fn evaluate_compression(
     questions: &[LabelledQuery],
     target_tokens: usize,
     count: &dyn Fn(&str) -> usize,
+    information: Option<&WordInformation<'_>>,
 ) -> PortResult<CompressionReport> {
     let mut report = CompressionReport {
         target_tokens,
@@ -90,6 +122,7 @@ pub fn evaluate_compression(
     };
     let (mut before, mut after, mut right) = (0, 0, (0, 0));
     let (mut lines, mut numbers) = ((0, 0), (0, 0));
+    let (mut negations, mut intact) = ((0, 0), (0, 0));
     for question in questions {
         let whole = retriever.search(&question.query, TOP_K)?;
         if !whole
@@ -99,7 +132,13 @@ pub fn evaluate_compression(
             continue;
         }
         let mut left = whole.clone();
-        let ratio = compress_passages(&question.query, &mut left, target_tokens, count);
+        let ratio = compress_passages(
+            &question.query,
+            &mut left,
+            target_tokens,
+            count,
+            information,
+        );
         let tokens = |passages: &[Passage]| {
             passages
                 .iter()
@@ -124,6 +163,11 @@ pub fn evaluate_compression(
                 count_retained(&whole.text, &left.text, code_lines),
                 count_retained(&whole.text, &left.text, numbers_in),
             );
+            let (whole, left) = (&whole.text, &left.text);
+            let (all, kept) = (negations_in(whole).len(), negations_in(left).len());
+            negations = (negations.0 + kept, negations.1 + all);
+            let sentences = count_intact(whole, left);
+            intact = (intact.0 + sentences.0, intact.1 + sentences.1);
             lines = (lines.0 + code.0, lines.1 + code.1);
             numbers = (numbers.0 + digits.0, numbers.1 + digits.1);
         }
@@ -141,6 +185,8 @@ pub fn evaluate_compression(
         right_after: share(right.1, report.questions),
         commands_kept: share(lines.0, lines.1),
         figures_kept: share(numbers.0, numbers.1),
+        negations_kept: share(negations.0, negations.1),
+        sentences_intact: share(intact.0, intact.1),
         ..report
     })
 }

@@ -248,6 +248,7 @@ fn compressed_passages_fit_token_budget_and_support_the_answer() {
         texts.map(|text| estimate_token_count(&text)).sum::<usize>()
     };
     let short = Compressor {
+        information: None,
         target_tokens: BUDGET,
         count: Arc::new(estimate_token_count),
     };

@@ -1,19 +1,22 @@
-//! Shortens passages to a token budget. It chooses whole sentences, list items and code blocks
-//! and does not change them.
+//! Shortens passages to a token budget. By default it chooses whole sentences, list items and code
+//! blocks and does not change them. Given a [`WordInformation`], it drops single words.
 //!
 //! The value of a unit depends on its BM25 score for the query, on its position, and on whether it
 //! contains commands, numbers or identifiers, which must not be paraphrased. Choosing whole units
 //! by relevance under a budget follows J. Carbonell and J. Goldstein (SIGIR 1998), but without
-//! their penalty for similar units, because runbooks hardly repeat themselves. No language model is
-//! used. `LLMLingua` (Jiang et al., EMNLP 2023) drops single tokens by a language model's
-//! perplexity, which would cut commands apart.
+//! their penalty for similar units, because runbooks hardly repeat themselves.
 
 mod choose;
 mod unit;
+mod words;
 
-use picket_core::config::Compression;
+pub use words::is_negation;
+
 use picket_core::knowledge::Passage;
 use std::sync::Arc;
+
+/// Rates how much each word of a text contributes to its meaning. Words without a rating stay.
+pub type WordInformation<'a> = dyn Fn(&[&str]) -> Vec<f32> + Send + Sync + 'a;
 
 /// The result of shortening texts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,12 +50,23 @@ pub fn compress(
     target_tokens: usize,
     count: &dyn Fn(&str) -> usize,
 ) -> CompressedTexts {
+    shorten_if_too_long(texts, target_tokens, count, |tokens| {
+        choose::choose_units_within_budget(query, texts, target_tokens, tokens)
+    })
+}
+
+fn shorten_if_too_long(
+    texts: &[&str],
+    target_tokens: usize,
+    count: &dyn Fn(&str) -> usize,
+    shorten: impl FnOnce(&dyn Fn(&str) -> usize) -> Vec<String>,
+) -> CompressedTexts {
     let tokens = |text: &str| if text.is_empty() { 0 } else { count(text) };
     let tokens_before = texts.iter().map(|text| tokens(text)).sum();
     let texts: Vec<String> = if tokens_before <= target_tokens {
         texts.iter().map(|&text| text.to_owned()).collect()
     } else {
-        choose::choose_units_within_budget(query, texts, target_tokens, &tokens)
+        shorten(&tokens)
     };
     CompressedTexts {
         tokens_after: texts.iter().map(|text| tokens(text)).sum(),
@@ -62,15 +76,21 @@ pub fn compress(
 }
 
 /// Shortens the texts of passages in place and returns the fraction of their tokens that was kept.
-/// Titles, headings and the other fields are not changed.
+/// Titles, headings and the other fields are not changed. With `information`, it drops words.
 pub fn compress_passages(
     query: &str,
     passages: &mut [Passage],
     target_tokens: usize,
     count: &dyn Fn(&str) -> usize,
+    information: Option<&WordInformation<'_>>,
 ) -> f64 {
     let texts: Vec<_> = passages.iter().map(|p| p.text.as_str()).collect();
-    let compressed = compress(query, &texts, target_tokens, count);
+    let compressed = match information {
+        None => compress(query, &texts, target_tokens, count),
+        Some(rate) => shorten_if_too_long(&texts, target_tokens, count, |tokens| {
+            words::drop_words_to_budget(&texts, target_tokens, tokens, rate)
+        }),
+    };
     let ratio = compressed.remaining_token_share();
     for (passage, text) in passages.iter_mut().zip(compressed.texts) {
         passage.text = text;
@@ -85,12 +105,20 @@ pub struct Compressor {
     pub target_tokens: usize,
     /// Counts the tokens of a text.
     pub count: Arc<dyn Fn(&str) -> usize + Send + Sync>,
+    /// If it is given, single words are dropped and not whole sentences.
+    pub information: Option<Arc<WordInformation<'static>>>,
 }
 
 impl Compressor {
     /// Shortens the passages in place to the token budget; see [`compress_passages`].
     pub fn shorten(&self, query: &str, passages: &mut [Passage]) -> f64 {
-        compress_passages(query, passages, self.target_tokens, &*self.count)
+        compress_passages(
+            query,
+            passages,
+            self.target_tokens,
+            &*self.count,
+            self.information.as_deref(),
+        )
     }
 }
 
@@ -99,19 +127,6 @@ impl std::fmt::Debug for Compressor {
         f.debug_struct("Compressor")
             .field("target_tokens", &self.target_tokens)
             .finish_non_exhaustive()
-    }
-}
-
-/// Returns a startup message if `context_compression` is `llmlingua`, which selects Picket's
-/// extractive compression and not the published model.
-#[must_use]
-pub const fn llmlingua_startup_note(chosen: Compression) -> Option<&'static str> {
-    match chosen {
-        Compression::Llmlingua => Some(
-            "context_compression: llmlingua selects picket's own extractive compression (whole \
-             sentences and commands by their relevance); the published LLMLingua model is not used",
-        ),
-        Compression::None | Compression::Extractive => None,
     }
 }
 

@@ -167,6 +167,7 @@ fn changes_only_passage_text() {
     let ratio = Compressor {
         target_tokens: 40,
         count: Arc::new(estimate_token_count),
+        information: None,
     }
     .shorten("snapshots", &mut passages);
     assert!(
@@ -182,19 +183,33 @@ fn changes_only_passage_text() {
     );
 }
 
+fn without_short_words(text: &str, budget: usize) -> String {
+    let length = |words: &[&str]| {
+        words
+            .iter()
+            .map(|word| word.len() as f32)
+            .collect::<Vec<_>>()
+    };
+    words::drop_words_to_budget(&[text], budget, &estimate_token_count, &length).remove(0)
+}
+
 #[test]
-fn llmlingua_setting_prints_note() {
+fn drops_the_least_informative_words_but_no_command_number_name_or_negation() {
+    let text = "Please do not stop the Ceph pod db-0 for 5 minutes. Then run `df -h on it` twice. \
+                Try kubectl get pods\n\n```\nls a b\n```";
+    let all = estimate_token_count(text);
+    let shorter = without_short_words(text, all - 3);
     assert!(
-        llmlingua_startup_note(Compression::Llmlingua)
-            .unwrap()
-            .contains("not used")
+        shorter.starts_with("Please not stop the Ceph pod db-0 for 5 minutes.\nThen `df"),
+        "{shorter}"
     );
+    let protected =
+        "not stop Ceph db-0 5 minutes.\n`df -h on it`\nkubectl get pods\n```\nls a b\n```";
+    let least = estimate_token_count(protected);
+    assert_eq!(without_short_words(text, least), protected);
     assert_eq!(
-        (
-            llmlingua_startup_note(Compression::None),
-            llmlingua_startup_note(Compression::Extractive)
-        ),
-        (None, None)
+        without_short_words(text, least - 1),
+        protected.split_once("\n```").unwrap().0
     );
 }
 
@@ -237,6 +252,11 @@ proptest! {
                 prop_assert!(split_words(kept).filter(|w| is_number(w)).all(|n| numbers.contains(&n)), "{:?} of {:?}", kept, whole);
             }
         }
+    }
+
+    #[test]
+    fn dropping_words_meets_the_budget(text in arbitrary_markdown(), budget in 0..120_usize) {
+        prop_assert!(estimate_token_count(&without_short_words(&text, budget)) <= budget);
     }
 
     #[test]

@@ -21,7 +21,7 @@ fn compression_preserves_best_passage() {
         let questions = read_queries(&folder.join("queries-dev.jsonl"), !named).unwrap();
         for target in [800, 400, 200] {
             let report =
-                evaluate_compression(&retriever, &questions, target, &estimate_token_count)
+                evaluate_compression(&retriever, &questions, target, &estimate_token_count, None)
                     .unwrap();
             println!("named {named}: {}", serde_json::to_string(&report).unwrap());
             assert!(
