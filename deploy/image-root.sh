@@ -27,7 +27,7 @@ for folder in bin sbin lib lib64; do
     mkdir -p "$root/usr/$folder"
     ln -s "usr/$folder" "$root/$folder"
 done
-mkdir -p "$root/var/lib/dpkg" "$root/var/lib/picket" "$root/usr/local/bin" "$root/usr/share/picket/model"
+mkdir -p "$root/var/lib/dpkg" "$root/var/lib/picket" "$root/usr/local/bin"
 for package in "$work"/archives/*.deb; do
     dpkg-deb --fsys-tarfile "$package" >"$work/package.tar"
     tar --extract --file "$work/package.tar" --directory "$root" --keep-directory-symlink --no-same-owner \
@@ -43,7 +43,11 @@ printf 'root:x:0:\npicket:x:10001:\n' >"$root/etc/group"
 chmod 1777 "$root/tmp" "$root/var/lib/picket"
 
 install -m 755 "$picket" "$root/usr/local/bin/picket"
-model=$("$picket" model pull --json | sed -n 's/.*"directory": *"\([^"]*\)".*/\1/p')
-install -m 644 "${model:?picket model pull failed}"/*.json "$model"/*.safetensors "$root/usr/share/picket/model"
+install_model() {
+    model=$("$picket" model pull "$1" --json | sed -n 's/.*"directory": *"\([^"]*\)".*/\1/p')
+    install -D -m 644 -t "$root/usr/share/picket/$2" "${model:?picket model pull failed}"/*.json "$model"/*.safetensors
+}
+install_model all-MiniLM-L6-v2 model
+install_model ms-marco-MiniLM-L6-v2 ms-marco-MiniLM-L6-v2
 # A search stores the vectors of the built-in runbooks beside the model, where a pod cannot write.
 PICKET_CONFIG=/nonexistent PICKET_MODEL_DIR="$root/usr/share/picket/model" "$picket" kb search memory >/dev/null

@@ -1,22 +1,15 @@
 //! Creates the language models that the configuration adds to the built-in reasoner.
 
 use anyhow::Context as _;
-use picket_core::config::{
-    Compression, Config, ModelServer, Models, ReasonerProvider, provider_of,
-};
-use picket_core::ports::{Bus, PortError};
-use picket_diagnosis::compress::{self, Compressor};
+use picket_core::config::{Config, ModelServer, Models, ReasonerProvider, provider_of};
+use picket_core::ports::Bus;
 use picket_diagnosis::model::ModelPanel;
-use picket_embedding::{TokenCounter, model};
 use picket_models::{
     ASSUMED_PRICE, ApiKey, Budget, HttpModel, ModelSettings, effort_of, price_of,
     reserved_micro_usd,
 };
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
-
-/// Approximate bytes per language model token in English text.
-const BYTES_PER_TOKEN: usize = 4;
 
 /// About the size of the smallest request for a diagnosis.
 const SMALL_REQUEST_BYTES: usize = 6000;
@@ -156,38 +149,6 @@ impl ConfiguredModel<'_> {
         let problems: Vec<_> = blocked.into_iter().chain(unknown).collect();
         (!problems.is_empty()).then(|| problems.join("; "))
     }
-}
-
-/// Returns the configured prompt compressor, which shortens the passages that models read. It
-/// counts tokens with the tokenizer of the embedding model, and estimates them if that is not
-/// installed.
-///
-/// # Errors
-/// Returns an error if that tokenizer is damaged.
-pub fn build_compressor(config: &Config) -> anyhow::Result<Option<Compressor>> {
-    let rag = &config.diagnostics.rag;
-    if rag.context_compression == Compression::None {
-        return Ok(None);
-    }
-    // All agents of a process share the tokenizer, because loading it verifies the whole model.
-    static SHARED_TOKEN_COUNTER: OnceLock<Option<TokenCounter>> = OnceLock::new();
-    if SHARED_TOKEN_COUNTER.get().is_none() {
-        if let Some(note) = compress::llmlingua_startup_note(rag.context_compression) {
-            tracing::warn!("{note}");
-        }
-        _ = SHARED_TOKEN_COUNTER.set(match model::locate() {
-            Err(PortError::NotFound { .. }) => None,
-            folder => Some(TokenCounter::load(&folder?)?),
-        });
-    }
-    let counter = SHARED_TOKEN_COUNTER.get().and_then(Option::as_ref);
-    Ok(Some(Compressor {
-        target_tokens: rag.target_tokens as usize,
-        count: Arc::new(move |text| match counter {
-            Some(counter) => counter.count(text),
-            None => text.len().div_ceil(BYTES_PER_TOKEN),
-        }),
-    }))
 }
 
 pub(crate) fn configured_models(config: &Config) -> Vec<ConfiguredModel<'_>> {

@@ -6,7 +6,7 @@ mod files;
 
 use super::db::{connect_and_query_store, unexpected_response_error};
 use super::table;
-use crate::roles::agent::load_retriever_with_fallback;
+use crate::search_models::load_retriever;
 use crate::team_library::StoreRunbookLibrary;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail};
@@ -110,7 +110,10 @@ async fn search_documents(
     top: usize,
     json: bool,
 ) -> anyhow::Result<()> {
-    let mut retriever = tokio::task::block_in_place(load_retriever_with_fallback)?;
+    let rag = wiring
+        .as_ref()
+        .map(|wiring| wiring.config.diagnostics.rag.clone());
+    let mut retriever = tokio::task::block_in_place(|| load_retriever(&rag.unwrap_or_default()))?;
     if let Some(wiring) = wiring {
         match wiring.connect_bus().await {
             Ok(bus) => {

@@ -1,10 +1,10 @@
-//! Provides the embedding model with `picket model pull`.
+//! Provides the embedding model and the reranker with `picket model pull`.
 
 use anyhow::{Context as _, ensure};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Returns the folder of the model. `picket` downloads the model if this machine has none.
+/// Returns the folder of the embedding model. `picket` downloads what this machine lacks.
 pub fn ensure(picket: &Path) -> anyhow::Result<PathBuf> {
     let output = Command::new(picket)
         .args(["model", "pull", "--json"])

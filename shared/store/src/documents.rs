@@ -6,7 +6,7 @@ use crate::sql::{Cell, Statement, damaged_store_error, json_cell, parse_records,
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
-use picket_core::ports::PortResult;
+use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
 use picket_knowledge::team::{FoundPassage, QuantisedVector, TeamPassage};
 use picket_knowledge::terms::split_into_terms;
@@ -63,6 +63,9 @@ pub struct RunbookMetadata {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_by: Option<String>,
     pub passages: u32,
+    /// The model that made the vectors of the passages. Empty for the default model.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub embedding_model: String,
 }
 
 /// Returns the remedies of all passages by cause. Causes without a remedy are left out, because
@@ -146,6 +149,65 @@ pub async fn put(
     Ok(())
 }
 
+/// Returns the model of the passages' vectors.
+pub fn model_of(passages: &[TeamPassage]) -> String {
+    let vector = passages
+        .iter()
+        .find_map(|passage| passage.embedding.as_ref());
+    vector.map_or("", QuantisedVector::model).to_owned()
+}
+
+/// Returns the text of each passage as it is embedded; none if the document is gone.
+pub async fn texts_to_embed(store: &impl SqlBackend, id: &DocumentId) -> PortResult<Vec<String>> {
+    let title = get_document(store, id)
+        .await?
+        .map(|document| document.title)
+        .unwrap_or_default();
+    let passages = load_passages(store, id.as_str()).await?;
+    Ok(passages
+        .iter()
+        .map(|(_, passage, _)| passage.text_to_index(&title))
+        .collect())
+}
+
+/// Replaces the vectors of the version that was added at `added_at`. Does nothing if that version
+/// has been replaced or removed.
+pub async fn replace_embeddings(
+    store: &impl SqlBackend,
+    id: &DocumentId,
+    added_at: Timestamp,
+    embeddings: &[QuantisedVector],
+) -> PortResult<()> {
+    let stored = load_passages(store, id.as_str()).await?;
+    let Some(known) = get_document(store, id)
+        .await?
+        .filter(|known| known.added_at == added_at)
+    else {
+        return Ok(());
+    };
+    if stored.len() != embeddings.len() {
+        return Err(PortError::refused(
+            format!("the document {id}"),
+            "it needs one vector per passage",
+        ));
+    }
+    let passages = stored
+        .into_iter()
+        .zip(embeddings)
+        .map(|((_, passage, _), vector)| TeamPassage {
+            embedding: Some(vector.clone()),
+            ..passage
+        });
+    let passages: Vec<_> = passages.collect();
+    let document = RunbookMetadata {
+        // Other processes reload the vectors of a document when this changes.
+        added_at: Timestamp(added_at.0 + 1),
+        embedding_model: model_of(&passages),
+        ..known
+    };
+    put(store, &document, &passages).await
+}
+
 /// Replaces a document's metadata and keeps its passages.
 pub async fn update(store: &impl SqlBackend, document: &RunbookMetadata) -> PortResult<()> {
     let cells = vec![
@@ -218,7 +280,10 @@ pub async fn find_passages(
         let Some(document) = get_document(store, &DocumentId::from(id.as_str())).await? else {
             continue;
         };
-        let by_meaning = keys.get(&id);
+        // Until the vectors of another model are rebuilt, only its words find a document.
+        let is_comparable =
+            embedding.is_some_and(|asked| asked.model() == document.embedding_model);
+        let by_meaning = keys.get(&id).filter(|_| is_comparable);
         let passages = load_passages(store, &id).await?;
         let by_words = if with_words.contains(&id) {
             best_keyword_matches(&passages, &asked)
@@ -231,10 +296,10 @@ pub async fn find_passages(
             {
                 continue;
             }
-            passage.embedding = if embedding.is_empty() {
+            passage.embedding = if embedding.is_empty() || !is_comparable {
                 None
             } else {
-                Some(parse_vector(&embedding)?)
+                Some(parse_vector(&embedding)?.of_model(&document.embedding_model))
             };
             if document.confirmed_by.is_none() {
                 (passage.cause, passage.remedies) = (None, Vec::new());

@@ -103,6 +103,16 @@ pub enum StoreRequest {
         query: String,
         embedding: Option<QuantisedVector>,
     },
+    /// Reads the texts that a runbook's vectors are made of.
+    DocumentTexts {
+        id: DocumentId,
+    },
+    /// Replaces the vectors of a runbook, one for each text, if this version is still stored.
+    PutEmbeddings {
+        id: DocumentId,
+        added_at: Timestamp,
+        embeddings: Vec<QuantisedVector>,
+    },
     /// Lists findings in the order of their ids.
     Findings {
         query: FindingQuery,
@@ -201,6 +211,9 @@ pub enum StoreResponse {
     },
     Passages {
         passages: Vec<FoundPassage>,
+    },
+    DocumentTexts {
+        texts: Vec<String>,
     },
     Findings {
         records: Vec<FindingRecord>,

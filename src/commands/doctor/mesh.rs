@@ -192,13 +192,13 @@ pub async fn check_store(wiring: &Wiring) -> CheckResult {
 }
 
 /// Checks for the embedding model, which the search in runbooks needs.
-pub fn check_embedding_model() -> CheckResult {
-    match model::locate() {
+pub fn check_embedding_model(name: &str) -> CheckResult {
+    match model::Model::named(name).and_then(|model| model.locate()) {
         Ok(dir) => CheckResult::ok("embedding model", dir.display().to_string()),
         Err(error) => CheckResult::failed(
             "embedding model",
             error.to_string(),
-            "agents need it: set PICKET_MODEL_DIR to its folder",
+            "agents need it: run `picket model pull`, or set PICKET_MODEL_DIR to its folder",
         ),
     }
 }

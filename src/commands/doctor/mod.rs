@@ -63,7 +63,9 @@ async fn check_all(wiring: &Wiring) -> Vec<CheckResult> {
         checks.extend(mesh::check_telemetry(bus).await);
         checks.push(mesh::check_store(wiring).await);
     }
-    checks.push(mesh::check_embedding_model());
+    checks.push(mesh::check_embedding_model(
+        &wiring.config.diagnostics.rag.embedding_model,
+    ));
     for cluster in &wiring.config.mesh.clusters {
         checks.extend(clusters::check_cluster(cluster).await);
     }

@@ -3,7 +3,7 @@
 use super::download;
 use super::files::{self, RunbookFile};
 use crate::commands::db::{connect_and_query_store, unexpected_response_error};
-use crate::roles::agent::load_embedder;
+use crate::search_models::load_embedder;
 use crate::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
 use picket_core::ids::DocumentId;
@@ -86,7 +86,8 @@ pub async fn sync_repository(wiring: &Wiring, repository: &str) -> anyhow::Resul
 async fn store_runbooks(wiring: &Wiring, found: Vec<RunbookFile>) -> anyhow::Result<ImportSummary> {
     let found = deduplicate(found)?;
     ensure!(!found.is_empty(), "no Markdown files found");
-    let embedder = tokio::task::block_in_place(load_embedder)
+    let embedder = tokio::task::block_in_place(|| load_embedder(&wiring.config.diagnostics.rag))
+        .and_then(|embedder| embedder.context("no model is installed; run `picket model pull`"))
         .inspect(|embedder| embedder.stop_writing())
         .inspect_err(|error| eprintln!("only keyword search will find these documents: {error:#}"))
         .ok();
@@ -153,6 +154,7 @@ fn build_store_request(
         supports: Vec::new(),
         confirmed_by: None,
         passages: 0,
+        embedding_model: String::new(),
     };
     let question = StoreRequest::PutDocument { document, passages };
     let bytes = serde_json::to_vec(&question)?.len();
@@ -177,6 +179,8 @@ fn embed_passages(
     passages
         .iter_mut()
         .zip(vectors)
-        .for_each(|(passage, vector)| passage.embedding = Some(QuantisedVector::quantise(&vector)));
+        .for_each(|(passage, vector)| {
+            passage.embedding = Some(QuantisedVector::quantise(&vector).of_model(embedder.model()))
+        });
     Ok(())
 }

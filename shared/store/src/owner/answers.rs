@@ -116,6 +116,17 @@ impl<S: Store> StoreService<S> {
             StoreRequest::Passages { query, embedding } => StoreResponse::Passages {
                 passages: store.find_passages(query, embedding.as_ref()).await?,
             },
+            StoreRequest::DocumentTexts { id } => StoreResponse::DocumentTexts {
+                texts: crate::documents::texts_to_embed(store, id).await?,
+            },
+            StoreRequest::PutEmbeddings {
+                id,
+                added_at,
+                embeddings,
+            } => {
+                crate::documents::replace_embeddings(store, id, *added_at, embeddings).await?;
+                StoreResponse::Accepted
+            }
             StoreRequest::Findings { query } => {
                 let all = list_findings(store, query, RECORDS_PER_PAGE_MAX).await?;
                 let (records, next) =
@@ -257,6 +268,7 @@ impl<S: Store> StoreService<S> {
             supports,
             confirmed_by,
             passages: passages_count,
+            embedding_model: crate::documents::model_of(passages),
             ..document.clone()
         };
         self.store.put_document(&document, passages).await?;

@@ -5,7 +5,7 @@ use crate::documents::PassageKey;
 use picket_knowledge::team::QuantisedVector;
 use tokio_postgres::{Client, Error};
 
-/// Dimension of the embeddings of the model that Picket uses. Others are compared without an index.
+/// Dimension of the embeddings of the default model. Others are compared without an index.
 const INDEXED_DIMENSION: usize = 384;
 
 const INDEX_EXISTS_QUERY: &str = "SELECT to_regclass('picket.embeddings_by_meaning') IS NOT NULL";

@@ -336,6 +336,7 @@ impl Benchmark {
             for n in 0..documents {
                 let passages: Vec<_> = (n * 10..n * 10 + 10).map(generate_passage).collect();
                 let document = RunbookMetadata {
+                    embedding_model: String::new(),
                     id: format!("team/{n}").into(),
                     title: format!("Runbook {n}"),
                     source: String::new(),

@@ -67,6 +67,7 @@ pub fn sample_document(
         supports: remedies_by_cause(&passages),
         confirmed_by: None,
         passages: passages.len() as u32,
+        embedding_model: String::new(),
     };
     (document, passages)
 }
@@ -227,6 +228,41 @@ async fn upgrades_schema_for_documents() {
         ),
         (NEWEST_SCHEMA_VERSION, 3, 1)
     );
+}
+
+#[tokio::test]
+async fn vectors_of_another_model_are_not_compared_until_they_are_rebuilt() {
+    use crate::documents::{replace_embeddings, texts_to_embed};
+    let folder = tempfile::tempdir().unwrap();
+    let store = open_store(&folder.path().join("store.db").display().to_string());
+    let (mut queue, passages) = sample_document("mail/queue", QUEUE_RUNBOOK, Some(0));
+    queue.confirmed_by = Some("ann".into());
+    store.put_document(&queue, &passages).await.unwrap();
+    let old = unit_vector(0);
+    let new = old.clone().of_model("e5");
+    assert_eq!(
+        QuantisedVector::try_from(String::from(new.clone())),
+        Ok(new.clone())
+    );
+    let vectors_found = async |words: &str, asked: &QuantisedVector| {
+        let found = store.find_passages(words, Some(asked)).await.unwrap();
+        Vec::from_iter(found.into_iter().map(|found| found.passage.embedding))
+    };
+    assert_eq!(vectors_found("", &new).await, []);
+    assert_eq!(vectors_found("letters", &new).await, [None, None]);
+
+    let texts = texts_to_embed(&store, &queue.id).await.unwrap();
+    assert_eq!(texts[1], "Queue. Contacts. Call Ann.");
+    let rebuilt = vec![new.clone(); texts.len()];
+    let replace = |added_at, vectors| replace_embeddings(&store, &queue.id, added_at, vectors);
+    replace(Timestamp(0), &rebuilt[..]).await.unwrap();
+    assert!(replace(queue.added_at, &rebuilt[1..]).await.is_err());
+    assert_eq!(vectors_found("", &old).await.len(), 2);
+    replace(queue.added_at, &rebuilt[..]).await.unwrap();
+    assert_eq!(vectors_found("", &old).await, []);
+    assert_eq!(vectors_found("", &new).await, vec![Some(new.clone()); 2]);
+    let stored = store.document(&queue.id).await.unwrap().unwrap();
+    assert_eq!(stored.confirmed_by, queue.confirmed_by);
 }
 
 #[tokio::test]
