@@ -8,7 +8,6 @@ use picket_models::{
     ASSUMED_PRICE, ApiKey, Budget, HttpModel, ModelSettings, effort_of, price_of,
     reserved_micro_usd,
 };
-use std::sync::Arc;
 use std::time::Duration;
 
 /// About the size of the smallest request for a diagnosis.
