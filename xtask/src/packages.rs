@@ -1,9 +1,11 @@
 //! Installs the system packages that Picket needs, if that is possible without asking the user.
 
 mod helm;
+mod llama_cpp;
 mod pgvector;
 
 pub use helm::ensure_helm;
+pub use llama_cpp::ensure_llama_cpp;
 pub use pgvector::ensure_pgvector;
 
 use anyhow::{Context as _, bail};

@@ -133,6 +133,9 @@ const THOROUGH_TEST_SETTINGS: &[(&str, &str, &str)] = &[
     ("tests/mesh/main.rs", "PICKET_BUILD_EXAMPLE_OUTSIDE", "1"),
 ];
 
+/// The test program whose ignored test needs llama.cpp. `--thorough` runs it.
+const LANGUAGE_MODEL_TEST_SOURCE: &str = "agents/built_in/tests/http_models.rs";
+
 /// The test program that contains the tests for a real cluster.
 const REAL_CLUSTER_TEST_SOURCE: &str = "shared/cluster/kubernetes/src/lib.rs";
 
@@ -205,7 +208,10 @@ pub fn test(thorough: bool) -> Result<()> {
     }
     packages::ensure_venv()?;
     packages::ensure_pgvector()?;
-    let helm = packages::ensure_helm()?;
+    let mut environment = vec![("PICKET_HELM", packages::ensure_helm()?)];
+    if thorough {
+        environment.push(("PICKET_LLAMA_CPP", packages::ensure_llama_cpp()?));
+    }
     stages.end_stage("set-up");
     run("format", FORMAT_CHECK_ARGS, &mut stages)?;
     check_format_of_listed_modules()?;
@@ -228,13 +234,19 @@ pub fn test(thorough: bool) -> Result<()> {
     programs.push(cargo_command("remaining lints", REMAINING_LINT_ARGS));
     let is_run = |source: &str| thorough || !THOROUGH_TESTS.contains(&source);
     programs.retain(|program| is_run(&program.source));
+    for program in &mut programs {
+        if thorough && program.source == LANGUAGE_MODEL_TEST_SOURCE {
+            *program = program.clone().with_arguments(&["--include-ignored"]);
+        }
+    }
+    environment.push(("PICKET_MODEL_DIR", model));
     let mut cpu_bound = CPU_BOUND_TESTS.to_vec();
     cpu_bound.retain(|source| is_run(source));
     let tally = test_programs::run(
         programs,
         &Options {
             cpu_bound: &cpu_bound,
-            environment: vec![("PICKET_MODEL_DIR", model), ("PICKET_HELM", helm)],
+            environment,
             settings: if thorough {
                 THOROUGH_TEST_SETTINGS
             } else {
@@ -522,7 +534,7 @@ mod tests {
             .iter()
             .copied()
             .chain(THOROUGH_TEST_SETTINGS.iter().map(|(source, ..)| *source))
-            .chain([REAL_CLUSTER_TEST_SOURCE])
+            .chain([REAL_CLUSTER_TEST_SOURCE, LANGUAGE_MODEL_TEST_SOURCE])
             .filter(|source| source.ends_with(".rs"));
         for source in sources {
             assert!(workspace().join(source).exists(), "{source} does not exist");

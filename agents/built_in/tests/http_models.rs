@@ -1,5 +1,7 @@
 //! Tests whole diagnoses that ask models over HTTP.
 
+#[path = "http_models/llama_cpp.rs"]
+mod llama_cpp;
 #[allow(dead_code, reason = "the client's own tests use the rest")]
 #[path = "../../../shared/adapters/models/src/scripted.rs"]
 mod scripted;

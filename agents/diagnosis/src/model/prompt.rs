@@ -5,7 +5,7 @@
 //! cannot escape from its quotes. Answers refer to services by number, because their names may be
 //! chosen by others.
 
-use super::question::ModelQuestion;
+use super::question::{EVIDENCE_MAX, ModelQuestion, PASSAGES_MAX, SERVICES_MAX};
 use crate::catalogue::Catalogue;
 use crate::redact::redact;
 use picket_core::action::RemediationKind;
@@ -159,7 +159,8 @@ pub(super) fn passage_id(index: usize) -> String {
 }
 
 /// Builds the schema. It uses only features that the structured outputs of both providers support:
-/// types, enums, all fields required and no others allowed.
+/// types, enums, all fields required and no others allowed. It lists every id that a question can
+/// have; the parser checks which of them exist.
 fn answer_schema(catalogue: &Catalogue) -> Value {
     let causes: Vec<_> = catalogue.names().chain([UNKNOWN_CAUSE_ANSWER]).collect();
     let remedies = remedies(catalogue);
@@ -168,15 +169,18 @@ fn answer_schema(catalogue: &Catalogue) -> Value {
         .map(|kind| kind.as_str())
         .chain([NO_ACTION_ANSWER])
         .collect();
+    let services: Vec<_> = (0..SERVICES_MAX).map(service_id).collect();
+    let evidence = (1..=EVIDENCE_MAX).map(|number| format!("e{number}"));
+    let cited: Vec<_> = evidence.chain((0..PASSAGES_MAX).map(passage_id)).collect();
     json!({
         "type": "object",
         "additionalProperties": false,
         "required": ["cause", "service", "probability", "citations", "action"],
         "properties": {
             "cause": { "type": "string", "enum": causes },
-            "service": { "type": "string" },
+            "service": { "type": "string", "enum": services },
             "probability": { "type": "number" },
-            "citations": { "type": "array", "items": { "type": "string" } },
+            "citations": { "type": "array", "items": { "type": "string", "enum": cited } },
             "action": { "type": "string", "enum": actions },
         },
     })

@@ -15,15 +15,15 @@ use picket_core::time::Timestamp;
 use std::collections::BTreeSet;
 
 /// Maximum number of services that a model is told about.
-const SERVICES_MAX: usize = 24;
+pub(super) const SERVICES_MAX: usize = 24;
 /// Maximum number of pieces of evidence that a model gets.
-const EVIDENCE_MAX: usize = 48;
+pub(super) const EVIDENCE_MAX: usize = 48;
 /// The model receives the evidence for and against this many of the top candidate causes.
 const CANDIDATES_SHOWN_TO_MODEL: usize = 8;
 /// Number of candidates kept for checking the answer.
 const CANDIDATES_KEPT_FOR_VALIDATION: usize = 32;
 /// Maximum number of passages that a model gets.
-const PASSAGES_MAX: usize = 6;
+pub(super) const PASSAGES_MAX: usize = 6;
 
 /// The incident data sent to a language model, and the candidates used to validate its answer.
 #[derive(Clone, Debug)]
