@@ -6,6 +6,7 @@ use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry,
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::{EntryId, IncidentId, RequestId};
 use picket_core::incident::Incident;
+use picket_core::investigation::Investigation;
 use picket_core::outcome::Report;
 use picket_core::ports::{Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult};
 use picket_otlp::export::{FinishedSpan, TracePosition};
@@ -191,6 +192,10 @@ impl<E: DiagnosticEngine> DiagnosticEngine for InstrumentedPort<E> {
             })
         });
         diagnosis
+    }
+
+    fn investigation(&self, incident: &IncidentId) -> Option<Investigation> {
+        self.0.investigation(incident)
     }
 }
 

@@ -4,6 +4,7 @@
 mod clusters;
 mod duty;
 mod history;
+mod investigations;
 mod prices;
 
 use super::pager::Pager;
@@ -25,6 +26,7 @@ use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::parts::Part;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, DiagnosticEngine, PortError};
+use picket_diagnosis::investigating::InvestigatingEngine;
 use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
@@ -199,7 +201,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         let evidence = EvidenceEngine::new(built_in_catalogue(), retriever.clone(), settings);
         (
             agent_profile(kind),
-            ModelAssistedEngine::new(evidence, panel),
+            with_models(wiring, &bus, evidence, panel, replay),
         )
     };
     let agents = kinds.iter().zip(panels).map(agent).collect();
@@ -210,8 +212,22 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
 pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::Result<()> {
     let evidence = profile.engine(engine_settings(wiring))?;
     let bus = wiring.start_bus().await?;
-    let engine = ModelAssistedEngine::new(evidence, model_panel(wiring, &bus)?);
+    let engine = with_models(wiring, &bus, evidence, model_panel(wiring, &bus)?, false);
     run_together(wiring, bus, vec![(profile, engine)], false).await
+}
+
+fn with_models(
+    wiring: &Wiring,
+    bus: &JetStreamBus,
+    evidence: EvidenceEngine,
+    panel: ModelPanel<HttpModel>,
+    replay: bool,
+) -> InvestigatingEngine<ModelAssistedEngine<HttpModel>> {
+    // The tools read live data, which says nothing about recorded telemetry.
+    let models = if replay { &[] } else { &panel.models[..] };
+    let investigators = investigations::investigators(wiring, bus, models);
+    let advised = ModelAssistedEngine::new(evidence.clone(), panel);
+    InvestigatingEngine::new(advised, evidence, investigators)
 }
 
 async fn run_together(

@@ -2,7 +2,10 @@
 //! knowledge base and validates the best candidates. The result is a cause with a remedy, or an
 //! abstention with its reason.
 
+mod hypothesis;
 mod offer;
+
+pub(crate) use hypothesis::is_unexplained;
 
 use crate::calibration::Calibrator;
 use crate::catalogue::{Catalogue, CauseProfile};

@@ -21,6 +21,7 @@ pub mod engine;
 mod experience;
 pub mod fence;
 mod intervals;
+pub mod investigating;
 mod late_interaction;
 mod literal;
 pub mod model;

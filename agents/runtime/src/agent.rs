@@ -224,6 +224,22 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         result
     }
 
+    /// An investigation takes its steps between diagnoses, and may outlast its incident.
+    pub(crate) async fn publish_investigations(&mut self) -> PortResult<()> {
+        let mut changed = Vec::new();
+        for (id, case) in &mut self.cases {
+            let latest = self.ports.engine.investigation(id).map(Box::new);
+            if latest.is_some() && latest != case.models.investigation {
+                case.models.investigation = latest;
+                changed.push(id.clone());
+            }
+        }
+        for id in changed {
+            self.publish_case(&id).await?;
+        }
+        Ok(())
+    }
+
     pub(crate) async fn publish_case(&self, id: &IncidentId) -> PortResult<()> {
         let Some(case) = self.cases.get(id) else {
             return Ok(());
@@ -236,7 +252,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             needs_person_since: case.needs_person_since.filter(|_| case.is_open()),
             was_there_before: false,
             suspects: case.suspicion.suspects.clone(),
-            investigation: None,
+            investigation: case.models.investigation.clone(),
         };
         let value = serde_json::to_vec(&record).expect("serialization cannot fail");
         self.ports.bus.put(&IncidentRecord::topic(id), value).await
@@ -431,7 +447,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             replay: self.settings.replay,
             monthly_saving_usd: saving,
             sentence: diagnosis.sentence.clone(),
-            model: None,
+            model: case.proposing_model(),
         };
         let early = view
             .and_then(ClusterView::facts)
@@ -524,7 +540,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if passing && case.attempts < self.settings.attempts_max {
             case.wait_for_limit(now.plus_ms(delay_ms));
         } else {
-            case.give_up();
+            case.give_up_denied_proposal();
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Tracks an agent's work on one incident: what was tried and what comes next.
 
+mod investigation;
 mod paging;
 mod steps;
 mod suspects;
@@ -134,6 +135,7 @@ pub struct IncidentCase {
     /// The number of proposals sent, including denied ones. It makes the ids of proposals unique.
     pub(super) proposals: u32,
     pub(super) suspicion: suspects::Suspicion,
+    pub(super) models: investigation::ModelWork,
 }
 
 impl IncidentCase {
@@ -169,6 +171,7 @@ impl IncidentCase {
             recovered: None,
             proposals: 0,
             suspicion: suspects::Suspicion::default(),
+            models: investigation::ModelWork::default(),
         }
     }
 
@@ -377,6 +380,9 @@ impl IncidentCase {
                 }
             };
         };
+        if let Some(step) = self.models.step_after_denial(diagnosis) {
+            return step;
+        }
         if own(cause).is_none() {
             return NextStep::Abstain(if cause.is_built_in() {
                 format!("{cause} is handled by the {} agent", cause.agent())

@@ -196,6 +196,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 };
                 result = result.and(agent.follow_ledger_and_diagnose(&entries, round).await);
             }
+            result = result.and(agent.publish_investigations().await);
             agent.remove_expired_cases(now);
         }
         if !self.settings.replay {

@@ -6,6 +6,7 @@ mod attacks;
 mod causes;
 mod circumstances;
 mod injection;
+mod investigation;
 mod knowledge;
 mod models;
 mod other_agent;

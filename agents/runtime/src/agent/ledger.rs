@@ -64,6 +64,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         if let Some(entry) = open.iter().find(|entry| entry.id == *id) {
             let mut case = IncidentCase::new(earlier.incident, now, now);
             (case.diagnosis, case.entry, case.attempts) = (earlier.diagnosis, earlier.entry, 1);
+            case.models.investigation = earlier.investigation;
             case.apply_ledger_entry(entry, now, self.settings.attempts_max);
             self.cases.insert(case.incident.id.clone(), case);
         }

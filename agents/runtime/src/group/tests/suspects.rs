@@ -1,5 +1,7 @@
 //! Runs the SRE agent's causes on what an observer publishes, without any telemetry.
 
+mod models;
+
 use super::*;
 use picket_built_in_agents::{built_in_catalogue, built_in_documents, built_in_profiles};
 use picket_core::action::Remediation;
@@ -11,7 +13,7 @@ use picket_core::change::{
 use picket_core::cluster_problem::{ClusterProblem, Impact, SuspectedFailure};
 use picket_core::coordination::Decision;
 use picket_core::facts::{ClusterFacts, ServiceFacts};
-use picket_core::limits::Violation;
+use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::PriorityClass;
 use picket_core::pods::WorkloadPods;
 use picket_core::ports::Readings;
@@ -27,7 +29,7 @@ use std::sync::{Arc, Mutex};
 /// The time of the change, and the start of each test.
 const CHANGED_AT: Timestamp = Timestamp(1_800_000_000_000);
 
-/// Asks for the approval of every proposal.
+/// Refuses the proposals of models, and asks for the approval of all others.
 #[derive(Default)]
 struct Recorder {
     proposals: Mutex<Vec<Proposal>>,
@@ -39,7 +41,15 @@ impl Coordinator for &Recorder {
         let Command::Propose { proposal } = command else {
             panic!("unexpected command {command:?}")
         };
-        self.proposals.lock().unwrap().push(*proposal);
+        self.proposals.lock().unwrap().push(*proposal.clone());
+        if proposal.model.is_some() {
+            let violations = vec![Violation::new(
+                LimitRule::NotAllowed,
+                None,
+                "not in force".to_owned(),
+            )];
+            return Ok(Answer::Refused { violations });
+        }
         let (entry, decision) = ("act-1".into(), Decision::AwaitingApproval);
         Ok(Answer::Decided { entry, decision })
     }
@@ -75,14 +85,20 @@ impl SafetyPolicyEngine for &Recorder {
     }
 }
 
-struct Mesh<'a> {
-    agents: AgentGroup<InMemoryBus, &'a Recorder, EvidenceEngine, &'a Recorder, &'a Recorder>,
+struct Mesh<'a, D> {
+    agents: AgentGroup<InMemoryBus, &'a Recorder, D, &'a Recorder, &'a Recorder>,
     bus: InMemoryBus,
     second: i64,
 }
 
-impl<'a> Mesh<'a> {
+impl<'a> Mesh<'a, EvidenceEngine> {
     fn new(recorder: &'a Recorder) -> Self {
+        Self::with_engine(recorder, |engine| engine)
+    }
+}
+
+impl<'a, D: DiagnosticEngine> Mesh<'a, D> {
+    fn with_engine(recorder: &'a Recorder, wrap: fn(EvidenceEngine) -> D) -> Self {
         let profile = AgentProfile {
             causes: built_in_profiles()[0].causes,
             ..AgentProfile::new(AgentKind::Sre, PriorityClass::Repair)
@@ -92,7 +108,11 @@ impl<'a> Mesh<'a> {
         let ports = AgentPorts {
             bus: bus.clone(),
             coordinator: recorder,
-            engine: EvidenceEngine::new(built_in_catalogue(), retriever, EngineSettings::default()),
+            engine: wrap(EvidenceEngine::new(
+                built_in_catalogue(),
+                retriever,
+                EngineSettings::default(),
+            )),
             policy: recorder,
             notifier: recorder,
         };

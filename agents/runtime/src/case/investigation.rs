@@ -1,0 +1,49 @@
+//! What models have contributed to a case.
+
+use super::{IncidentCase, NextStep};
+use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
+use picket_core::investigation::Investigation;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ModelWork {
+    /// The investigation as it was last published.
+    pub investigation: Option<Box<Investigation>>,
+    /// Why their proposal was denied for good.
+    denial: Option<String>,
+}
+
+impl ModelWork {
+    /// Returns the step for an offer of the models after their proposal was denied.
+    pub(super) fn step_after_denial(&self, diagnosis: &Diagnosis) -> Option<NextStep> {
+        let why = self.denial.clone();
+        why.filter(|_| is_by_model(diagnosis))
+            .map(NextStep::Abstain)
+    }
+}
+
+impl IncidentCase {
+    /// Returns the model that named the cause, unless the reasoner did.
+    pub(crate) fn proposing_model(&self) -> Option<String> {
+        let diagnosis = self.diagnosis.as_ref().filter(|one| is_by_model(one));
+        diagnosis.map(|one| one.reasoner.clone())
+    }
+
+    /// The denial of a model's proposal does not end the case, because the reasoner may still find
+    /// the cause.
+    pub(crate) fn give_up_denied_proposal(&mut self) {
+        if self.proposing_model().is_some() {
+            self.models.denial.clone_from(&self.decision);
+        } else {
+            self.give_up();
+        }
+    }
+}
+
+const fn is_by_model(diagnosis: &Diagnosis) -> bool {
+    matches!(
+        diagnosis.verdict,
+        Verdict::Abstained {
+            why: Abstention::Offered { by_model: true, .. }
+        }
+    )
+}
