@@ -275,6 +275,34 @@ mod tests {
     }
 
     #[test]
+    fn events_and_changes_that_are_read_again_count_once() {
+        let mut inventory = Inventory::default();
+        inventory.history.set_time(Timestamp(1));
+        inventory.finish_list(crate::Kind::Service, None, &BTreeSet::new());
+        let object = serde_json::json!({
+            "metadata": { "namespace": "shop", "name": "cart" }, "type": "Warning",
+            "reason": "BackOff", "message": "restarting", "count": 7,
+        });
+        inventory.put(crate::Kind::Service, &object);
+        inventory.put(crate::Kind::Event, &object);
+        let mut all = ActivityLog::default();
+        for _ in 0..2 {
+            inventory
+                .activity_since(Timestamp(0))
+                .into_iter()
+                .for_each(|one| all.merge(one));
+        }
+        let notes = Vec::from_iter(all.lists.values().flatten().map(|n| (&*n.text, n.count)));
+        assert_eq!(
+            notes,
+            [
+                ("BackOff: restarting", 7),
+                ("someone created Service cart", 1)
+            ]
+        );
+    }
+
+    #[test]
     fn flood_stays_bounded_and_spares_others() {
         let mut all = ActivityLog::default();
         all.count(log("shop", "quiet", "disk full", 0));
