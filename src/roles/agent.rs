@@ -6,12 +6,16 @@ mod duty;
 mod history;
 mod investigations;
 mod prices;
+mod vectors;
+
+pub use crate::search_models::{load_retriever_with_fallback, load_shared_retriever};
 
 use super::pager::Pager;
 use crate::bus_marker::BusMarker;
 use crate::counted::InstrumentedPort;
 use crate::election::Candidate;
 use crate::parts;
+use crate::search_models;
 use crate::team_library::{self, StoreRunbookLibrary};
 use crate::unattributed::UnattributedPublisher;
 use crate::wiring::Wiring;
@@ -20,20 +24,18 @@ use clusters::WatchedClusters;
 use duty::{Duty, ReporterOnDuty};
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
-use picket_built_in_agents::{built_in_catalogue, built_in_documents};
+use picket_built_in_agents::built_in_catalogue;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::parts::Part;
 use picket_core::policy::Policy;
-use picket_core::ports::{Coordinator as _, DiagnosticEngine, PortError};
+use picket_core::ports::{Coordinator as _, DiagnosticEngine};
 use picket_diagnosis::investigating::InvestigatingEngine;
 use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
-use picket_embedding::{CachedEmbedder, CrossEncoder, MiniLm, model};
+use picket_diagnosis::{EngineSettings, EvidenceEngine};
 use picket_models::HttpModel;
 use picket_nats::JetStreamBus;
 use picket_rules::AgentSideRuleCheck;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -58,68 +60,6 @@ pub fn agent_profile(kind: AgentKind) -> AgentProfile {
         AgentKind::SecOps => picket_agent_secops::profile(),
         AgentKind::Named(_) => unreachable!("the {kind} agent is a program of its own"),
     }
-}
-
-/// Returns the search index over the runbooks that ship with Picket, using the local embedding
-/// model.
-///
-/// # Errors
-/// Returns an error if the model is missing.
-pub fn load_shared_retriever() -> anyhow::Result<Arc<Retriever>> {
-    load_retriever_from(&model::locate()?).map(Arc::new)
-}
-
-fn load_retriever_from(model_folder: &Path) -> anyhow::Result<Retriever> {
-    let embedder = load_embedder_from(model_folder)?;
-    let retriever = Retriever::new(built_in_documents(), Some(embedder.clone()))?;
-    embedder.stop_writing();
-    Ok(retriever)
-}
-
-/// Loads the local embedding model. It caches new embeddings on disk until the caller calls
-/// [`CachedEmbedder::stop_writing`].
-///
-/// # Errors
-/// Returns an error if the model is missing.
-pub fn load_embedder() -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
-    load_embedder_from(&model::locate()?)
-}
-
-fn load_embedder_from(model_folder: &Path) -> anyhow::Result<Arc<CachedEmbedder<MiniLm>>> {
-    let vectors = model_folder
-        .parent()
-        .unwrap_or(model_folder)
-        .join("vectors-all-MiniLM-L6-v2");
-    Ok(Arc::new(CachedEmbedder::new(
-        MiniLm::load(model_folder)?,
-        vectors,
-    )))
-}
-
-/// Returns the search index over the built-in runbooks. Falls back to keyword search if no model is
-/// installed, and fails if a configured model cannot be loaded.
-pub fn load_retriever_with_fallback() -> anyhow::Result<Retriever> {
-    match model::locate() {
-        Err(missing @ PortError::NotFound { .. })
-            if std::env::var_os(model::DIR_VARIABLE).is_none() =>
-        {
-            tracing::warn!("runbook search uses keywords only: {missing}");
-            Ok(Retriever::new(built_in_documents(), None)?)
-        }
-        model_folder => load_retriever_from(&model_folder?),
-    }
-}
-
-/// Same as [`load_retriever_with_fallback`]. If `directory` is not empty, the cross-encoder in it
-/// reorders the best passages.
-fn load_retriever_with_reranker(directory: &str) -> anyhow::Result<Retriever> {
-    let retriever = load_retriever_with_fallback()?;
-    if directory.is_empty() {
-        return Ok(retriever);
-    }
-    let scorer =
-        CrossEncoder::load(Path::new(directory)).context("diagnostics.rag.cross_encoder")?;
-    Ok(retriever.with_reranker(Arc::new(scorer)))
 }
 
 /// Returns an agent's settings from the configuration.
@@ -190,9 +130,12 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         .iter()
         .map(|_| model_panel(wiring, &bus))
         .collect::<anyhow::Result<Vec<_>>>()?;
-    let cross_encoder = wiring.config.diagnostics.rag.cross_encoder.clone();
+    let rag = wiring.config.diagnostics.rag.clone();
     let retriever =
-        tokio::task::spawn_blocking(move || load_retriever_with_reranker(&cross_encoder)).await??;
+        tokio::task::spawn_blocking(move || search_models::load_retriever(&rag)).await??;
+    if let Some(embedder) = search_models::load_embedder(&wiring.config.diagnostics.rag)? {
+        tokio::spawn(vectors::keep_rebuilding(bus.clone(), embedder));
+    }
     let team_runbooks =
         StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_SEARCH_TIMEOUT);
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
@@ -389,7 +332,7 @@ fn model_panel(wiring: &Wiring, bus: &JetStreamBus) -> anyhow::Result<ModelPanel
         std::env::var(name).ok()
     })?;
     if !panel.models.is_empty() {
-        panel.compressor = crate::models::build_compressor(&wiring.config)?;
+        panel.compressor = search_models::build_compressor(&wiring.config.diagnostics.rag)?;
     }
     Ok(panel)
 }
