@@ -129,21 +129,23 @@ impl Task {
         }
     }
 
+    /// All incidents get the same schema, because providers compile each new one.
     pub(crate) fn schema(&self, steps_max: usize) -> Value {
         let numbers: Vec<_> = (1..=steps_max).collect();
         let mut properties = json!({
-            "citations": { "type": "array", "items": { "type": "integer", "enum": numbers } },
+            "citations": {
+                "type": "array",
+                "minItems": 1,
+                "items": { "type": "integer", "enum": numbers },
+            },
             "answer": { "type": "string" },
             "command": { "type": "string" },
         });
         let mut required = vec!["citations", "answer", "command"];
-        if let Subject::Incident {
-            services, causes, ..
-        } = &self.subject
-        {
+        if let Subject::Incident { causes, .. } = &self.subject {
             let names = causes.iter().map(|(cause, _)| cause.as_str());
             let names: Vec<_> = names.chain([OTHER_CAUSE]).collect();
-            let ids: Vec<_> = (0..services.len()).map(service_id).collect();
+            let ids: Vec<_> = (0..SERVICES_MAX).map(service_id).collect();
             properties["cause"] = json!({ "type": "string", "enum": names });
             properties["service"] = json!({ "type": "string", "enum": ids });
             required.extend(["cause", "service"]);

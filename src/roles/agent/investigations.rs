@@ -28,7 +28,7 @@ pub(super) fn investigators(
             limits: settings.investigation.clone(),
             output_tokens_max: settings.models.max_output_tokens,
         };
-        let sources = BusSources::new(bus.clone(), wiring.clock.clone());
+        let sources = BusSources::new(bus.clone(), wiring.clock_fn());
         let shared: Arc<(Investigator<HttpModel>, _)> = Arc::new((investigator, sources));
         Box::new(move |incident, causes, progress| {
             let (scope, task) = (
