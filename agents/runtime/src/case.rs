@@ -218,10 +218,12 @@ impl IncidentCase {
             Verdict::Abstained { why } => Some(why),
             Verdict::Cause { .. } => None,
         };
-        self.wait = matches!(
-            abstention,
-            Some(Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion)
-        )
+        self.wait = match abstention {
+            Some(Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion) => true,
+            // Symptoms that heal become stale before their incident is resolved.
+            Some(Abstention::Stale) => matches!(self.wait, Some(Wait::Evidence)),
+            _ => false,
+        }
         .then_some(Wait::Evidence);
         if self.wait.is_some() {
             self.waited_at = now;

@@ -14,6 +14,8 @@ pub struct WorkloadPods {
     pub old: PodGroup,
     /// The longest time that a pod without restarts needed to become ready.
     pub startup_ms: Option<i64>,
+    /// When the newest pod was created. The counts do not show that a pod has replaced another.
+    pub newest_at: Option<Timestamp>,
 }
 
 /// Pods that have neither ended nor are being deleted.

@@ -338,6 +338,8 @@ fn pages_only_after_waiting_has_ended() {
         300,
     );
     assert!(!pages(&case, 590) && pages(&case, 600));
+    diagnose(&mut case, abstaining_diagnosis(Abstention::Stale), 300);
+    assert!(!pages(&case, 590) && pages(&case, 600));
     diagnose(
         &mut case,
         abstaining_diagnosis(Abstention::UnknownCause),

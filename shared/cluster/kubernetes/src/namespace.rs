@@ -27,6 +27,7 @@ pub(super) struct PodSummary {
     /// Whether the pod has neither ended nor is being deleted.
     pub is_live: bool,
     pub is_ready: bool,
+    pub created: Option<Timestamp>,
     pub ready_since: Option<Timestamp>,
     /// This pod as a group of one.
     pub group: PodGroup,
@@ -69,6 +70,7 @@ impl PodSummary {
             controller: controller_ref(object).map(|(kind, name)| (kind, name.into())),
             is_live: !has_ended && text_at(object, "/metadata/deletionTimestamp").is_none(),
             is_ready: ready.is_some(),
+            created,
             ready_since,
             evicted_at,
             group,

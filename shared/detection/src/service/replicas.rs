@@ -18,6 +18,7 @@ pub(super) struct ReplicaCounts {
     pub created: Option<u32>,
     /// When one of them last crashed.
     pub crashed_at: Option<Timestamp>,
+    pub newest_at: Option<Timestamp>,
     pub revision: Option<i64>,
     pub has_earlier_revision: bool,
     pub is_rolling_out: bool,
@@ -45,6 +46,7 @@ impl ReplicaShortage {
             let revisions = counts.revision.zip(last.revision);
             counts.desired > last.desired
                 || created.is_some_and(|(now, before)| now > before)
+                || counts.newest_at > last.newest_at
                 || revisions.is_some_and(|(now, before)| now != before)
         });
         let gained = last.map_or(0.0, |last| counts.ready - last.ready);

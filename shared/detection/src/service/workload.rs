@@ -30,6 +30,7 @@ impl WorkloadState {
             desired: f64::from(pods.desired),
             ready: f64::from(pods.ready()),
             created: Some(pods.current.total),
+            newest_at: pods.newest_at,
             crashed_at: pods.current.crashed_at,
             revision: self.revision,
             has_earlier_revision: self.has_earlier_revision,

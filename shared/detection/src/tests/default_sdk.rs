@@ -79,6 +79,7 @@ const fn pods(desired: u32, total: u32, ready: u32) -> WorkloadPods {
         },
         old: none,
         startup_ms: None,
+        newest_at: None,
     }
 }
 
@@ -360,4 +361,13 @@ fn starting_pods_are_no_incident_while_they_make_progress() {
     api.pods = Some(pods(2, 2, 1));
     api.run(25, USUAL);
     assert!(api.open().is_some(), "a pod that was ready is not starting");
+    let mut api = Api::warm(6);
+    api.pods = Some(WorkloadPods {
+        newest_at: Some(api.now),
+        ..pods(2, 2, 1)
+    });
+    api.run(150, USUAL);
+    assert!(api.opened.is_empty(), "a pod replaces an evicted one");
+    api.run(60, USUAL);
+    assert!(api.open().is_some(), "the new pod makes no progress");
 }

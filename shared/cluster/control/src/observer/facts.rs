@@ -297,7 +297,7 @@ mod tests {
                 is_rolling_out,
                 current,
                 old,
-                startup_ms: None,
+                ..WorkloadPods::default()
             };
             assert_eq!(is_rollout_complete(pods), expected, "{pods:?}");
         }

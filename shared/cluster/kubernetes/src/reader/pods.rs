@@ -27,6 +27,7 @@ pub(super) fn summarize(workload: &Value, sets: &[&Value], pods: &[&PodSummary])
         };
         *group = group.merge(pod.group);
         all.startup_ms = all.startup_ms.max(pod.startup_ms);
+        all.newest_at = all.newest_at.max(pod.created);
     }
     all
 }
@@ -79,6 +80,7 @@ mod tests {
                 ..one
             },
             startup_ms: Some(70_000),
+            newest_at: Timestamp::parse("2026-01-05T08:00:00Z"),
         };
         assert_eq!(found, expected);
     }

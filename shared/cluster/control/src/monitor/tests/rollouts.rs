@@ -20,6 +20,7 @@ fn pods(current: PodGroup, old: PodGroup) -> WorkloadPods {
         current,
         old,
         startup_ms: Some(90_000),
+        newest_at: None,
     }
 }
 
