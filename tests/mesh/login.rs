@@ -151,7 +151,7 @@ async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
     assert_eq!(foreign["is_error"], true, "{foreign}");
     assert_fails(command(run, "script", "stop").envs(variables), "read-only");
     let accept = run.request(Method::POST, "/api/cli/accept-incident");
-    let accept = accept.header("x-picket", "1").bearer_auth(token.trim());
+    let accept = accept.bearer_auth(token.trim());
     let refusal = accept.send().await.unwrap().text().await.unwrap();
     assert!(refusal.contains("read-only"), "{refusal}");
     token.trim().to_owned()

@@ -72,7 +72,7 @@ impl Accounts {
         user: Option<&str>,
     ) -> Result<(), Failure> {
         let found = self.read_only_tokens.get(name);
-        if !found.is_some_and(|one| user.is_none_or(|user| one.owner.name == user)) {
+        if found.is_none_or(|one| user.is_some_and(|user| one.owner.name != user)) {
             return Err(Failure::not_found(format!(
                 "There is no token {name}. `picket token ls --read-only` lists them."
             )));
