@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use picket_core::config::{Config, ModelServer, Models, ReasonerProvider, provider_of};
 use picket_core::ports::Bus;
-use picket_diagnosis::model::ModelPanel;
+use picket_diagnosis::model::{AnswerCache, ModelPanel};
 use picket_models::{
     ASSUMED_PRICE, ApiKey, Budget, HttpModel, ModelSettings, effort_of, price_of,
     reserved_micro_usd,
@@ -12,6 +12,17 @@ use std::time::Duration;
 
 /// About the size of the smallest request for a diagnosis.
 const SMALL_REQUEST_BYTES: usize = 6000;
+
+/// Returns a semantic cache that counts its hits and the cost that they save.
+#[must_use]
+pub fn build_answer_cache(config: &Config) -> AnswerCache {
+    AnswerCache::new(config.diagnostics.models.cache_ttl.ms(), |hit| {
+        let labels = [("model", hit.model.to_owned())];
+        metrics::counter!("picket_model_cache_hits_total", &labels).increment(1);
+        metrics::counter!("picket_model_cache_saved_micro_usd_total", &labels)
+            .increment(hit.micro_usd);
+    })
+}
 
 /// Returns the configured model, and then the one for a second opinion. A model is left out with a
 /// warning if its provider needs a key that is not set. `variable` reads environment variables.

@@ -169,7 +169,8 @@ fn with_models(
     // The tools read live data, which says nothing about recorded telemetry.
     let models = if replay { &[] } else { &panel.models[..] };
     let investigators = investigations::investigators(wiring, bus, models);
-    let advised = ModelAssistedEngine::new(evidence.clone(), panel);
+    let advised = ModelAssistedEngine::new(evidence.clone(), panel)
+        .with_cache(crate::models::build_answer_cache(&wiring.config));
     InvestigatingEngine::new(advised, evidence, investigators)
 }
 
