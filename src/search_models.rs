@@ -7,7 +7,7 @@ use picket_core::ports::PortError;
 use picket_diagnosis::Retriever;
 use picket_diagnosis::compress::Compressor;
 use picket_embedding::model::{self, Model};
-use picket_embedding::{BertEmbedder, CachedEmbedder, CrossEncoder, TokenCounter};
+use picket_embedding::{BertEmbedder, CachedEmbedder, CrossEncoder, TokenCounter, WordRater};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -99,13 +99,13 @@ pub fn build_compressor(rag: &Rag) -> anyhow::Result<Option<Compressor>> {
         information: None,
     };
     let drops_words = rag.context_compression == Compression::Llmlingua;
-    if let Some(embedder) = load_embedder(rag)? {
-        let counter = TokenCounter::load(&Model::named(&rag.embedding_model)?.directory)?;
+    if load_embedder(rag)?.is_some() {
+        let folder = Model::named(&rag.embedding_model)?.directory;
+        let counter = TokenCounter::load(&folder)?;
         compressor.count = Arc::new(move |text| counter.count(text));
         if drops_words {
-            compressor.information = Some(Arc::new(move |words| {
-                embedder.inner().word_information(words)
-            }));
+            let rater = WordRater::load(&folder)?;
+            compressor.information = Some(Arc::new(move |word| rater.rate(word)));
         }
     } else if drops_words {
         tracing::warn!(

@@ -2,13 +2,12 @@
 
 use picket_diagnosis::Retriever;
 use picket_diagnosis::compress::WordInformation;
-use picket_embedding::{BertEmbedder, TokenCounter, model};
+use picket_embedding::{TokenCounter, WordRater, model};
 use picket_evaluation::grounding::evaluate_compression;
 use picket_evaluation::retrieval::{read_documents, read_queries};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::Mutex;
 
 /// Returns the folders of the model and of the runbooks.
 fn model_and_runbook_folders() -> (PathBuf, PathBuf) {
@@ -34,15 +33,8 @@ fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
         None,
     )
     .unwrap();
-    let embedder = BertEmbedder::load(&model).unwrap();
-    let ratings = Mutex::new(HashMap::<String, Vec<f32>>::new());
-    let rate = |words: &[&str]| {
-        let mut ratings = ratings.lock().unwrap();
-        let known = ratings.entry(words.join(" "));
-        known
-            .or_insert_with(|| embedder.word_information(words))
-            .clone()
-    };
+    let rater = WordRater::load(&model).unwrap();
+    let rate = |word: &str| rater.rate(word);
     let rate: &WordInformation<'_> = &rate;
     let questions = read_queries(&data.join("queries-dev.jsonl"), true).unwrap();
     for (method, information) in [("extractive", None), ("llmlingua", Some(rate))] {

@@ -100,7 +100,7 @@ pub fn beginning_of(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).collect()
 }
 
-fn parse_config(json: &[u8]) -> tokenizers::Result<Config> {
+pub fn parse_config(json: &[u8]) -> tokenizers::Result<Config> {
     // Other networks have tensors of the same names, and would load and give wrong vectors.
     let fields: serde_json::Value = serde_json::from_slice(json)?;
     if let Some(other) = fields["model_type"].as_str().filter(|kind| *kind != "bert") {
@@ -113,7 +113,7 @@ fn parse_config(json: &[u8]) -> tokenizers::Result<Config> {
     Ok(config)
 }
 
-fn parse_tokenizer(json: &[u8], window: usize) -> tokenizers::Result<Tokenizer> {
+pub fn parse_tokenizer(json: &[u8], window: usize) -> tokenizers::Result<Tokenizer> {
     if window < 8 {
         return Err(format!("the model reads only {window} tokens").into());
     }

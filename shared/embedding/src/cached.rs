@@ -27,10 +27,6 @@ impl<E: Embedder> CachedEmbedder<E> {
         }
     }
 
-    pub const fn inner(&self) -> &E {
-        &self.inner
-    }
-
     /// Stops writing new files. Call it once the texts that every start needs are embedded:
     /// storing all others would fill the disk.
     pub fn stop_writing(&self) {

@@ -9,9 +9,6 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Number of words that are rated in one pass. They nearly always fit into the model's input.
-const WORDS_PER_PASS_MAX: usize = 64;
-
 /// How a model expects to be used.
 #[derive(Debug, Default, PartialEq)]
 struct Usage {
@@ -131,31 +128,6 @@ impl BertEmbedder {
         Self::load(&model::locate()?)
     }
 
-    /// Rates each word by how far its tokens point in the direction of the whole text. A model that
-    /// was tuned for sentences gives informative words longer vectors (Kurita et al., 2023).
-    /// Returns no ratings if the model fails.
-    #[must_use]
-    pub fn word_information(&self, words: &[&str]) -> Vec<f32> {
-        let rate = |words: &[&str]| {
-            let (read, vectors) = self.bert.read(words)?;
-            let whole = vectors.mean_keepdim(0)?;
-            let whole = whole.broadcast_div(&whole.sqr()?.sum_all()?.sqrt()?)?;
-            let shares: Vec<f32> = vectors.matmul(&whole.t()?)?.flatten_all()?.to_vec1()?;
-            let mut ratings = vec![0.0_f32; words.len()];
-            for (word, share) in read.get_word_ids().iter().zip(shares) {
-                if let Some(rating) = word.and_then(|word| ratings.get_mut(word as usize)) {
-                    *rating = rating.max(share);
-                }
-            }
-            Ok(ratings)
-        };
-        let passes = words.len().div_ceil(WORDS_PER_PASS_MAX).max(1);
-        let parts = words.par_chunks(words.len().div_ceil(passes).max(1));
-        let rated: tokenizers::Result<Vec<Vec<f32>>> = parts.map(rate).collect();
-        let failed = |error: &tokenizers::Error| tracing::warn!(%error, "cannot rate words");
-        rated.inspect_err(failed).unwrap_or_default().concat()
-    }
-
     fn embed_with_prefix(&self, prefix: &str, text: &str) -> PortResult<Embedding> {
         let failed = |why: String| PortError::refused("embedding", why);
         let (read, vectors) = (self.bert)
@@ -246,17 +218,6 @@ mod tests {
         assert_eq!(default.model(), "");
         let all = [&plain, &stated, &first, &default].map(Embedder::model);
         assert_eq!(BTreeSet::from(all).len(), 4);
-    }
-
-    #[test]
-    fn rates_content_words_above_function_words() {
-        let model = BertEmbedder::locate_and_load().unwrap();
-        let rated = model.word_information(&["the", "disk", "of", "the", "database", "is", "full"]);
-        assert!(
-            rated[1].min(rated[4]) > rated[0].max(rated[2]).max(rated[5]),
-            "{rated:?}"
-        );
-        assert!(model.word_information(&[]).is_empty());
     }
 
     #[test]

@@ -6,8 +6,10 @@ mod cross_encoder;
 mod embedder;
 pub mod model;
 mod token_count;
+mod word_rater;
 
 pub use cached::CachedEmbedder;
 pub use cross_encoder::CrossEncoder;
 pub use embedder::BertEmbedder;
 pub use token_count::TokenCounter;
+pub use word_rater::WordRater;

@@ -15,8 +15,8 @@ pub use words::is_negation;
 use picket_core::knowledge::Passage;
 use std::sync::Arc;
 
-/// Rates how much each word of a text contributes to its meaning. Words without a rating stay.
-pub type WordInformation<'a> = dyn Fn(&[&str]) -> Vec<f32> + Send + Sync + 'a;
+/// Rates how much information a word carries.
+pub type WordInformation<'a> = dyn Fn(&str) -> f32 + Send + Sync + 'a;
 
 /// The result of shortening texts.
 #[derive(Clone, Debug, PartialEq, Eq)]

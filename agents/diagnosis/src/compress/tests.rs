@@ -184,12 +184,7 @@ fn changes_only_passage_text() {
 }
 
 fn without_short_words(text: &str, budget: usize) -> String {
-    let length = |words: &[&str]| {
-        words
-            .iter()
-            .map(|word| word.len() as f32)
-            .collect::<Vec<_>>()
-    };
+    let length = |word: &str| word.len() as f32;
     words::drop_words_to_budget(&[text], budget, &estimate_token_count, &length).remove(0)
 }
 

@@ -70,7 +70,7 @@ fn split_into_pieces<'a>(
     text: &'a str,
     rate: &WordInformation<'_>,
 ) -> Vec<Piece<'a>> {
-    let (mut pieces, mut prose) = (Vec::new(), Vec::new());
+    let mut pieces = Vec::new();
     for (unit_number, unit) in split_into_units(text).into_iter().enumerate() {
         let piece = |text| Piece {
             text,
@@ -83,13 +83,12 @@ fn split_into_pieces<'a>(
         }
         let words: Vec<_> = text[unit.range].split_whitespace().collect();
         for (word, is_protected) in words.iter().zip(protected_words(&words)) {
-            prose.push((pieces.len(), is_protected));
-            pieces.push(piece(*word));
+            let information = (!is_protected).then(|| rate(word));
+            pieces.push(Piece {
+                information,
+                ..piece(*word)
+            });
         }
-    }
-    let words: Vec<_> = prose.iter().map(|(at, _)| pieces[*at].text).collect();
-    for ((at, is_protected), information) in prose.into_iter().zip(rate(&words)) {
-        pieces[at].information = (!is_protected).then_some(information);
     }
     pieces
 }
