@@ -81,6 +81,14 @@ pub fn describe_abstention(why: &Abstention) -> String {
         Abstention::Stale => "the evidence is too old".to_owned(),
         Abstention::AwaitingOpinion => "waiting for the models' opinions".to_owned(),
         Abstention::LeftToPerson => "Picket has no remedy for this problem".to_owned(),
+        Abstention::Offered {
+            cause,
+            by_model: true,
+            ..
+        } => format!(
+            "two models name {}, so its remedy needs approval",
+            cause_label(*cause)
+        ),
         Abstention::Offered { cause, .. } => format!(
             "{} is likely but not certain, so its remedy needs approval",
             cause_label(*cause)

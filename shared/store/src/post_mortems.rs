@@ -2,7 +2,6 @@
 //! those who see the incident find it.
 
 use crate::backend::SqlBackend;
-use crate::redacted::redacted;
 use crate::restrict::NameMask;
 use crate::sql::{Cell, KEY_BYTES_MAX, json_cell, text_cell, variant_name};
 use crate::tables::POST_MORTEMS;
@@ -10,6 +9,7 @@ use picket_core::access::{Access, Target};
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
+use picket_knowledge::redact::redact_document;
 use picket_knowledge::terms::split_into_terms;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -52,10 +52,16 @@ impl ConfirmedPostMortem {
 
 /// Stores a post-mortem without secrets, in place of an earlier one of the same incident.
 pub async fn put(store: &impl SqlBackend, one: &ConfirmedPostMortem) -> PortResult<()> {
-    let fits = one.incident.as_str().len() <= KEY_BYTES_MAX;
-    let one = redacted(one).filter(|_| fits);
-    let one =
-        one.ok_or_else(|| PortError::refused("the store", "the incident's id is too long"))?;
+    if one.incident.as_str().len() > KEY_BYTES_MAX {
+        return Err(PortError::refused(
+            "the store",
+            "the incident's id is too long",
+        ));
+    }
+    let one = ConfirmedPostMortem {
+        text: redact_document(&one.text),
+        ..one.clone()
+    };
     let row = vec![
         text_cell(&one.incident),
         Cell::Number(one.opened_at.0),

@@ -18,7 +18,17 @@ use std::borrow::Cow;
 #[must_use]
 pub fn redact(text: &str) -> String {
     // Invisible characters come first, because a secret that contains them would match no pattern.
-    let mut text = strip_invisible(text).into_owned();
+    replace_secrets(strip_invisible(text).into_owned())
+}
+
+/// Like [`redact`], but keeps the line breaks of a document. A secret can still span lines.
+#[must_use]
+pub fn redact_document(text: &str) -> String {
+    let lines = text.lines().map(|line| strip_invisible(line) + "\n");
+    replace_secrets(lines.collect())
+}
+
+fn replace_secrets(mut text: String) -> String {
     for pattern in patterns::REDACTION_PATTERNS.iter() {
         if let Cow::Owned(changed) = pattern.apply(&text) {
             text = changed;

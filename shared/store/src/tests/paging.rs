@@ -180,7 +180,9 @@ pub async fn write_oversight_records<S: Store>(owner: &StoreService<S>) {
         agent: incident.agent,
         service: incident.service,
         services: [picket_core::ids::ServiceId::new("east", "bank", "vault")].into(),
-        text: "# Cart\nThe cache leaked token=hunter2\nvault leaked, too".to_owned(),
+        text: "# Cart\nThe cache leaked token=hunter2\nvault leaked, too\n\
+               -----BEGIN PRIVATE KEY-----\nleaked\n-----END PRIVATE KEY-----"
+            .to_owned(),
         by: "user:kim@example.com".to_owned(),
         at: incident.opened_at,
     });
