@@ -17,8 +17,8 @@ const QUERY_MAX_CHARS: usize = 1000;
 /// Maximum number of passages of one document in a result. Otherwise one document could fill the
 /// result and hide others that support a remedy.
 const PASSAGES_PER_DOCUMENT_MAX: usize = 2;
-/// Number of top passages that the [`PassageReranker`] reranks. Each takes a few milliseconds.
-pub const RERANKED_PASSAGES_MAX: usize = 24;
+/// Number of top passages that the [`PassageReranker`] reranks. Each takes a pass of a model.
+pub const RERANKED_PASSAGES_MAX: usize = 10;
 
 /// Compares the query with single passages.
 enum PassageIndex {
@@ -191,10 +191,6 @@ impl Retriever {
             )
         }));
         let mut order = indices_by_score(&scores);
-        if let Some(scorer) = &self.scorer {
-            self.rerank(scorer.as_ref(), &query, &order, &team, &mut scores)?;
-            order = indices_by_score(&scores);
-        }
         let mut shown = BTreeMap::new();
         order.retain(|number| {
             let document = self.owners.get(*number).map_or_else(
@@ -205,6 +201,10 @@ impl Retriever {
             *count += 1;
             *count <= PASSAGES_PER_DOCUMENT_MAX
         });
+        if let Some(scorer) = &self.scorer {
+            self.rerank(scorer.as_ref(), &query, &order, &team, &mut scores)?;
+            order.sort_by(|a, b| scores[*b].total_cmp(&scores[*a]));
+        }
         Ok(order
             .into_iter()
             .take(top_k)

@@ -486,7 +486,8 @@ fn is_waste(incident: &Incident) -> bool {
 
 /// Returns true if the incident involves an affected service and opened no later than `grace_ms`
 /// after the service recovered or, if it has not, after the fault ended.
-fn fault_explains_incident(truth: &TruthRecord, incident: &Incident, grace_ms: i64) -> bool {
+#[must_use]
+pub fn fault_explains_incident(truth: &TruthRecord, incident: &Incident, grace_ms: i64) -> bool {
     let over = truth.sli_back.or(truth.end);
     let in_time = incident.opened_at >= truth.onset
         && over.is_none_or(|over| incident.opened_at <= over.plus_ms(grace_ms));

@@ -16,11 +16,13 @@ use std::time::Instant;
 /// Options of the evaluation.
 #[derive(Args)]
 pub struct EvalOptions {
-    /// Folder with the public data sets `nab`, `petshop`, `nezha`, `itbench` and `runbooks`.
+    /// Folder with the public data sets `nab`, `petshop`, `nezha`, `itbench`, `runbooks` and
+    /// `other-alerts`.
     /// Missing sets are reported and skipped.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Run only these parts: nab, petshop, nezha, itbench, retrieval, scenarios, emitters, quiet.
+    /// Run only these parts: nab, petshop, nezha, itbench, retrieval, pipelines, models, scenarios,
+    /// emitters, quiet.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Number of runs per scenario.
@@ -168,7 +170,7 @@ mod tests {
             .iter()
             .map(|section| section.name)
             .collect();
-        assert_eq!(names, ["scenarios", "emitters", "quiet"]);
+        assert_eq!(names, ["models", "scenarios", "emitters", "quiet"]);
         assert!(select_sections(&options(&["everything"])).is_err());
     }
 

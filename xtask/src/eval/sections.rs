@@ -62,6 +62,8 @@ pub fn all_sections(inputs: &EvalInputs<'_>) -> Vec<EvalSection> {
         nezha_section(inputs),
         itbench_section(inputs),
         runbook_retrieval_section(inputs),
+        pipelines_section(inputs),
+        models_section(inputs),
         scenarios_section(inputs),
         telemetry_settings_section(inputs),
         fault_free_day_section(inputs),
@@ -211,6 +213,59 @@ fn runbook_retrieval_section(inputs: &EvalInputs<'_>) -> EvalSection {
             column("recall@5", CellFormat::Number("recall_at_5", 3)),
             column("MRR", CellFormat::Number("mrr", 3)),
             column("ms a query, p50", CellFormat::Number("ms_per_query_p50", 1)),
+        ],
+    }
+}
+
+fn pipelines_section(inputs: &EvalInputs<'_>) -> EvalSection {
+    let file = |name| dataset_path(inputs, name).to_string_lossy().into_owned();
+    let arguments = [
+        "eval",
+        "pipelines",
+        "--documents",
+        &file("runbooks/documents.jsonl.xz"),
+        "--queries",
+        &file("runbooks/queries-dev.jsonl"),
+        "--queries",
+        &file("other-alerts/queries.jsonl"),
+    ];
+    let recall = |head, key| column(head, CellFormat::Number(key, 3));
+    EvalSection {
+        name: "pipelines",
+        needs: Some(dataset_path(inputs, "other-alerts")),
+        runs: vec![row_command("recall@1", &arguments)],
+        columns: vec![
+            column("queries", CellFormat::Number("queries", 0)),
+            recall("keywords", "/recall_at_1/keywords"),
+            recall("+ embeddings", "/recall_at_1/embeddings"),
+            recall(
+                "+ late interaction (default)",
+                "/recall_at_1/late_interaction",
+            ),
+            recall("+ reranker", "/recall_at_1/reranker"),
+            column(
+                "families that choose the default",
+                CellFormat::Of("/chosen/late_interaction", "families"),
+            ),
+            recall("cross-validated", "cross_validated"),
+        ],
+    }
+}
+
+fn models_section(inputs: &EvalInputs<'_>) -> EvalSection {
+    let (seeds, from) = (inputs.seeds.to_string(), inputs.from.to_string());
+    let arguments = ["eval", "models", "--seeds", &seeds, "--from", &from];
+    let count = |head, key| column(head, CellFormat::Number(key, 0));
+    EvalSection {
+        name: "models",
+        needs: None,
+        runs: vec![row_command("one model", &arguments)],
+        columns: vec![
+            count("incidents", "incidents"),
+            column("hits", CellFormat::Of("hits", "questions")),
+            count("wrong hits", "wrong_hits"),
+            count("tokens per incident", "tokens_per_incident"),
+            count("without the cache", "tokens_per_incident_without_cache"),
         ],
     }
 }

@@ -1,6 +1,7 @@
 //! Tests the language models: what they are asked, how their answers are used, and that
 //! they never cause an action.
 
+mod cache;
 mod failures;
 
 use super::*;

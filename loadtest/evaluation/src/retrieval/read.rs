@@ -6,7 +6,7 @@ use picket_core::ids::DocumentId;
 use picket_core::knowledge::Document;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// Minimum length of an alert name that is removed from documents. Shorter names could be part of
@@ -18,6 +18,7 @@ struct DocumentLine {
     id: String,
     title: String,
     text: String,
+    path: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -50,6 +51,22 @@ pub fn read_documents(path: &Path) -> Result<Vec<Document>, DatasetError> {
         text: line.text,
     };
     Ok(lines.into_iter().map(document).collect())
+}
+
+/// Returns the family of each document: the name of the folder in its `path`, or else its id.
+///
+/// # Errors
+/// Returns the errors of [`read_documents`].
+pub fn read_families(path: &Path) -> Result<BTreeMap<DocumentId, String>, DatasetError> {
+    let lines: Vec<(usize, DocumentLine)> = read_json_lines(path, "document")?;
+    let family = |(_, line): &(usize, DocumentLine)| {
+        let folder = line.path.as_ref().and_then(|path| path.rsplit('/').nth(1));
+        (
+            line.id.as_str().into(),
+            folder.unwrap_or(&line.id).to_owned(),
+        )
+    };
+    Ok(lines.iter().map(family).collect())
 }
 
 /// Reads queries, one JSON object per line with `query`, `query_no_name` (used instead if `hard`)

@@ -149,3 +149,39 @@ fn errors_include_line_number() {
         Err(DatasetError::Malformed { line: 0, .. })
     ));
 }
+
+#[test]
+fn family_does_not_vote_for_its_own_pipeline() {
+    // The reranker is best overall, but only because of the first family.
+    let report = super::choice::cross_validate(&[[5, 4, 4, 0], [3, 1, 1, 2], [3, 1, 1, 2]], 20);
+    assert_eq!(report.recall_at_1["reranker"], 0.8);
+    assert_eq!(
+        (report.chosen["embeddings"], report.chosen["reranker"]),
+        (1, 2)
+    );
+    assert_eq!(report.cross_validated, 0.6);
+}
+
+#[test]
+fn compares_pipelines_by_the_folders_of_the_runbooks() {
+    struct Indifferent;
+    impl picket_core::ports::PassageReranker for Indifferent {
+        fn score(&self, _: &str, passages: &[&str]) -> picket_core::ports::PortResult<Vec<f32>> {
+            Ok(vec![0.0; passages.len()])
+        }
+    }
+    let home = tempfile::tempdir().unwrap();
+    let text = DOCUMENTS.replace(r#""title""#, r#""path": "alerts/node/x.md", "title""#);
+    let file = write_file(home.path(), "d", &text);
+    let report = super::choose_pipeline(
+        &read_documents(&file).unwrap(),
+        &super::read_families(&file).unwrap(),
+        &read_queries(&write_file(home.path(), "q", QUERIES), false).unwrap(),
+        &(Arc::new(HashEmbedder) as Arc<dyn Embedder>),
+        Arc::new(Indifferent),
+    )
+    .unwrap();
+    // The queries whose last document is missing form the second family.
+    assert_eq!((report.families, report.chosen["keywords"]), (2, 2));
+    assert!(report.recall_at_1.values().all(|recall| *recall == 0.5));
+}

@@ -2,6 +2,7 @@
 
 pub mod change_feed;
 mod itbench;
+mod models;
 mod nab;
 mod retrieval;
 mod retry_budget;
@@ -27,6 +28,12 @@ pub enum EvalCommand {
     Nab(nab::NabOptions),
     /// Evaluate runbook search with alerts as queries: recall, reciprocal rank and latency.
     Retrieval(retrieval::RetrievalOptions),
+    /// Compare runbook search with and without embeddings and the reranker, by cross-validation
+    /// over families of alerts.
+    Pipelines(retrieval::PipelineOptions),
+    /// Measure the questions to a language model on simulated clusters: tokens per incident, and
+    /// the hits and wrong hits of the semantic cache.
+    Models(models::ModelOptions),
 }
 
 /// Runs an evaluation.
@@ -41,5 +48,7 @@ pub async fn run(command: &EvalCommand) -> anyhow::Result<()> {
         EvalCommand::ItBench(options) => itbench::run(options).await,
         EvalCommand::Nab(options) => nab::run(options).await,
         EvalCommand::Retrieval(options) => retrieval::run(options).await,
+        EvalCommand::Pipelines(options) => retrieval::compare_pipelines(options),
+        EvalCommand::Models(options) => models::run(options).await,
     }
 }

@@ -2,10 +2,12 @@
 //! alerts.
 
 use anyhow::Context as _;
+use picket_core::ports::Embedder;
 use picket_diagnosis::Retriever;
-use picket_embedding::BertEmbedder;
+use picket_embedding::{BertEmbedder, CrossEncoder};
 use picket_evaluation::retrieval::{
-    RetrievalReport, evaluate, read_documents, read_queries, strip_alert_name,
+    PIPELINES, RetrievalReport, choose_pipeline, evaluate, read_documents, read_families,
+    read_queries, strip_alert_name,
 };
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -74,6 +76,51 @@ fn evaluate_retrieval(
     let progress =
         |done: usize, total: usize| bar.set_message(format!("searching, {done} of {total}"));
     Ok(evaluate(&retriever, &questions, clock_ms, progress)?)
+}
+
+/// Options of the comparison of search pipelines.
+#[derive(Clone, Debug, clap::Args)]
+pub struct PipelineOptions {
+    /// Documents as JSON Lines with id, title, text and path. The folder in the path is the family.
+    #[arg(long, value_name = "FILE")]
+    documents: PathBuf,
+    /// Queries as JSON Lines with query and rel. Can be repeated.
+    #[arg(long, value_name = "FILE", required = true)]
+    queries: Vec<PathBuf>,
+    /// Print the results as JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+/// Runs every query through every pipeline and prints the cross-validation.
+///
+/// # Errors
+/// Returns an error if a file cannot be read or a model is missing.
+pub fn compare_pipelines(options: &PipelineOptions) -> anyhow::Result<()> {
+    let mut queries = Vec::new();
+    for file in &options.queries {
+        queries.extend(read_queries(file, false)?);
+    }
+    let documents = read_documents(&options.documents)?;
+    let families = read_families(&options.documents)?;
+    let embedder: Arc<dyn Embedder> = Arc::new(BertEmbedder::locate_and_load()?);
+    let reranker = Arc::new(CrossEncoder::locate_and_load()?);
+    let report = choose_pipeline(&documents, &families, &queries, &embedder, reranker)?;
+    if options.json {
+        println!("{}", serde_json::to_string_pretty(&report)?);
+        return Ok(());
+    }
+    println!("  recall@1 of {} queries", report.queries);
+    for name in PIPELINES {
+        let (recall, chosen, all) = (
+            report.recall_at_1[name],
+            report.chosen[name],
+            report.families,
+        );
+        println!("  {name:<20} {recall:.3}, chosen for {chosen} of {all} families");
+    }
+    println!("  {:<20} {:.3}", "cross-validated", report.cross_validated);
+    Ok(())
 }
 
 /// Formats the report as a text table.

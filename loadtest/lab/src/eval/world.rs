@@ -3,6 +3,7 @@
 mod on_call;
 
 use super::change_feed::ChangeFeed;
+use super::models::{CountingModel, SimEngine};
 use super::retry_budget::RetryBudget;
 use crate::adjudicator::Adjudicator;
 use crate::history::IncidentHistory;
@@ -28,6 +29,7 @@ use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
 use picket_detection::{CorrelationSettings, DetectionSettings};
+use picket_diagnosis::model::ModelAssistedEngine;
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_kubernetes::{
     ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
@@ -79,8 +81,7 @@ fn lock_cluster(cluster: &SharedSimCluster) -> MutexGuard<'_, SimCluster> {
     cluster.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-type SimAgents =
-    AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck, SimOnCall>;
+type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, SimEngine, AgentPolicyCheck, SimOnCall>;
 type SimObserver = Observer<InMemoryBus, InMemoryHandle, ClusterApiReader>;
 type SimActuator =
     Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
@@ -173,6 +174,14 @@ impl SimulatedWorld {
     }
 
     pub async fn from_spec(spec: &RunSpec, retriever: &Arc<Retriever>) -> anyhow::Result<Self> {
+        Self::with_shadow(spec, retriever, None).await
+    }
+
+    pub(super) async fn with_shadow(
+        spec: &RunSpec,
+        retriever: &Arc<Retriever>,
+        shadow: Option<&Arc<ModelAssistedEngine<CountingModel>>>,
+    ) -> anyhow::Result<Self> {
         let RunSpec {
             scenario,
             seed,
@@ -296,14 +305,17 @@ impl SimulatedWorld {
             let ports = AgentPorts {
                 bus: bus.clone(),
                 coordinator: coordinator.handle_for(Principal::Agent(kind)),
-                engine: EvidenceEngine::new(
-                    built_in_catalogue(),
-                    retriever.clone(),
-                    EngineSettings {
-                        top_k: 5,
-                        ..EngineSettings::default()
-                    },
-                ),
+                engine: SimEngine {
+                    shadow: shadow.cloned(),
+                    evidence: EvidenceEngine::new(
+                        built_in_catalogue(),
+                        retriever.clone(),
+                        EngineSettings {
+                            top_k: 5,
+                            ..EngineSettings::default()
+                        },
+                    ),
+                },
                 policy: AgentPolicyCheck { rules },
                 notifier: person.clone(),
             };
