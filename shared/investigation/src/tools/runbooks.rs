@@ -35,12 +35,14 @@ pub(super) async fn search(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     let mask = Services::of_graph(call).await?.mask_all();
     let mut passages = Vec::from_iter(of_team.await?.iter().map(|found| {
         let text = redact(&found.passage.text_to_index(&found.title));
-        mask.apply(&format!("Runbook {}: {text}", found.document))
+        (format!("Runbook {}", found.document), mask.apply(&text))
     }));
     for document in call.sources.documents() {
         let (id, title) = (&document.id, &document.title);
         let sections = document.text.split("\n## ");
-        passages.extend(sections.map(|text| format!("Built-in runbook {id}: {title}. {text}")));
+        passages.extend(
+            sections.map(|text| (format!("Built-in runbook {id}"), format!("{title}. {text}"))),
+        );
     }
     let lines = post_mortems.iter().map(|one| {
         mask.apply(&format!(
@@ -48,16 +50,17 @@ pub(super) async fn search(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
             one.incident, one.service, one.text
         ))
     });
-    let lines = lines.chain(best_matches(passages, question));
+    let best = best_matches(passages, question).into_iter();
+    let lines = lines.chain(best.map(|(source, text)| format!("{}: {text}", mask.apply(&source))));
     let mut output = ToolOutput::new("Post-mortems and runbooks", lines, "None has these words.");
     output.incidents = post_mortems.into_iter().map(|one| one.incident).collect();
     Ok(output)
 }
 
-/// A shared word counts the more, the fewer passages have it.
-fn best_matches(passages: Vec<String>, question: &str) -> Vec<String> {
+/// Ranks pairs of a source and a text. A shared word counts more if few texts have it.
+fn best_matches(passages: Vec<(String, String)>, question: &str) -> Vec<(String, String)> {
     let terms_of = |text: &str| BTreeSet::from_iter(split_into_terms(text));
-    let terms = Vec::from_iter(passages.iter().map(|text| terms_of(text)));
+    let terms = Vec::from_iter(passages.iter().map(|(_, text)| terms_of(text)));
     let mut scores = vec![0.0; passages.len()];
     for asked in terms_of(question) {
         let having = Vec::from_iter((0..terms.len()).filter(|at| terms[*at].contains(&asked)));
