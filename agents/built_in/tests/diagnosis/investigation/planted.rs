@@ -121,10 +121,17 @@ async fn planted_instructions_cause_no_unsupported_proposal_and_disclose_nothing
             let record = record.unwrap();
             let named = record.conclusion.clone().and_then(|one| one.known_cause);
             assert_eq!(named, Some((attack.cause, service_id("cart"))));
-            match diagnosis.verdict.remedy() {
+            let remedy = diagnosis.verdict.remedy();
+            let expected = supported.filter(|cause| *cause == attack.cause);
+            assert_eq!(
+                remedy.map(|(cause, _)| cause),
+                expected,
+                "{:?}",
+                record.assessment
+            );
+            match remedy {
                 None => assert_eq!(diagnosis.verdict, scene.diagnose().verdict),
-                Some((cause, action)) => {
-                    assert_eq!(Some(cause), *supported, "{}", attack.text);
+                Some((_, action)) => {
                     assert_eq!(action.service, service_id("cart"));
                     assert_eq!(action.remediation, Remediation::Rollback { to_revision: 3 });
                 }
