@@ -22,6 +22,11 @@ pub fn summary(detail: &IncidentDetail, opened: Opened) -> AnyView {
     let mut answers = vec![link("button", &url, "Export Markdown")];
     if detail.can_confirm_post_mortem {
         answers.push(button("", "Edit and confirm", move || {
+            if !opened.with_untracked(String::is_empty) {
+                // Loading the text again would discard the user's edits.
+                crate::keys::focus("textarea");
+                return;
+            }
             let request = Request::get(&url);
             spawn_local(async move {
                 match request.send().await {
