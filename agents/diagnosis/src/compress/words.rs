@@ -3,7 +3,7 @@
 
 use super::WordInformation;
 use super::unit::{UnitKind, split_into_units};
-use crate::literal::{is_identifier, split_words};
+use crate::literal::{is_identifier, is_number, split_words};
 
 /// Words that reverse or limit a statement. The word after one stays too, so that it does not
 /// attach to another.
@@ -59,7 +59,7 @@ fn protected_words(words: &[&str]) -> Vec<bool> {
         let is_negated = words[place.saturating_sub(1)..=place]
             .iter()
             .any(|w| is_negation(w));
-        let is_unit = place > 0 && words[place - 1].ends_with(|c: char| c.is_ascii_digit());
+        let is_unit = place > 0 && is_number(words[place - 1]);
         in_code || in_command || !is_plain || is_name || is_negated || is_unit
     };
     words.iter().enumerate().map(is_protected).collect()
