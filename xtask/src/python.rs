@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 const CHECKERS: [&str; 2] = ["ruff==0.17.8", "mypy==2.5.0"];
+/// Files outside `tests/real_cluster` that follow its settings.
+const OTHER_FILES: &str = "../python/mcp_client.py ../../xtask/src/packages/smollm_to_gguf.py";
 
 /// Runs ruff, mypy and the unit tests. They need no cluster.
 ///
@@ -14,7 +16,13 @@ const CHECKERS: [&str; 2] = ["ruff==0.17.8", "mypy==2.5.0"];
 /// Returns an error that names the check that failed.
 pub fn check() -> Result<()> {
     let venv = ensure_checkers()?;
-    for arguments in ["ruff format --check", "ruff check", "mypy .", "unittest"] {
+    let commands = [
+        format!("ruff format --check --config pyproject.toml . {OTHER_FILES}"),
+        format!("ruff check --config pyproject.toml . {OTHER_FILES}"),
+        format!("mypy . {OTHER_FILES}"),
+        "unittest".to_owned(),
+    ];
+    for arguments in commands {
         run(Command::new(venv.join("bin/python"))
             .arg("-m")
             .args(arguments.split(' '))
