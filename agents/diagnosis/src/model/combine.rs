@@ -80,7 +80,7 @@ pub(super) fn apply_model_opinions(
             let why = if diagnosis.confidence < needed {
                 "the models' opinions lower the confidence too much"
             } else {
-                "I am waiting for the models"
+                "the models have not answered yet"
             };
             diagnosis.sentence = sentence::describe_withheld_action(&analysis.fresh, chosen, why);
         }
