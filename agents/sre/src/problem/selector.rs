@@ -4,7 +4,7 @@ use super::relations::{Backends, Break, Fault, RISK_GRACE_MS, Relations, service
 use super::service::IndirectSymptom;
 use super::{Impact, ProblemReason};
 use picket_core::change::ChangeType;
-use picket_inventory::fields::array_at;
+use picket_inventory::fields::{array_at, timestamp_at};
 use picket_inventory::{Kind, Object, ProblemSubject};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -62,10 +62,21 @@ pub fn find_deleted_services(relations: &Relations<'_>) -> Vec<IndirectSymptom> 
         if space.is_some_and(Object::has_ended) {
             return None;
         }
+        // If the workload ran without the Service a short time ago, the deletion only takes the
+        // creation back. Should callers have come meanwhile, their telemetry shows it.
+        let mut changes = relations.changes_of(&service).into_iter();
+        let added_at = (changes.rfind(|change| relations.is_recent(change)))
+            .filter(|change| change.change_type == ChangeType::Created)
+            .map(|change| change.at);
+        let ran_without = |own: &Object| {
+            let created = timestamp_at(&own.fields, "/metadata/creationTimestamp");
+            (added_at.zip(created)).is_some_and(|(at, since)| at.since_ms(since) > RISK_GRACE_MS)
+        };
         let is_stranded = |workload: &&ProblemSubject| {
             let mut others = relations.objects.in_namespace(Kind::Service, namespace);
             relations.object(workload).is_some_and(|own| {
                 !own.has_ended()
+                    && !ran_without(own)
                     && !others.any(|other| selects_template(&other.fields, &own.fields))
             })
         };

@@ -85,6 +85,17 @@ fn shop(seconds: i64) -> TestCluster {
     cluster
 }
 
+#[test]
+fn deleting_a_service_that_was_just_added_is_no_problem() {
+    let (mut cluster, key) = (shop(20), ("shop".into(), "trial".into()));
+    cluster.add_server("worker", "worker", "worker:1", 8080);
+    let mut trial = object("trial", json!({"selector": {"app": "worker"}}));
+    trial["metadata"]["creationTimestamp"] = json!(NOW.plus_ms(-21_000).to_rfc3339());
+    cluster.put(Kind::Service, &trial);
+    cluster.0.remove(Kind::Service, &key);
+    assert!(!cluster.headlines().contains("ServiceDeleted"));
+}
+
 type Edit = fn(&mut TestCluster);
 
 #[test]
