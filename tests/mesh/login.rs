@@ -58,7 +58,7 @@ async fn publish_records_of_two_teams(run: &SignedInRun) {
         let text = include_str!("../fixtures/stored/incident.json").replace("shop", team);
         let mut record: IncidentRecord = serde_json::from_str(&text).unwrap();
         record.incident.id = format!("inc-{team}").into();
-        record.incident.updated_at = now;
+        (record.incident.opened_at, record.incident.updated_at) = (now, now);
         let topic = IncidentRecord::topic(&record.incident.id);
         let value = serde_json::to_vec(&record).unwrap();
         run.bus.put(&topic, value).await.unwrap();
@@ -121,8 +121,8 @@ async fn assert_teams_are_apart(run: &SignedInRun) {
         "no finding",
     );
     assert_fails(&mut command(run, "lee", "user ls"), "may not manage");
-    assert!(print(run, "admin", "ask any incidents today").contains("inc-bank"));
-    let answer = print(run, "lee", "ask --json any incidents today");
+    assert!(print(run, "admin", "ask any incidents").contains("inc-bank"));
+    let answer = print(run, "lee", "ask --json any incidents");
     assert!(
         answer.contains("inc-shop") && !answer.contains("bank"),
         "{answer}"
