@@ -1,0 +1,1 @@
+//! Reports the TCP connections of a node.
