@@ -90,8 +90,8 @@ section! {
         /// empty for none. Must not be Picket's gateway.
         #[serde(skip_serializing_if = "String::is_empty")]
         otel_endpoint: String = String::new(),
-        /// `off` or `network_flow`. Picket has no eBPF probe: OBI or Beyla must send the network
-        /// flows.
+        /// `off` or `network_flow`. It starts no probe: with `network_flow`, the gateway logs where
+        /// `picket flows` must send. Flows are read with either value.
         #[serde(skip_serializing_if = "Option::is_none")]
         ebpf_probe_depth: Option<ProbeDepth> = None,
         /// How often the service graph is published. An edge expires after twenty intervals without
@@ -100,14 +100,13 @@ section! {
     }
 }
 
-/// Whether network flows are expected. Picket has no eBPF probe, so this only affects a log
-/// message.
+/// Whether network flows are expected. This only affects a log message.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ProbeDepth {
     /// The gateway logs no message.
     Off,
-    /// At startup, the gateway logs that another program must send the network flows.
+    /// At startup, the gateway logs how to send it network flows.
     NetworkFlow,
 }
 
