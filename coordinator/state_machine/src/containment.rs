@@ -8,13 +8,13 @@ use crate::state::State;
 use crate::{denials, facts, hold, model_proposal};
 use picket_core::action::RemediationKind;
 use picket_core::ids::{AgentKind, EntryId, Principal};
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::{BlastRadius, LimitRule, RolloutCost, Violation, callers_would_notice};
 
 /// A single rule of a security tool also fires for an administrator's shell.
 const SECURITY_RULES_MIN: u32 = 2;
 
-/// Returns why a person must approve the action: a model's part in it, a hold, or the kind of its
-/// remedy. An undo is exempt.
+/// Returns why a person must approve the action: a model's part in it, a hold, the kind of its
+/// remedy, or unknown callers. An undo is exempt.
 pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
     if state.rule_level() < RuleLevel::ELEVENTH || entry.is_undo() {
         return Vec::new();
@@ -24,7 +24,22 @@ pub(crate) fn approval_reasons(state: &State, entry: &Entry) -> Vec<Violation> {
         .into_iter()
         .chain(held)
         .chain(reason_of_kind(state, entry))
+        .chain(reason_of_unknown_callers(state, entry))
         .collect()
+}
+
+/// An empty service graph does not show that a service has no callers. Below rule level 14, no
+/// stored facts have `callers_unknown`.
+fn reason_of_unknown_callers(state: &State, entry: &Entry) -> Option<Violation> {
+    let action = entry.view.work.action();
+    let known = facts::of_service(state, &action.service)?;
+    let asks = known.callers_unknown
+        && state.settings.limits.blast_radius != BlastRadius::Cluster
+        && callers_would_notice(RolloutCost::Strategy, action, known);
+    asks.then(|| {
+        let why = state.wording().unknown_blast_radius(&action.service);
+        Violation::new(LimitRule::NeedsPerson, None, why)
+    })
 }
 
 fn reason_of_kind(state: &State, entry: &Entry) -> Option<Violation> {

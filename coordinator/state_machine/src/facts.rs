@@ -33,8 +33,9 @@ pub(crate) fn of_service<'a>(state: &'a State, service: &ServiceId) -> Option<&'
 }
 
 /// Returns the facts as they are stored. Nodes that do not know `rolled_out` drop it, so all nodes
-/// do below rule level 6, and likewise `security_rules` below level 11 and `reverts` below 12. Ids
-/// and digests that no entry can have are dropped too, which bounds the state.
+/// do below rule level 6, and likewise `security_rules` below level 11, `reverts` below 12 and
+/// `callers_unknown` below 14. Ids and digests that no entry can have are dropped too, which bounds
+/// the state.
 fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> ClusterFacts {
     let mut facts = ClusterFacts {
         echo,
@@ -47,6 +48,7 @@ fn storable_facts(level: RuleLevel, facts: &ClusterFacts, echo: Timestamp) -> Cl
         if level < RuleLevel::ELEVENTH {
             known.security_rules = 0;
         }
+        known.callers_unknown &= level >= RuleLevel::FOURTEENTH;
         let offered = std::mem::take(&mut known.reverts).into_iter();
         if level >= RuleLevel::TWELFTH {
             known.reverts = offered.filter(claim::is_sha256).take(OFFERS_MAX).collect();

@@ -61,8 +61,10 @@ impl RuleLevel {
     /// A proposal can be marked as a language model's. It then needs approval, and counts in a
     /// record of its own.
     pub const THIRTEENTH: Self = Self(13);
+    /// An action that callers would notice needs approval while the callers are unknown.
+    pub const FOURTEENTH: Self = Self(14);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::THIRTEENTH;
+    pub const NEWEST: Self = Self::FOURTEENTH;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.

@@ -188,6 +188,9 @@ pub struct ServiceFacts {
     /// [`crate::revert::OFFERS_MAX`].
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reverts: BTreeSet<Digest>,
+    /// True if the cluster has no source of calls, so that `dependants` proves nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub callers_unknown: bool,
 }
 
 const fn is_zero(count: &u32) -> bool {

@@ -294,6 +294,13 @@ fn unavailable_pods(counted: RolloutCost, action: &Action, facts: &ServiceFacts)
     }
 }
 
+/// Returns true if the limit on the blast radius applies to the action.
+#[must_use]
+pub fn callers_would_notice(counted: RolloutCost, action: &Action, facts: &ServiceFacts) -> bool {
+    cost_pods(counted, action, facts) > 0
+        && (counted == RolloutCost::Quarter || !leaves_callers_unaffected(action, facts))
+}
+
 /// Returns true if the action does not affect the service's callers: either as many pods stay ready
 /// as the workload's update strategy always keeps, or no pod was ready before.
 fn leaves_callers_unaffected(action: &Action, facts: &ServiceFacts) -> bool {
@@ -382,10 +389,8 @@ pub fn check_target(
             wording.foreign_rollout(service),
         ));
     }
-    let is_noticed =
-        disrupts && !(counted != RolloutCost::Quarter && leaves_callers_unaffected(action, known));
-    if let Some(reason) =
-        blast_radius_violation(rules.blast_radius, service, known, wording).filter(|_| is_noticed)
+    if let Some(reason) = blast_radius_violation(rules.blast_radius, service, known, wording)
+        .filter(|_| callers_would_notice(counted, action, known))
     {
         broken.push(Violation::new(LimitRule::BlastRadius, None, reason));
     }

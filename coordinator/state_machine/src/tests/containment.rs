@@ -10,7 +10,7 @@ use picket_core::facts::ServiceFacts;
 use picket_core::hold::QUARANTINE_HOLD_MS;
 use picket_core::ids::{AgentKind, EntryId, Principal, ServiceId};
 use picket_core::ledger::EntryState;
-use picket_core::limits::LimitRule as L;
+use picket_core::limits::{BlastRadius, LimitRule as L};
 use picket_core::outcome::Containment;
 use picket_core::phase::Phase;
 use picket_core::proposal::Proposal;
@@ -141,6 +141,30 @@ fn containment_needs_a_person_with_one_security_rule() {
         assert_eq!(expect_asked(&mut w, proposal).1, [L::NeedsPerson]);
         assert!(w.state.status().holds.is_empty());
     }
+}
+
+#[test]
+fn unknown_callers_need_a_person_only_if_they_would_notice() {
+    let unknown = || world_with(|known| known.callers_unknown = true);
+    let mut w = unknown();
+    assert_eq!(
+        expect_asked(&mut w, quarantine_proposal(cart())).1,
+        [L::NeedsPerson]
+    );
+    unknown().expect_permitted(memory_limit_proposal(cart()));
+
+    let mut w = unknown();
+    let mut state = w.state.clone();
+    state.settings.limits.blast_radius = BlastRadius::Cluster;
+    w.replace_state(state);
+    w.expect_permitted(quarantine_proposal(cart()));
+
+    let mut w = world_at_rule_level(RuleLevel::THIRTEENTH);
+    w.facts.services.get_mut(&cart()).unwrap().callers_unknown = true;
+    w.advance_and_post_facts();
+    w.expect_permitted(quarantine_proposal(cart()));
+    let stored = serde_json::to_string(&w.state).unwrap();
+    assert!(!stored.contains("callers_unknown"));
 }
 
 #[test]

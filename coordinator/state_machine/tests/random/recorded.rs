@@ -373,6 +373,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::ELEVENTH, 40),
         (RuleLevel::TWELFTH, 40),
         (RuleLevel::THIRTEENTH, 41),
+        (RuleLevel::FOURTEENTH, 41),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

@@ -100,6 +100,10 @@ messages! {
     }
     revert_widens_exposure(kind, name) { current: "{kind} {name} may expose more afterwards" }
     reverted_before(kind, name) { current: "Picket has just reverted a change of {kind} {name}" }
+    unknown_blast_radius(service) {
+        current: "the blast radius is unknown: callers of {service} would notice this action, and \
+            the cluster has no traces or `picket flows` to show them",
+    }
     model_needs_person(model) { current: "a language model ({model}) named the cause" }
     model_proposal_not_in_force() {
         current: "a model's proposal is accepted once all coordinator nodes are upgraded",

@@ -122,6 +122,12 @@ impl CheckedWorld {
                 "{} was claimed without approval (I13)",
                 is.id
             );
+            let cuts_off = action.kind() == picket_core::action::RemediationKind::Quarantine;
+            assert!(
+                is.approved_by.is_some() || !(known.callers_unknown && cuts_off),
+                "{} was claimed without approval, although its blast radius is unknown",
+                is.id
+            );
         }
     }
 

@@ -239,6 +239,9 @@ impl CheckedWorld {
                     .get_mut(&service("shop", 4))
                     .unwrap()
                     .kept_ready = Some(if others.is_multiple_of(4) { 0 } else { 3 });
+                for known in self.w.facts.services.values_mut() {
+                    known.callers_unknown = others % 4 == 3;
+                }
                 // Half of the readings show every rollout as complete.
                 for entry in self.w.state.entries(0) {
                     let known = self.w.facts.services.get_mut(&entry.work.action().service);

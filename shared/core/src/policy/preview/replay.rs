@@ -214,8 +214,14 @@ impl<'a> Replay<'a> {
         let (severity, policy) = (asked.severity.number(), self.policy);
         let own = policy.limits_of(past.proposal.agent).approval_severities;
         let stored = past.violations.iter();
+        let revert = past.proposal.action.remediation.revert();
         let mut why: Vec<String> = stored
-            .filter(|one| matches!(one.rule, L::Oscillation | L::Guarded | L::LastReadyPod))
+            .filter(|one| match one.rule {
+                L::Oscillation | L::Guarded | L::LastReadyPod | L::Held => true,
+                // The policy decides about a revert, below.
+                L::NeedsPerson => revert.is_none(),
+                _ => false,
+            })
             .map(|one| one.reason.clone())
             .collect();
         if severity <= 2
@@ -224,7 +230,7 @@ impl<'a> Replay<'a> {
         {
             why.push(format!("severity {severity} needs approval"));
         }
-        if let Some(revert) = past.proposal.action.remediation.revert() {
+        if let Some(revert) = revert {
             let reason = revert.approval_reason(policy.revert_without_approval);
             why.extend(reason.map(String::from));
         }
