@@ -150,6 +150,12 @@ pub async fn run(options: &ModelOptions) -> anyhow::Result<()> {
         let both = faults_of.get(later).zip(faults_of.get(earlier));
         both.is_some_and(|(a, b)| !a.is_disjoint(b))
     };
+    let wrong: Vec<_> = (saved.iter().filter(|hit| !is_right(&hit.0, &hit.1)))
+        .map(|(later, earlier, _)| {
+            let (now, before) = (faults_of.get(later), faults_of.get(earlier));
+            format!("{later} {now:?} from {earlier} {before:?}")
+        })
+        .collect();
     let asked_about = made.values().map(|call| call.0.as_str());
     let incidents: BTreeSet<_> = asked_about
         .chain(saved.iter().map(|hit| hit.0.as_str()))
@@ -161,7 +167,8 @@ pub async fn run(options: &ModelOptions) -> anyhow::Result<()> {
         "incidents": incidents.len(),
         "questions": made.len() + saved.len(),
         "hits": saved.len(),
-        "wrong_hits": saved.iter().filter(|hit| !is_right(&hit.0, &hit.1)).count(),
+        "wrong_hits": wrong.len(),
+        "faults_of_wrong_hits": wrong,
         "tokens_per_incident": per_incident(used),
         "tokens_per_incident_without_cache": per_incident(used + spared),
     });
