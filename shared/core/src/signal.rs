@@ -4,6 +4,7 @@ use crate::ids::{ClusterName, ServiceId};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, btree_map};
+use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
@@ -301,8 +302,9 @@ pub struct LogRecord {
     pub attributes: BTreeMap<String, String>,
 }
 
-/// Bytes that went from one service to another.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// Traffic from a client to a server. OBI names both. `picket flows` knows only their `addresses`,
+/// and leaves the names empty.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NetworkFlow {
     /// The client.
     pub resource: Resource,
@@ -311,9 +313,53 @@ pub struct NetworkFlow {
     pub at: Timestamp,
     /// Bytes since the previous point, or since `total_since`.
     pub bytes: f64,
-    /// Start of counting if `bytes` is cumulative.
+    /// Start of counting if `bytes` and `tcp` are cumulative.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_since: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<FlowAddresses>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tcp: Option<TcpStats>,
+    /// True if the signal says only that the probe on `resource.node` is running.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_heartbeat: bool,
+}
+
+/// The ends of connections, as the sockets of one side saw them.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct FlowAddresses {
+    pub client: IpAddr,
+    /// Behind a Service, the client's side sees the Service's address and the server's the pod's.
+    pub server: IpAddr,
+    /// The server's port.
+    pub port: u16,
+    pub side: FlowSide,
+}
+
+/// Whose sockets were measured. A connection within the cluster is reported by both sides.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FlowSide {
+    Client,
+    Server,
+}
+
+/// What happened to the TCP connections of a flow.
+#[derive(Copy, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TcpStats {
+    /// Connections that were established.
+    pub opened: u64,
+    /// Connections that are open at the time of the report.
+    pub open: u64,
+    /// Connections whose handshake never completed.
+    pub failed: u64,
+    /// Bytes from the server to the client.
+    pub response_bytes: f64,
+    /// Sum of the measured round-trip times, in seconds.
+    pub rtt_sum: f64,
+    /// Number of measured round-trip times.
+    pub rtt_count: u64,
 }
 
 /// A finding of a runtime security sensor (Falco's JSON output).

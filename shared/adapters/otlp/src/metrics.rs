@@ -325,6 +325,7 @@ impl MetricNormaliser<'_> {
             at,
             bytes,
             total_since,
+            ..NetworkFlow::default()
         };
         self.batches.push(SignalKind::Flows, Signal::Flow(flow));
     }

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 const SIGNAL_OVERHEAD_BYTES: usize = 330;
 /// Bytes reserved for each number in a list.
 const NUMBER_BYTES: usize = 25;
+/// Bytes reserved for the addresses of a flow, and again for its TCP figures.
+const FLOW_PART_BYTES: usize = 220;
 
 /// For each byte value, the number of extra bytes that its JSON escape sequence needs.
 static ESCAPE_BYTES: [u8; 256] = {
@@ -87,7 +89,14 @@ pub(super) fn json_size_upper_bound(signal: &Signal) -> usize {
             at: _,
             bytes: _,
             total_since: _,
-        }) => service_id_bytes(peer),
+            addresses,
+            tcp,
+            is_heartbeat: _,
+        }) => {
+            service_id_bytes(peer)
+                + addresses.map_or(0, |_| FLOW_PART_BYTES)
+                + tcp.map_or(0, |_| FLOW_PART_BYTES)
+        }
         Signal::Event(SecurityEvent {
             resource: _,
             at: _,
@@ -222,6 +231,7 @@ mod tests {
                 at,
                 bytes: value,
                 total_since: Some(at),
+                ..NetworkFlow::default()
             }),
             Signal::Event(SecurityEvent {
                 resource,
