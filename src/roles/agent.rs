@@ -5,6 +5,7 @@ mod clusters;
 mod duty;
 mod history;
 mod investigations;
+mod lag;
 mod prices;
 mod vectors;
 
@@ -269,19 +270,27 @@ async fn run_together(
             (term.must_publish, term.unattributed) = (false, UnattributedPublisher::default());
         }
         let stepped = agents.step(wiring.clock.now()).await;
+        let signals = agents.used_signal_count();
+        let before = std::mem::replace(&mut term.signals, signals);
+        metrics::counter!("picket_detection_signals_total")
+            .increment(signals.saturating_sub(before));
         // One cluster's error must not keep the others from the store.
         if let Some(history) = &mut term.history {
             history
                 .step(&mut agents, stepped.is_ok(), wiring.clock.now())
                 .await?;
         }
-        // All agents read the same telemetry, so only one counts unattributed signals.
+        // All agents read the same telemetry, so only one reports on it.
         if live_kinds.contains(&AgentKind::Sre) {
             let (signals, now) = (agents.unattributed_signals(), wiring.clock.now());
             let publisher = &mut term.unattributed;
             publisher
                 .publish(&bus, &term.clusters, signals, now)
                 .await?;
+            // After a failed step, old telemetry is no sign of a backlog.
+            if stepped.is_ok() {
+                term.lag.publish(&bus, agents.lags_ms(now), now).await?;
+            }
         }
         if agents.is_idle() {
             tokio::time::sleep(IDLE_PAUSE.div_f64(wiring.clock.speed())).await;
@@ -309,6 +318,9 @@ struct Term {
     must_publish: bool,
     history: Option<history::HistorySync>,
     unattributed: UnattributedPublisher,
+    lag: lag::LagPublisher,
+    /// How many signals had reached detection after the last step.
+    signals: u64,
 }
 
 impl Term {
@@ -321,6 +333,8 @@ impl Term {
             must_publish: false,
             history: history::HistorySync::start(bus.clone(), kinds),
             unattributed: UnattributedPublisher::default(),
+            lag: lag::LagPublisher::default(),
+            signals: 0,
         }
     }
 }

@@ -10,7 +10,9 @@ use picket_core::parts::Part;
 use picket_core::ports::{HealthReporter, PortError, PortResult, TelemetryIngestor};
 use picket_core::signal::SignalBatch;
 use picket_files::TokenFile;
-use picket_otlp::{BusIngestor, GatewayConfig, ServerCertificate, TokenGrant, serve};
+use picket_otlp::{
+    BusIngestor, GatewayConfig, RejectionReason, ServerCertificate, TokenGrant, serve,
+};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -112,6 +114,7 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
         ingestor: LinkedIngestor { bus, buffer },
         reporter,
         requests: AtomicU64::new(0),
+        found_full: AtomicU64::new(0),
     });
     let gateway = serve(config, Arc::clone(&reported)).await?;
     if wiring.config.observability.ebpf_probe_depth == Some(ProbeDepth::NetworkFlow) {
@@ -122,9 +125,11 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     }
     crate::metrics_endpoint::set_ready(true);
     tracing::info!(grpc = %gateway.grpc_addr, http = %gateway.http_addr, tls = options.tls_cert.is_some(), "gateway is up");
+    let rejections = gateway.rejections();
     tokio::select! {
         () = super::shutdown_signal() => {}
         () = reported.report_health_while_idle(|| gateway.is_serving()) => {}
+        () = reported.report_excess_requests(|| rejections.count_for(RejectionReason::Full)) => {}
     }
     gateway.shutdown().await;
     Ok(())
@@ -152,12 +157,17 @@ struct ReportingIngestor<I, R> {
     ingestor: I,
     reporter: R,
     requests: AtomicU64,
+    /// The number of requests for which the buffer or the bus had no room.
+    found_full: AtomicU64,
 }
 
 impl<I: TelemetryIngestor, R: HealthReporter> TelemetryIngestor for ReportingIngestor<I, R> {
     async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
         self.requests.fetch_add(1, Ordering::Relaxed);
         let published = self.ingestor.ingest(batches).await;
+        if matches!(published, Err(PortError::Full { .. })) {
+            self.found_full.fetch_add(1, Ordering::Relaxed);
+        }
         self.reporter.record_step(published.as_ref().copied());
         published
     }
@@ -170,6 +180,23 @@ impl<I, R: HealthReporter> ReportingIngestor<I, R> {
         loop {
             tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
             before = self.report_health(before, is_serving());
+        }
+    }
+
+    /// Reports requests beyond [`CONCURRENT_REQUESTS_MAX`], which the servers refuse before they
+    /// reach the ingestor. `refused_as_full` counts those together with the ingestor's refusals.
+    async fn report_excess_requests(&self, refused_as_full: impl Fn() -> u64) {
+        let mut reported = 0;
+        loop {
+            tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
+            let excess = refused_as_full().saturating_sub(self.found_full.load(Ordering::Relaxed));
+            if excess > reported {
+                reported = excess;
+                self.reporter.record_step(Err(&PortError::Full {
+                    what: "the gateway".into(),
+                    retry_after_ms: 2_000,
+                }));
+            }
         }
     }
 
@@ -221,6 +248,7 @@ mod tests {
             ingestor: FullBus,
             reporter: RecordingReporter::default(),
             requests: AtomicU64::new(0),
+            found_full: AtomicU64::new(0),
         };
         let before = gateway.report_health(0, true);
         assert!(gateway.ingest(Vec::new()).await.is_err());

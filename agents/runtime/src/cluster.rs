@@ -158,6 +158,17 @@ impl ClusterView {
         )
     }
 
+    /// Returns the age of the telemetry that the last step read, if that was too old to act on.
+    /// Silence is no lag.
+    pub(super) fn lag_ms(&self, now: Timestamp) -> Option<i64> {
+        let newest = self.intake.newest_event_time()?;
+        (self.is_receiving && !self.is_telemetry_current(now)).then(|| now.since_ms(newest))
+    }
+
+    pub(super) const fn used_signal_count(&self) -> u64 {
+        self.intake.used_signal_count()
+    }
+
     fn is_observer_silent(&self, now: Timestamp) -> bool {
         self.last_report
             .is_some_and(|(_, at)| now.since_ms(at) > OBSERVER_SILENCE_MAX_MS)

@@ -99,6 +99,24 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         })
     }
 
+    /// Returns how many signals of the watched clusters have reached detection.
+    #[must_use]
+    pub fn used_signal_count(&self) -> u64 {
+        self.clusters
+            .values()
+            .map(ClusterView::used_signal_count)
+            .sum()
+    }
+
+    /// Returns how far the agents are behind each cluster's telemetry; `None` if they keep up.
+    #[must_use]
+    pub fn lags_ms(&self, now: Timestamp) -> Vec<(ClusterName, Option<i64>)> {
+        let clusters = self.clusters.iter();
+        clusters
+            .map(|(cluster, view)| (cluster.clone(), view.lag_ms(now)))
+            .collect()
+    }
+
     /// Returns the detectors that have caught up with their cluster's telemetry.
     pub fn live_detectors(
         &self,

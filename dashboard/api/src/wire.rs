@@ -144,6 +144,9 @@ pub struct Freshness {
     pub clusters: Vec<ClusterFreshness>,
     /// Telemetry older than this is shown as late.
     pub fresh_within_ms: i64,
+    /// Why detection is late, and what to do; empty if it is not.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub lateness: String,
 }
 
 /// An agent's report of telemetry from one sender that matches no workload.

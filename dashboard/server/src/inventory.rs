@@ -8,6 +8,7 @@ use picket_core::access::Target;
 use picket_core::finding_record::{CheckCoverage, FindingRecord, FindingState};
 use picket_core::graph::GraphSnapshot;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
+use picket_core::incident_record::DetectionLag;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::PortResult;
 use picket_core::telemetry_coverage::TelemetryCoverage;
@@ -35,6 +36,7 @@ pub struct Inventory {
     /// By topic, as are `finding_pages` and `checks`.
     pub graphs: BTreeMap<String, Arc<GraphSnapshot>>,
     pub coverage: BTreeMap<ClusterName, Arc<TelemetryCoverage>>,
+    pub lags: BTreeMap<ClusterName, DetectionLag>,
     finding_pages: BTreeMap<String, Arc<Vec<FindingRecord>>>,
     pub finding_totals: Arc<Vec<FindingTotals>>,
     pub checks: BTreeMap<String, CheckCoverage>,
@@ -96,6 +98,12 @@ impl Inventory {
             .await?
         {
             self.coverage.insert(one.cluster.clone(), Arc::new(one));
+        }
+        for (_, one) in self
+            .read::<DetectionLag>(mesh, DetectionLag::TOPIC_PREFIX)
+            .await?
+        {
+            self.lags.insert(one.cluster.clone(), one);
         }
         for (topic, checks) in self.read(mesh, CheckCoverage::TOPIC_PREFIX).await? {
             self.checks.insert(topic, checks);

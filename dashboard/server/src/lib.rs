@@ -16,6 +16,7 @@ mod feed;
 mod guard;
 mod incident_view;
 mod inventory;
+mod lateness;
 mod listen;
 mod measures;
 mod mesh;

@@ -109,7 +109,8 @@ fn describe_component_health(state: &PartState, now: Timestamp) -> String {
     }
 }
 
-fn format_minutes(ms: i64) -> String {
+/// Formats a duration so that the text changes at most once a minute.
+pub fn format_minutes(ms: i64) -> String {
     match ms {
         ..60_000 => "less than a minute".to_owned(),
         60_000..120_000 => "a minute".to_owned(),

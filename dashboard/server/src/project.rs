@@ -1,5 +1,6 @@
 //! Pure functions that build the status and the snapshot from a caller's view.
 
+use crate::lateness::describe_lateness;
 use crate::outage::{self, LastResponse};
 use crate::view::View;
 use crate::wire::{
@@ -150,11 +151,16 @@ pub fn build_status_with(view: &View, settings: &ViewSettings, entries: &[Entry]
     };
     let breaker = status.and_then(|status| status.breakers.first_key_value());
     let (counts, versions) = count(view, &safety, &open, entries);
+    let lags = view.inventory.lags.values();
+    let lags = lags.filter(|one| view.access.sees_cluster(&one.cluster));
     Status {
         clock: build_clock(view),
         headline: build_headline(&safety, &open, entries, breaker),
         safety,
-        freshness: build_freshness(polled, settings),
+        freshness: Freshness {
+            lateness: describe_lateness(lags, &polled.parts, view.now),
+            ..build_freshness(polled, settings)
+        },
         counts,
         versions,
     }
@@ -360,6 +366,7 @@ fn build_freshness_view(polled: &PolledState, fresh_within_ms: i64) -> Freshness
             })
             .collect(),
         fresh_within_ms,
+        lateness: String::new(),
     }
 }
 

@@ -128,12 +128,16 @@ fn warnings() -> AnyView {
         ),
     };
     let warning = app().me.with(|me| me.warning.clone());
-    if stale.is_empty() && warning.is_empty() {
+    let late = app()
+        .status
+        .with(|status| status.freshness.lateness.clone());
+    if stale.is_empty() && warning.is_empty() && late.is_empty() {
         return nothing();
     }
     let notes = vec![
         paragraph("note bad", &warning),
         paragraph("note asks", &stale),
+        paragraph("note asks", &late),
     ];
     view! { <div class="stack" role="status">{notes}</div> }.into_any()
 }

@@ -80,3 +80,24 @@ impl Freshness {
         format!("{}{cluster}", Self::TOPIC_PREFIX)
     }
 }
+
+/// How far the agents are behind a cluster's telemetry. They publish it while they are, and once
+/// more when they have caught up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DetectionLag {
+    pub cluster: crate::ids::ClusterName,
+    /// The age of the telemetry that the agents are reading; 0 if they have caught up.
+    pub lag_ms: i64,
+    pub at: Timestamp,
+}
+
+impl DetectionLag {
+    /// Prefix of the topics of all clusters.
+    pub const TOPIC_PREFIX: &'static str = "detection-lag.";
+
+    #[must_use]
+    pub fn topic(&self) -> String {
+        let cluster = crate::signal::sanitize_subject_token(self.cluster.as_str());
+        format!("{}{cluster}", Self::TOPIC_PREFIX)
+    }
+}

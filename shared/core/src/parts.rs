@@ -425,11 +425,13 @@ impl HealthTracker {
             report.shift_times(sent_at.since_ms(report.at));
             // Several processes of one component share its topic. The component works as long as
             // one of them does.
-            report.succeeded_at = report.succeeded_at.max(
-                self.latest
-                    .get(&report.part)
-                    .and_then(|known| known.succeeded_at),
-            );
+            if let Some(known) = self.latest.remove(&report.part) {
+                report.succeeded_at = report.succeeded_at.max(known.succeeded_at);
+                // The report of a healthy process must not hide that another has just failed.
+                let recent = |one: &FailureStreak| now.since_ms(one.at) < SILENT_AFTER_MS;
+                let failures = [known.failure.filter(recent), report.failure.take()];
+                report.failure = failures.into_iter().flatten().max_by_key(|one| one.at);
+            }
             self.latest.insert(report.part.clone(), report);
         }
     }

@@ -249,6 +249,12 @@ fn component_is_healthy_if_one_of_its_processes_works() {
         health_of(&tracker, &sre_agent_component(), at_second(35)),
         Some(PartHealth::Working)
     );
+    for (s, is_shown) in [(36, true), (65, false)] {
+        let healthy = topic_value(&success_report(sre_agent_component(), s), 4);
+        tracker.record_bus_poll(Some(&[healthy]), at_second(s));
+        let state = state_of_component(&tracker, &sre_agent_component(), at_second(s));
+        assert_eq!(state.unwrap().failure.is_some(), is_shown, "second {s}");
+    }
 }
 
 #[test]

@@ -22,6 +22,7 @@ pub struct TelemetryConsumer {
     /// Whether the last pull returned nothing.
     is_drained: bool,
     unreadable: u64,
+    received: u64,
 }
 
 /// Decides when to update the baselines while old telemetry is read: once per interval of the
@@ -88,6 +89,7 @@ impl TelemetryConsumer {
             is_measured: false,
             is_drained: false,
             unreadable: 0,
+            received: 0,
         }
     }
 
@@ -129,8 +131,17 @@ impl TelemetryConsumer {
                 Err(_) => self.unreadable += 1,
             }
         }
+        self.received += signals as u64;
         bus.acknowledge(&self.subscription, last).await?;
         Ok(signals)
+    }
+
+    /// Returns the number of signals that were passed on to detection. A Prometheus sample counts
+    /// once, and only if Picket reads its series.
+    #[must_use]
+    pub const fn used_signal_count(&self) -> u64 {
+        let unused = self.exporters.ignored_samples() + self.exporters.dropped_points();
+        self.received.saturating_sub(unused)
     }
 
     /// The newest event time seen.

@@ -37,6 +37,7 @@ pub struct PrometheusSampleConverter {
     objects: ObjectMetricConverter,
     newest: Timestamp,
     expired_at: Timestamp,
+    ignored: u64,
 }
 
 impl PrometheusSampleConverter {
@@ -66,7 +67,15 @@ impl PrometheusSampleConverter {
                 Conversion::OfObject(what) => self.objects.convert(&sample, *what, &mut points),
             }
         }
+        self.ignored += u64::from(is_counted != Some(true));
         Some(points)
+    }
+
+    /// Returns the number of samples that no rule read: those of unknown series, and those of the
+    /// second Prometheus of a pair.
+    #[must_use]
+    pub const fn ignored_samples(&self) -> u64 {
+        self.ignored
     }
 
     /// Returns the number of bucket samples that were dropped because too many series are tracked.
