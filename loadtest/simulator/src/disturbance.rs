@@ -123,7 +123,7 @@ mod tests {
                 resource: resource.clone(),
                 name: "requests".into(),
                 unit: "1".into(),
-                attributes: BTreeMap::new(),
+                attributes: Default::default(),
                 at,
                 value: MetricValue::Gauge { value: 1.0 },
             }),
@@ -132,7 +132,7 @@ mod tests {
                 at,
                 severity: 9,
                 body: String::new(),
-                attributes: BTreeMap::new(),
+                attributes: Default::default(),
             }),
         };
         SignalBatch {

@@ -1,12 +1,14 @@
 //! Normalised telemetry, as every stage after the gateway reads it.
 
+mod attributes;
+
+pub use attributes::SharedAttributes;
+
 use crate::ids::{ClusterName, ServiceId};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, btree_map};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
 
 /// What kind of telemetry a message carries; the last token of its subject.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -35,12 +37,12 @@ impl SignalKind {
     }
 }
 
-/// One message on the bus: signals of one kind from one namespace.
+/// One message on the bus: signals of one kind from one cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SignalBatch {
     /// From the sender's credential, never from the payload.
     pub cluster: ClusterName,
-    /// `_` for signals without a namespace.
+    /// The namespace of all signals; `_` if they have none, or are of several.
     pub namespace: String,
     pub kind: SignalKind,
     /// True for replayed telemetry (`replay.>`). Proposals based on it are never executed.
@@ -103,55 +105,8 @@ pub struct Resource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// The other resource attributes.
-    #[serde(default, skip_serializing_if = "SharedAttributes::are_none")]
+    #[serde(default, skip_serializing_if = "SharedAttributes::is_empty")]
     pub attributes: SharedAttributes,
-}
-
-/// The attributes of a resource. Clones share them until one of the clones is changed, because a
-/// sender's many signals have the same ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct SharedAttributes(Arc<BTreeMap<String, String>>);
-
-impl SharedAttributes {
-    fn are_none(&self) -> bool {
-        self.0.is_empty()
-    }
-}
-
-impl Deref for SharedAttributes {
-    type Target = BTreeMap<String, String>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.0
-    }
-}
-
-impl DerefMut for SharedAttributes {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        Arc::make_mut(&mut self.0)
-    }
-}
-
-impl<'a> IntoIterator for &'a SharedAttributes {
-    type Item = (&'a String, &'a String);
-    type IntoIter = btree_map::Iter<'a, String, String>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.0.iter()
-    }
-}
-
-impl FromIterator<(String, String)> for SharedAttributes {
-    fn from_iter<I: IntoIterator<Item = (String, String)>>(attributes: I) -> Self {
-        Self(Arc::new(attributes.into_iter().collect()))
-    }
-}
-
-impl From<BTreeMap<String, String>> for SharedAttributes {
-    fn from(attributes: BTreeMap<String, String>) -> Self {
-        Self(Arc::new(attributes))
-    }
 }
 
 /// One normalised piece of telemetry.
@@ -201,8 +156,8 @@ pub struct MetricPoint {
     /// UCUM unit, as sent.
     pub unit: String,
     /// The point's own attributes.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub attributes: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "SharedAttributes::is_empty")]
+    pub attributes: SharedAttributes,
     /// End of the interval that the point covers.
     pub at: Timestamp,
     pub value: MetricValue,
@@ -284,8 +239,8 @@ pub struct Span {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_service: Option<String>,
     /// Other attributes.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub attributes: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "SharedAttributes::is_empty")]
+    pub attributes: SharedAttributes,
 }
 
 /// A log record. Its body is data from outside and never an instruction.
@@ -298,8 +253,8 @@ pub struct LogRecord {
     /// Text, cut to 4 KiB.
     pub body: String,
     /// Attributes; Kubernetes events carry `k8s.event.reason`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub attributes: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "SharedAttributes::is_empty")]
+    pub attributes: SharedAttributes,
 }
 
 /// Traffic from a client to a server. OBI names both. `picket flows` knows only their `addresses`,

@@ -6,7 +6,6 @@ use picket_core::ids::ServiceId;
 use picket_core::ports::{AuditLog, Bus, Delivery, PortError, Subscription};
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 /// Returns a test batch with a single gauge.
 #[must_use]
@@ -19,7 +18,7 @@ pub fn gauge_batch(cluster: &str, value: u32) -> SignalBatch {
         resource,
         name: "queue.length".into(),
         unit: "1".into(),
-        attributes: BTreeMap::new(),
+        attributes: Default::default(),
         at: Timestamp(i64::from(value)),
         value: MetricValue::Gauge {
             value: f64::from(value),

@@ -66,7 +66,7 @@ impl PointConverter<'_> {
             },
             name: measure.name.to_owned(),
             unit: String::new(),
-            attributes: labels,
+            attributes: labels.into(),
             at: Timestamp(0),
             value: MetricValue::Gauge { value: 0.0 },
         };
@@ -196,7 +196,7 @@ impl PointConverter<'_> {
             resource,
             name: measure.name.to_owned(),
             unit: measure.unit.to_owned(),
-            attributes,
+            attributes: attributes.into(),
             at: Timestamp(0),
             value: MetricValue::Gauge { value: 0.0 },
         })

@@ -111,7 +111,7 @@ pub(super) fn usage_to_signals(
                     resource: resource.clone(),
                     name: name.to_owned(),
                     unit: unit.to_owned(),
-                    attributes: BTreeMap::new(),
+                    attributes: Default::default(),
                     at: Timestamp(at.as_millisecond()),
                     value: MetricValue::Gauge { value: value? },
                 }))

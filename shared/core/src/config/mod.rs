@@ -21,7 +21,7 @@ pub use locks::{
 };
 pub use mesh::{Cluster, Mesh, SeparableRole};
 pub use models::{InvestigationSettings, ModelPrice, ModelServer, Models, provider_of};
-pub use nats::NatsSettings;
+pub use nats::{NatsSettings, TelemetryPayload};
 pub use protected::Protected;
 pub use reference::render_reference_page;
 pub use sandbox::SANDBOX_PREFIX;

@@ -38,6 +38,25 @@ pub struct NatsSettings {
     pub topics_max_bytes: u64,
     /// The share of each stream that one joined cluster may fill. The default is 20.
     pub cluster_share_percent: u64,
+    /// How telemetry is written to the bus: `binary`, the default, or `json`, which takes more CPU
+    /// and which agent programs built with an earlier release can read.
+    #[serde(skip_serializing_if = "TelemetryPayload::is_binary")]
+    pub telemetry_payload: TelemetryPayload,
+}
+
+/// The form in which telemetry is written to the bus. Readers accept both.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum TelemetryPayload {
+    Binary,
+    Json,
+}
+
+impl TelemetryPayload {
+    #[must_use]
+    pub fn is_binary(&self) -> bool {
+        *self == Self::Binary
+    }
 }
 
 impl Default for NatsSettings {
@@ -60,6 +79,7 @@ impl Default for NatsSettings {
             telemetry_max_bytes: 2 << 30,
             topics_max_bytes: 256 << 20,
             cluster_share_percent: 20,
+            telemetry_payload: TelemetryPayload::Binary,
         }
     }
 }

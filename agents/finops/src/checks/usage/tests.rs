@@ -46,7 +46,7 @@ impl SimulatedWorkload {
             pod: Some(format!("dns-{pod}")),
             ..Resource::default()
         };
-        let (unit, attributes) = (String::new(), BTreeMap::new());
+        let (unit, attributes) = (String::new(), BTreeMap::new().into());
         self.detector.observe(&Signal::Metric(MetricPoint {
             resource,
             name: name.to_owned(),
