@@ -154,7 +154,7 @@ fn to_log_record(
         at: Timestamp(received_at.0 - received_at.0.rem_euclid(DEDUPE_WINDOW_MS)),
         severity: if is_resolved { Level::Info } else { level }.severity_number(),
         body: sanitize(description.unwrap_or(&name), BODY_BYTES_MAX),
-        attributes,
+        attributes: attributes.into(),
     }
 }
 

@@ -1,7 +1,10 @@
 //! Converts attributes to text of limited size.
 
+use super::names;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
+use picket_core::signal::SharedAttributes;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The maximum number of attributes per set; further ones are dropped. Together with the length
@@ -21,6 +24,56 @@ pub(super) fn convert_attributes(pairs: &[KeyValue]) -> BTreeMap<String, String>
         });
     }
     map
+}
+
+/// Converts the attributes of a signal, gives them the Collector's names, and adds `more`.
+pub(super) fn signal_attributes(sent: &[KeyValue], more: &[(&str, String)]) -> SharedAttributes {
+    pack_unchanged(sent, more).unwrap_or_else(|| {
+        let mut map = convert_attributes(sent);
+        names::rename_attributes(&mut map);
+        for (key, value) in more {
+            insert_text(&mut map, key, value);
+        }
+        map.into()
+    })
+}
+
+/// Returns `None` if an attribute would have to be renamed, cut, cleaned or dropped.
+fn pack_unchanged(sent: &[KeyValue], more: &[(&str, String)]) -> Option<SharedAttributes> {
+    if sent.len() > ATTRIBUTES_MAX || sent.iter().any(|one| names::is_renamed_attribute(&one.key)) {
+        return None;
+    }
+    let values =
+        sent.iter().map(
+            |pair| match pair.value.as_ref().and_then(|any| any.value.as_ref()) {
+                Some(Value::StringValue(text)) => Cow::from(text),
+                _ => Cow::from(value_as_text(pair.value.as_ref(), VALUE_BYTES_MAX)),
+            },
+        );
+    let values: Vec<_> = values.collect();
+    let own = sent.iter().zip(&values);
+    let own = own.map(|(pair, value)| (pair.key.as_bytes(), value.as_bytes()));
+    let more = more.iter().map(|(k, v)| (k.as_bytes(), v.as_bytes()));
+    let mut pairs: Vec<_> = own.chain(more).collect();
+    pairs.sort_unstable_by_key(|pair| pair.0);
+    pack_plain_pairs(&pairs)
+}
+
+/// The fast way for the usual attributes, which are within the limits and need no cleaning. Returns
+/// `None` for others, which must go through [`insert_text`].
+pub(super) fn pack_plain_pairs(pairs: &[(&[u8], &[u8])]) -> Option<SharedAttributes> {
+    let fits = |(key, value): &(&[u8], &[u8])| {
+        (1..=KEY_BYTES_MAX).contains(&key.len()) && value.len() <= VALUE_BYTES_MAX
+    };
+    if pairs.len() > ATTRIBUTES_MAX || !pairs.iter().all(fits) {
+        return None;
+    }
+    let packed = SharedAttributes::from_sorted(pairs).or_else(|| {
+        let mut sorted = pairs.to_vec();
+        sorted.sort_unstable_by_key(|pair| pair.0);
+        SharedAttributes::from_sorted(&sorted)
+    });
+    packed.filter(SharedAttributes::is_plain)
 }
 
 /// Adds an attribute, unless its key is invalid or the set is full.
@@ -66,6 +119,14 @@ pub(super) fn sanitize(text: &str, bytes_max: usize) -> String {
 fn is_printable_ascii(text: &str) -> bool {
     text.bytes()
         .fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
+}
+
+/// Like `hex::encode`, which is several times slower.
+pub(super) fn hex_text(bytes: &[u8]) -> String {
+    let mut digits = vec![0; bytes.len() * 2];
+    // Neither step can fail: the length is right, and the digits are ASCII.
+    _ = hex::encode_to_slice(bytes, &mut digits);
+    String::from_utf8(digits).unwrap_or_default()
 }
 
 /// Converts a value to text. Values other than strings are formatted as JSON.
@@ -168,6 +229,30 @@ mod tests {
             ])
             .is_empty()
         );
+    }
+
+    #[test]
+    fn fast_way_gives_the_same_attributes() {
+        let text = |key: &str, value: &str| key_value(key, Value::StringValue(value.into()));
+        let plain = [text("b", "1"), key_value("a", Value::IntValue(200))];
+        assert!(pack_unchanged(&plain, &[]).is_some());
+        for unusual in [
+            vec![],
+            vec![text("b", "2")],
+            vec![text("id", "sent")],
+            vec![text("", "2")],
+            vec![text("c\u{1}", "é\u{85}")],
+            vec![text("c", &"x".repeat(VALUE_BYTES_MAX + 1))],
+            vec![text(&"k".repeat(KEY_BYTES_MAX + 1), "")],
+            vec![text("service.peer.name", "stock")],
+            (0..62).map(|n| text(&format!("k{n}"), "")).collect(),
+        ] {
+            let sent = [plain.to_vec(), unusual].concat();
+            let mut expected = convert_attributes(&sent);
+            names::rename_attributes(&mut expected);
+            insert_text(&mut expected, "id", "7");
+            assert_eq!(*signal_attributes(&sent, &[("id", "7".into())]), expected);
+        }
     }
 
     #[test]

@@ -10,6 +10,8 @@ pub const BATCH_SIGNALS_MAX: usize = 512;
 pub const BATCH_BYTES_MAX: usize = 512 * 1024;
 /// Bytes reserved for the fields of a batch other than its signals.
 const BATCH_OVERHEAD_BYTES: usize = 4_096;
+/// The namespace of a batch whose signals have none, or are of several.
+const NO_NAMESPACE: &str = "_";
 
 /// Signals of a request that were not accepted, by reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,65 +41,134 @@ impl Rejected {
 /// Collects the signals of one request into batches.
 pub struct SignalBatcher {
     cluster: ClusterName,
-    open: BTreeMap<(String, SignalKind), (Vec<Signal>, usize)>,
+    /// By namespace, the last batch of each kind.
+    open: foldhash::HashMap<String, Vec<OpenBatch>>,
     closed: Vec<SignalBatch>,
     pub(super) rejected: Rejected,
+}
+
+struct OpenBatch {
+    batch: SignalBatch,
+    bytes: usize,
+}
+
+impl OpenBatch {
+    fn has_room(&self, signals: usize, bytes: usize) -> bool {
+        self.batch.signals.len() + signals <= BATCH_SIGNALS_MAX
+            && BATCH_OVERHEAD_BYTES + self.bytes + bytes <= BATCH_BYTES_MAX
+    }
+}
+
+fn signal_bytes(signal: &Signal) -> usize {
+    json_size_upper_bound(signal) + ",".len()
 }
 
 impl SignalBatcher {
     pub fn new(cluster: &ClusterName) -> Self {
         Self {
             cluster: cluster.clone(),
-            open: BTreeMap::new(),
+            open: foldhash::HashMap::default(),
             closed: Vec::new(),
             rejected: Rejected::default(),
         }
     }
 
     pub fn push(&mut self, kind: SignalKind, signal: Signal) {
-        let bytes = json_size_upper_bound(&signal) + ",".len();
+        let bytes = signal_bytes(&signal);
         if bytes + BATCH_OVERHEAD_BYTES > BATCH_BYTES_MAX {
             return self.rejected.add("too_large");
         }
         let namespace = match signal.resource().service.namespace.as_str() {
-            "" => "_",
+            "" => NO_NAMESPACE,
             namespace => namespace,
         };
-        let (signals, size) = self
-            .open
-            .entry((namespace.to_owned(), kind))
-            .or_insert_with(|| (Vec::new(), BATCH_OVERHEAD_BYTES));
-        if signals.len() < BATCH_SIGNALS_MAX && *size + bytes <= BATCH_BYTES_MAX {
-            *size += bytes;
-            return signals.push(signal);
+        let kinds = match self.open.get_mut(namespace) {
+            Some(kinds) => kinds,
+            None => self.open.entry(namespace.to_owned()).or_default(),
+        };
+        if let Some(place) = kinds.iter().position(|open| open.batch.kind == kind) {
+            let open = &mut kinds[place];
+            if open.has_room(1, bytes) {
+                open.bytes += bytes;
+                return open.batch.signals.push(signal);
+            }
+            self.closed.push(kinds.swap_remove(place).batch);
         }
-        *size = BATCH_OVERHEAD_BYTES + bytes;
-        let (full, namespace) = (std::mem::take(signals), namespace.to_owned());
-        signals.push(signal);
-        self.finish_batch(namespace, kind, full);
-    }
-
-    fn finish_batch(&mut self, namespace: String, kind: SignalKind, signals: Vec<Signal>) {
-        self.closed.push(SignalBatch {
+        let batch = SignalBatch {
             cluster: self.cluster.clone(),
-            namespace,
+            namespace: namespace.to_owned(),
             kind,
             replay: false,
-            signals,
-        });
+            signals: vec![signal],
+        };
+        kinds.push(OpenBatch { batch, bytes });
     }
 
     pub fn finish(mut self) -> (Vec<SignalBatch>, Rejected) {
-        for ((namespace, kind), (signals, _)) in std::mem::take(&mut self.open) {
-            self.finish_batch(namespace, kind, signals);
-        }
+        let open = self.open.into_values().flatten();
+        let mut last: Vec<_> = open.map(|open| open.batch).collect();
+        last.sort_unstable_by(|a, b| (&a.namespace, a.kind).cmp(&(&b.namespace, b.kind)));
+        self.closed.append(&mut last);
         (self.closed, self.rejected)
     }
+}
+
+/// Merges the small batches of different namespaces, because a message costs the gateway, NATS and
+/// each reader as much as dozens of signals do. A namespace with several batches is left alone,
+/// which keeps its signals in order.
+pub(super) fn merge_small_batches(batches: Vec<SignalBatch>) -> Vec<SignalBatch> {
+    let mut counts = foldhash::HashMap::<&str, usize>::default();
+    for batch in &batches {
+        *counts.entry(&batch.namespace).or_default() += 1;
+    }
+    let is_small = |batch: &SignalBatch| {
+        counts[batch.namespace.as_str()] == 1 && batch.signals.len() <= BATCH_SIGNALS_MAX / 2
+    };
+    let small: Vec<_> = batches.iter().map(is_small).collect();
+    let (mut closed, mut open) = (Vec::new(), None::<OpenBatch>);
+    for (mut batch, is_small) in batches.into_iter().zip(small) {
+        if !is_small {
+            closed.push(batch);
+            continue;
+        }
+        let bytes = batch.signals.iter().map(signal_bytes).sum();
+        let fits = |open: &&mut OpenBatch| {
+            let last = &open.batch;
+            (&last.cluster, last.kind, last.replay) == (&batch.cluster, batch.kind, batch.replay)
+                && open.has_room(batch.signals.len(), bytes)
+        };
+        if let Some(open) = open.as_mut().filter(fits) {
+            NO_NAMESPACE.clone_into(&mut open.batch.namespace);
+            open.batch.signals.append(&mut batch.signals);
+            open.bytes += bytes;
+        } else {
+            let full = open.replace(OpenBatch { batch, bytes });
+            closed.extend(full.map(|full| full.batch));
+        }
+    }
+    closed.extend(open.map(|last| last.batch));
+    closed
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn small_batches_are_merged_up_to_the_limit() {
+        let batch = |(namespace, count): (&str, usize)| {
+            let mut batch = picket_adapters::conformance::gauge_batch("east", 1);
+            batch.namespace = namespace.into();
+            batch.signals = vec![batch.signals[0].clone(); count];
+            batch
+        };
+        let sent = [("a", 512), ("a", 1), ("b", 256), ("c", 256), ("d", 9)];
+        let merged = [("a", 512), ("a", 1), ("_", 512), ("d", 9)];
+        assert!(merge_small_batches(sent.map(batch).into()) == merged.map(batch));
+        let mut kinds = [("a", 1), ("b", 1)].map(batch);
+        kinds[1].kind = SignalKind::Flows;
+        assert_eq!(merge_small_batches(kinds.to_vec()), kinds);
+    }
 
     #[test]
     fn batches_are_bounded_and_split_by_namespace() {

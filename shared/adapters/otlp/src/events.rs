@@ -6,8 +6,8 @@ use super::attributes::{insert_text, sanitize, value_as_text};
 use super::logs::BODY_BYTES_MAX;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
+use picket_core::signal::SharedAttributes;
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 /// The OpenTelemetry severity numbers (`INFO`, `WARN`) that the Collector's k8s_events receiver
 /// assigns to Kubernetes event types.
@@ -24,7 +24,7 @@ pub(super) struct KubernetesEvent {
 /// Parses an event object and copies its fields to `attributes`. Returns `None` for any other body.
 pub(super) fn extract_kubernetes_event(
     body: Option<&AnyValue>,
-    attributes: &mut BTreeMap<String, String>,
+    attributes: &mut SharedAttributes,
 ) -> Option<KubernetesEvent> {
     let body = as_key_values(body)?;
     // A watch wraps the object in a change notification; a list does not.

@@ -1,6 +1,7 @@
 //! Publishes the gateway's batches on the bus through a bounded buffer.
 
-use picket_core::action::Digest;
+use super::batches::merge_small_batches;
+use super::dedupe::dedupe_key;
 use picket_core::ports::{Bus, PortError, PortResult, TelemetryIngestor};
 use picket_core::retry::Backoff;
 use picket_core::signal::SignalBatch;
@@ -24,7 +25,7 @@ const LANES_MAX: usize = 16;
 /// Publishes batches, and returns `Ok` only after the bus has stored them. Clones share the buffer
 /// limit.
 ///
-/// The deduplication key is the digest of the batch, so a retry after an unknown outcome creates no
+/// The deduplication key follows from the content of the batch, so a retry after an unknown outcome creates no
 /// duplicates.
 #[derive(Debug)]
 pub struct BusIngestor<B> {
@@ -32,6 +33,7 @@ pub struct BusIngestor<B> {
     capacity: Arc<Semaphore>,
     batches_max: u32,
     publish_timeout: Duration,
+    merges_namespaces: bool,
 }
 
 impl<B> Clone for BusIngestor<B> {
@@ -41,6 +43,7 @@ impl<B> Clone for BusIngestor<B> {
             capacity: Arc::clone(&self.capacity),
             batches_max: self.batches_max,
             publish_timeout: self.publish_timeout,
+            merges_namespaces: self.merges_namespaces,
         }
     }
 }
@@ -55,6 +58,7 @@ impl<B: Bus> BusIngestor<B> {
             capacity: Arc::new(Semaphore::new(batches_max as usize)),
             batches_max,
             publish_timeout: PUBLISH_TIMEOUT,
+            merges_namespaces: false,
         }
     }
 
@@ -65,10 +69,15 @@ impl<B: Bus> BusIngestor<B> {
         self
     }
 
+    /// Sets whether the small batches of a request are published together, under the namespace `_`.
+    #[must_use]
+    pub fn with_merged_namespaces(mut self, merges_namespaces: bool) -> Self {
+        self.merges_namespaces = merges_namespaces;
+        self
+    }
+
     async fn publish(&self, batch: &SignalBatch, deadline: Instant) -> PortResult<()> {
-        let content = serde_json::to_vec(batch)
-            .map_err(|error| PortError::refused("a batch", error.to_string()))?;
-        let key = Digest::of(&content);
+        let key = dedupe_key(batch);
         let mut failures = 0;
         loop {
             let attempt = tokio::time::timeout_at(deadline, self.bus.publish(batch, &key)).await;
@@ -93,7 +102,10 @@ impl<B: Bus> BusIngestor<B> {
 }
 
 impl<B: Bus> TelemetryIngestor for BusIngestor<B> {
-    async fn ingest(&self, batches: Vec<SignalBatch>) -> PortResult<()> {
+    async fn ingest(&self, mut batches: Vec<SignalBatch>) -> PortResult<()> {
+        if self.merges_namespaces && batches.len() > 1 {
+            batches = merge_small_batches(batches);
+        }
         // A request with more batches than the buffer holds reserves the whole buffer. Otherwise it
         // could never be accepted.
         let wanted = u32::try_from(batches.len())

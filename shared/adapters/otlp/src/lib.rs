@@ -10,6 +10,7 @@ mod alertmanager;
 mod attributes;
 mod batches;
 mod body;
+mod dedupe;
 mod events;
 mod exponential;
 pub mod export;

@@ -1,11 +1,11 @@
 //! Converts log records to signals.
 
-use super::attributes::{convert_attributes, insert_text, sanitize, value_as_text};
+use super::attributes::{hex_text, sanitize, signal_attributes, value_as_text};
 use super::batches::{Rejected, SignalBatcher};
+use super::events;
 use super::falco::event_from_log_record;
 use super::points::timestamp_from_nanos;
 use super::resource::convert_resource;
-use super::{events, names};
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::logs::v1::LogRecord as OtlpLog;
 use picket_core::ids::ClusterName;
@@ -47,23 +47,19 @@ fn normalise_log_record(
         .ok()
         .filter(|severity| *severity <= 24)
         .ok_or("bad_severity")?;
-    let mut attributes = convert_attributes(&sent.attributes);
-    names::rename_attributes(&mut attributes);
+    let mut more = Vec::new();
     for (name, id, bytes) in [
         ("trace_id", &sent.trace_id, 16),
         ("span_id", &sent.span_id, 8),
     ] {
         if id.len() == bytes {
-            insert_text(&mut attributes, name, &hex::encode(id));
+            more.push((name, hex_text(id)));
         }
     }
     if !sent.event_name.is_empty() {
-        insert_text(
-            &mut attributes,
-            "event.name",
-            &sanitize(&sent.event_name, 255),
-        );
+        more.push(("event.name", sanitize(&sent.event_name, 255)));
     }
+    let mut attributes = signal_attributes(&sent.attributes, &more);
     let observed = timestamp_from_nanos(sent.observed_time_unix_nano, received_at);
     let at = timestamp_from_nanos(sent.time_unix_nano, observed);
     let resource = resource.clone();

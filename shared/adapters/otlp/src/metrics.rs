@@ -1,6 +1,6 @@
 //! Converts metrics to signals.
 
-use super::attributes::{convert_attributes, insert_text, sanitize};
+use super::attributes::{convert_attributes, insert_text, sanitize, signal_attributes};
 use super::batches::{Rejected, SignalBatcher};
 use super::names;
 use super::points::{
@@ -16,10 +16,10 @@ use opentelemetry_proto::tonic::metrics::v1::{
 };
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{
-    MetricPoint, MetricValue, NetworkFlow, Resource, Signal, SignalBatch, SignalKind, Temporality,
+    MetricPoint, MetricValue, NetworkFlow, Resource, SharedAttributes, Signal, SignalBatch,
+    SignalKind, Temporality,
 };
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 const NAME_BYTES_MAX: usize = 255;
 const UNIT_BYTES_MAX: usize = 63;
@@ -191,7 +191,7 @@ impl MetricNormaliser<'_> {
         match value {
             Ok(value) => self.push(
                 names::collector_metric_name(&self.metric.name),
-                convert_attributes(sent),
+                signal_attributes(sent, &[]),
                 nanos,
                 value,
             ),
@@ -199,14 +199,7 @@ impl MetricNormaliser<'_> {
         }
     }
 
-    fn push(
-        &mut self,
-        name: &str,
-        mut attributes: BTreeMap<String, String>,
-        nanos: u64,
-        value: MetricValue,
-    ) {
-        names::rename_attributes(&mut attributes);
+    fn push(&mut self, name: &str, attributes: SharedAttributes, nanos: u64, value: MetricValue) {
         let point = MetricPoint {
             resource: self.resource.clone(),
             name: sanitize(name, NAME_BYTES_MAX),
@@ -234,7 +227,7 @@ impl MetricNormaliser<'_> {
                     continue;
                 }
             };
-            let attributes = convert_attributes(&point.attributes);
+            let attributes = signal_attributes(&point.attributes, &[]);
             let waits = attributes
                 .get(names::STATUS_REASON_METRIC)
                 .is_some_and(|reason| names::reason_attribute(reason) == names::WAITING_REASON);
@@ -243,7 +236,11 @@ impl MetricNormaliser<'_> {
             } else {
                 (names::STATUS_REASON_METRIC, value)
             };
-            let attributes = if waits { BTreeMap::new() } else { attributes };
+            let attributes = if waits {
+                SharedAttributes::default()
+            } else {
+                attributes
+            };
             self.push(
                 name,
                 attributes,
@@ -260,7 +257,7 @@ impl MetricNormaliser<'_> {
             .iter()
             .filter(|point| !is_staleness_marker(point.flags))
         {
-            let mut attributes = convert_attributes(&point.attributes);
+            let mut attributes = signal_attributes(&point.attributes, &[]);
             match (
                 number_value(point),
                 attributes.remove("k8s.pod.status.phase"),
@@ -337,8 +334,8 @@ impl MetricNormaliser<'_> {
                 self.batches.rejected.add("not_finite");
                 continue;
             }
-            let mut attributes = convert_attributes(&point.attributes);
-            insert_text(&mut attributes, "quantile", &quantile.quantile.to_string());
+            let more = [("quantile", quantile.quantile.to_string())];
+            let attributes = signal_attributes(&point.attributes, &more);
             self.push(
                 names::collector_metric_name(&self.metric.name),
                 attributes,

@@ -67,6 +67,11 @@ pub(super) fn rename_attributes(attributes: &mut BTreeMap<String, String>) {
     }
 }
 
+/// Returns true if [`rename_attributes`] changes the key.
+pub(super) fn is_renamed_attribute(key: &str) -> bool {
+    ATTRIBUTE_RENAMES.iter().any(|(old, _)| *old == key)
+}
+
 /// Returns the resource attribute for a container's status reason.
 pub(super) fn reason_attribute(reason: &str) -> &'static str {
     if TERMINATION_REASONS.contains(&reason) {

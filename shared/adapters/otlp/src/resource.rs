@@ -61,7 +61,11 @@ pub(super) fn from_attributes(
 pub(super) fn service_id(cluster: &ClusterName, namespace: &str, name: &str) -> ServiceId {
     ServiceId {
         cluster: cluster.clone(),
-        namespace: namespace.replace('/', "_"),
+        namespace: if namespace.bytes().any(|byte| byte == b'/') {
+            namespace.replace('/', "_")
+        } else {
+            namespace.to_owned()
+        },
         name: name.to_owned(),
     }
 }

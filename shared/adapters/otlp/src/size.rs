@@ -3,9 +3,9 @@
 
 use picket_core::ids::ServiceId;
 use picket_core::signal::{
-    LogRecord, MetricPoint, MetricValue, NetworkFlow, Resource, SecurityEvent, Signal, Span,
+    LogRecord, MetricPoint, MetricValue, NetworkFlow, Resource, SecurityEvent, SharedAttributes,
+    Signal, Span,
 };
-use std::collections::BTreeMap;
 
 /// Bytes reserved for a signal's field names and scalar numbers.
 const SIGNAL_OVERHEAD_BYTES: usize = 330;
@@ -52,7 +52,7 @@ pub(super) fn json_size_upper_bound(signal: &Signal) -> usize {
             };
             escaped_text_bytes(name)
                 + escaped_text_bytes(unit)
-                + attribute_map_bytes(attributes)
+                + shared_attribute_bytes(attributes)
                 + numbers * NUMBER_BYTES
         }
         Signal::Span(span) => {
@@ -74,7 +74,7 @@ pub(super) fn json_size_upper_bound(signal: &Signal) -> usize {
                 + escaped_text_bytes(parent_span_id)
                 + escaped_text_bytes(name)
                 + optional_text_bytes(peer_service.as_deref())
-                + attribute_map_bytes(attributes)
+                + shared_attribute_bytes(attributes)
         }
         Signal::Log(LogRecord {
             resource: _,
@@ -82,7 +82,7 @@ pub(super) fn json_size_upper_bound(signal: &Signal) -> usize {
             severity: _,
             body,
             attributes,
-        }) => escaped_text_bytes(body) + attribute_map_bytes(attributes),
+        }) => escaped_text_bytes(body) + shared_attribute_bytes(attributes),
         Signal::Flow(NetworkFlow {
             resource: _,
             peer,
@@ -108,7 +108,7 @@ pub(super) fn json_size_upper_bound(signal: &Signal) -> usize {
             escaped_text_bytes(rule)
                 + escaped_text_bytes(priority)
                 + escaped_text_bytes(output)
-                + attribute_map_bytes(fields)
+                + attribute_map_bytes(fields.iter().map(|(k, v)| (k.as_str(), v.as_str())))
         }
     };
     let Resource {
@@ -123,7 +123,7 @@ pub(super) fn json_size_upper_bound(signal: &Signal) -> usize {
         + optional_text_bytes(pod.as_deref())
         + optional_text_bytes(node.as_deref())
         + optional_text_bytes(version.as_deref())
-        + attribute_map_bytes(attributes)
+        + shared_attribute_bytes(attributes)
         + own
 }
 
@@ -148,7 +148,15 @@ fn service_id_bytes(id: &ServiceId) -> usize {
         + escaped_text_bytes(&id.name)
 }
 
-fn attribute_map_bytes(attributes: &BTreeMap<String, String>) -> usize {
+fn shared_attribute_bytes(attributes: &SharedAttributes) -> usize {
+    if attributes.is_plain() {
+        // The packed form has at least two bytes of lengths where JSON has six of punctuation.
+        return attributes.packed().len() + 4 * attributes.len();
+    }
+    attribute_map_bytes(attributes.pairs())
+}
+
+fn attribute_map_bytes<'a>(attributes: impl Iterator<Item = (&'a str, &'a str)>) -> usize {
     let mut bytes = 0;
     for (key, value) in attributes {
         bytes += escaped_text_bytes(key) + escaped_text_bytes(value) + r#""":"","#.len();
@@ -165,7 +173,7 @@ mod tests {
     fn sample_signals(sample: &str) -> Vec<Signal> {
         let long = |name: &str| format!("{name}{sample}");
         let at = Timestamp(i64::MIN);
-        let attributes: BTreeMap<String, String> = (0..20)
+        let attributes: SharedAttributes = (0..20)
             .map(|n| (long(&n.to_string()), long("value")))
             .collect();
         let service = ServiceId::new(long("east"), &long("shop"), &long("cart"));
@@ -174,7 +182,7 @@ mod tests {
             pod: Some(long("pod")),
             node: Some(long("node")),
             version: Some(long("1.0")),
-            attributes: attributes.clone().into(),
+            attributes: attributes.clone(),
         };
         let point = |value| {
             let (resource, attributes) = (resource.clone(), attributes.clone());
@@ -239,7 +247,7 @@ mod tests {
                 rule: long("rule"),
                 priority: long("Critical"),
                 output: long("output"),
-                fields: attributes,
+                fields: (*attributes).clone(),
             }),
         ]
     }

@@ -1,8 +1,7 @@
 //! Converts spans to signals.
 
-use super::attributes::{convert_attributes, sanitize};
+use super::attributes::{hex_text, sanitize, signal_attributes};
 use super::batches::{Rejected, SignalBatcher};
-use super::names;
 use super::points::timestamp_from_nanos;
 use super::resource::convert_resource;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -10,10 +9,13 @@ use opentelemetry_proto::tonic::trace::v1::Span as OtlpSpan;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind as OtlpKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use picket_core::ids::ClusterName;
-use picket_core::signal::{Resource, Signal, SignalBatch, SignalKind, Span, SpanKind};
+use picket_core::signal::{
+    Resource, SharedAttributes, Signal, SignalBatch, SignalKind, Span, SpanKind,
+};
 use picket_core::time::Timestamp;
 
 const NAME_BYTES_MAX: usize = 255;
+const PEER_SERVICE: &str = "peer.service";
 
 /// Converts finished spans, and moves the callee's name from the attributes to `peer_service`.
 #[must_use]
@@ -58,16 +60,22 @@ fn normalise_span(
     if start > end {
         return Err("ends_before_start");
     }
-    let mut attributes = convert_attributes(&sent.attributes);
-    names::rename_attributes(&mut attributes);
+    let mut attributes = signal_attributes(&sent.attributes, &[]);
+    let peer_service = attributes.value(PEER_SERVICE).map(str::to_owned);
+    if peer_service.is_some() {
+        let others = attributes.pairs().filter(|(key, _)| *key != PEER_SERVICE);
+        let others: Vec<_> = others.map(|(k, v)| (k.as_bytes(), v.as_bytes())).collect();
+        // A part of a set is always a valid set.
+        attributes = SharedAttributes::from_sorted(&others).unwrap_or_default();
+    }
     Ok(Span {
         resource: resource.clone(),
-        trace_id: hex::encode(&sent.trace_id),
-        span_id: hex::encode(&sent.span_id),
+        trace_id: hex_text(&sent.trace_id),
+        span_id: hex_text(&sent.span_id),
         parent_span_id: if zero(&sent.parent_span_id) {
             String::new()
         } else {
-            hex::encode(&sent.parent_span_id)
+            hex_text(&sent.parent_span_id)
         },
         name: sanitize(&sent.name, NAME_BYTES_MAX),
         kind: convert_span_kind(sent.kind),
@@ -77,7 +85,7 @@ fn normalise_span(
             .status
             .as_ref()
             .is_some_and(|status| status.code == StatusCode::Error as i32),
-        peer_service: attributes.remove("peer.service"),
+        peer_service,
         attributes,
     })
 }

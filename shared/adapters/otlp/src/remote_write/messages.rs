@@ -1,8 +1,10 @@
-//! The protobuf messages of remote write, reduced to the fields that the gateway reads.
+//! The protobuf messages of remote write, reduced to the fields that the gateway reads. Only
+//! tests build whole requests; the gateway reads them in place.
 
 use prost::{Message, Oneof};
 
 /// `prometheus.WriteRequest`, the message of version 1.
+#[cfg(test)]
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct WriteRequest {
     #[prost(message, repeated, tag = "1")]
@@ -12,6 +14,7 @@ pub(crate) struct WriteRequest {
     pub of_version_2: Vec<Vec<u8>>,
 }
 
+#[cfg(test)]
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct TimeSeries {
     #[prost(message, repeated, tag = "1")]
@@ -22,6 +25,7 @@ pub(crate) struct TimeSeries {
     pub histograms: Vec<NativeHistogram>,
 }
 
+#[cfg(test)]
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Label {
     #[prost(string, tag = "1")]
@@ -31,6 +35,7 @@ pub(crate) struct Label {
 }
 
 /// `io.prometheus.write.v2.Request`, the message of version 2.
+#[cfg(test)]
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
     /// The request's string table. Labels refer to its entries by index.
@@ -40,6 +45,7 @@ pub(crate) struct Request {
     pub timeseries: Vec<SymbolSeries>,
 }
 
+#[cfg(test)]
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SymbolSeries {
     /// Alternating indexes of label names and values in `symbols`.

@@ -4,32 +4,25 @@
 //! requests. Detection sees all requests and assembles them. Native histograms arrive whole, and
 //! are published as the same buckets.
 
+mod fields;
 pub(super) mod messages;
 mod native;
+mod series;
+
+pub use series::normalise_samples;
 
 use super::accept::{RequestIntake, RequestRefusal};
-use super::attributes::insert_text;
-use super::batches::{Rejected, SignalBatcher};
 use super::body::{read_body, too_large_refusal};
 use super::http::status_codes_for;
 use super::rejections::RejectionReason;
-use super::resource::service_id;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use messages::{NativeHistogram, Sample, WriteRequest};
-use picket_core::ids::ClusterName;
 use picket_core::ports::TelemetryIngestor;
-use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatch, SignalKind};
-use picket_core::time::Timestamp;
-use prost::Message;
-use std::collections::BTreeMap;
+use series::SampleConverter;
 use std::sync::Arc;
 
-/// The label that holds the name of a series. A point with this attribute is a Prometheus sample,
-/// and its attributes are the labels.
-const METRIC_NAME_LABEL: &str = "__name__";
 /// Message names in the content type.
 const V1_MESSAGE_NAME: &str = "prometheus.WriteRequest";
 const V2_MESSAGE_NAME: &str = "io.prometheus.write.v2.Request";
@@ -138,10 +131,11 @@ async fn ingest<I: TelemetryIngestor>(
     let packed = read_body(request.into_body(), intake.body_max_bytes).await?;
     let body = decompress_request(&packed, intake.body_max_bytes)?;
     let mut samples = SampleConverter::new(&grant.cluster);
-    match version {
-        ProtocolVersion::One => samples.add_version_1(&decode_message(&body, V1_MESSAGE_NAME)?)?,
-        ProtocolVersion::Two => samples.add_version_2(&decode_message(&body, V2_MESSAGE_NAME)?),
-    }
+    let (name, added) = match version {
+        ProtocolVersion::One => (V1_MESSAGE_NAME, samples.add_version_1(&body)),
+        ProtocolVersion::Two => (V2_MESSAGE_NAME, samples.add_version_2(&body)),
+    };
+    added.map_err(|why| malformed_refusal(format!("invalid {name}: {why}")))?;
     let (batches, rejected, written) = samples.finish();
     intake.publish(&grant, batches).await?;
     intake
@@ -158,10 +152,6 @@ async fn ingest<I: TelemetryIngestor>(
 
 fn malformed_refusal(why: String) -> RequestRefusal {
     RequestRefusal::new(RejectionReason::Malformed, why)
-}
-
-fn decode_message<M: Message + Default>(body: &[u8], name: &str) -> Result<M, RequestRefusal> {
-    M::decode(body).map_err(|error| malformed_refusal(format!("invalid {name}: {error}")))
 }
 
 /// Returns the version that the content type names. Without a message name, it is version 1.
@@ -213,160 +203,4 @@ fn decompress_request(packed: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reques
     snap::raw::Decoder::new()
         .decompress_vec(packed)
         .map_err(wrong)
-}
-
-/// Converts scraped samples like those of remote write. Each has the labels of its series,
-/// `__name__` among them.
-pub fn normalise_samples(
-    samples: impl IntoIterator<Item = (BTreeMap<String, String>, Timestamp, f64)>,
-    cluster: &ClusterName,
-) -> Vec<SignalBatch> {
-    let mut all = SampleConverter::new(cluster);
-    samples.into_iter().for_each(|(labels, at, value)| {
-        all.add_series(
-            labels,
-            &[Sample {
-                value,
-                timestamp: at.0,
-            }],
-            &[],
-        )
-    });
-    all.finish().0
-}
-
-/// Converts the samples of one request to points, with the labels of their series as attributes.
-struct SampleConverter {
-    cluster: ClusterName,
-    batches: SignalBatcher,
-    written: WriteCounts,
-}
-
-impl SampleConverter {
-    fn new(cluster: &ClusterName) -> Self {
-        Self {
-            cluster: cluster.clone(),
-            batches: SignalBatcher::new(cluster),
-            written: WriteCounts::default(),
-        }
-    }
-
-    fn add_version_1(&mut self, request: &WriteRequest) -> Result<(), RequestRefusal> {
-        if !request.of_version_2.is_empty() {
-            return Err(malformed_refusal(format!(
-                "the body uses remote write version 2: send it with the content type \
-                 `application/x-protobuf;proto={V2_MESSAGE_NAME}`"
-            )));
-        }
-        for series in &request.timeseries {
-            let mut labels = BTreeMap::new();
-            series
-                .labels
-                .iter()
-                .for_each(|label| insert_text(&mut labels, &label.name, &label.value));
-            self.add_series(labels, &series.samples, &series.histograms);
-        }
-        Ok(())
-    }
-
-    fn add_version_2(&mut self, request: &messages::Request) {
-        let symbol = |place: u32| request.symbols.get(place as usize);
-        for series in &request.timeseries {
-            let (pairs, rest) = series.labels_refs.as_chunks::<2>();
-            let labels: Option<Vec<_>> = pairs
-                .iter()
-                .map(|[name, value]| Some((symbol(*name)?, symbol(*value)?)))
-                .collect();
-            let Some(texts) = labels.filter(|_| rest.is_empty()) else {
-                self.batches.rejected.add("unknown_symbol");
-                continue;
-            };
-            let mut labels = BTreeMap::new();
-            texts
-                .into_iter()
-                .for_each(|(name, value)| insert_text(&mut labels, name, value));
-            self.add_series(labels, &series.samples, &series.histograms);
-        }
-    }
-
-    fn add_series(
-        &mut self,
-        labels: BTreeMap<String, String>,
-        samples: &[Sample],
-        histograms: &[NativeHistogram],
-    ) {
-        let Some(name) = labels
-            .get(METRIC_NAME_LABEL)
-            .filter(|name| !name.is_empty())
-            .cloned()
-        else {
-            return self.batches.rejected.add("no_name");
-        };
-        // Prometheus adds the prefix `exported_` to an exporter's label if the scrape target has a
-        // label with the same name. The prefixed label describes the measured object.
-        let namespace = labels
-            .get("exported_namespace")
-            .or_else(|| labels.get("namespace"))
-            .map_or("", String::as_str);
-        let resource = Resource {
-            service: service_id(&self.cluster, namespace, ""),
-            ..Resource::default()
-        };
-        let point = |labels: &BTreeMap<String, String>, name: &str, at: i64, value: f64| {
-            Signal::Metric(MetricPoint {
-                resource: resource.clone(),
-                name: name.to_owned(),
-                unit: String::new(),
-                attributes: labels.clone(),
-                at: Timestamp(at),
-                value: MetricValue::Gauge { value },
-            })
-        };
-        let before = self.batches.rejected.count;
-        // Values that are not finite numbers are left out, because they mark the end of a series or
-        // a missing measurement.
-        for sample in samples.iter().filter(|sample| sample.value.is_finite()) {
-            self.batches.push(
-                SignalKind::Metrics,
-                point(&labels, &name, sample.timestamp, sample.value),
-            );
-        }
-        self.written.samples +=
-            (samples.len() as u64).saturating_sub(self.batches.rejected.count - before);
-        if histograms.is_empty() {
-            return;
-        }
-        let name = format!("{name}_bucket");
-        let mut labels = labels;
-        labels.insert(METRIC_NAME_LABEL.to_owned(), name.clone());
-        for histogram in histograms {
-            match histogram.cumulative_buckets(name.trim_end_matches("_bucket")) {
-                _ if histogram.is_stale() => {}
-                Ok(buckets) => {
-                    for (bound, count) in buckets {
-                        let bound = if bound.is_finite() {
-                            bound.to_string()
-                        } else {
-                            "+Inf".to_owned()
-                        };
-                        labels.insert("le".to_owned(), bound);
-                        self.batches.push(
-                            SignalKind::Metrics,
-                            point(&labels, &name, histogram.timestamp, count),
-                        );
-                    }
-                }
-                Err(native::InconsistentHistogram) => {
-                    self.batches.rejected.add("inconsistent_histogram");
-                    continue;
-                }
-            }
-            self.written.histograms += 1;
-        }
-    }
-
-    fn finish(self) -> (Vec<SignalBatch>, Rejected, WriteCounts) {
-        let (batches, rejected) = self.batches.finish();
-        (batches, rejected, self.written)
-    }
 }
