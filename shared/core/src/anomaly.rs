@@ -117,8 +117,8 @@ pub struct Anomaly {
     /// The callee, if calls to it are slow or fail, or the failed node that caused an alert.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<ServiceId>,
-    /// The related object, if any: a volume claim, a certificate's Secret, a security rule or an
-    /// alert.
+    /// The related object, if any: a volume claim, a certificate's Secret, a security rule, an
+    /// alert, or the port to which connections fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
     /// The name of the alert that `series` describes, if the anomaly comes from an alert.
@@ -139,6 +139,13 @@ impl Anomaly {
     pub fn alert_name(&self) -> Option<&str> {
         self.alert_level()?;
         self.alert.as_deref().or(self.object.as_deref())
+    }
+
+    /// Returns true if TCP connections to `peer` fail. `series` then says so, with the counts.
+    #[must_use]
+    pub fn is_about_connections(&self) -> bool {
+        (self.symptom, self.detector) == (Symptom::DependencyErrorsHigh, DetectorKind::Direct)
+            && self.object.is_some()
     }
 
     /// Returns false for an idle service that has not been observed for long enough. Such an

@@ -6,6 +6,7 @@ use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::net::IpAddr;
 
 /// The result of an attempt to open a TCP connection. Of several results, the greatest counts.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,11 +21,20 @@ pub enum Probe {
     Connected,
 }
 
+/// Where a pod is in the network.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PodLocation {
+    pub addresses: Vec<IpAddr>,
+    pub node: String,
+    pub node_addresses: Vec<IpAddr>,
+}
+
 /// The state of a pod at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PodInspection {
     /// The pod's uid and address.
     pub identity: (String, String),
+    pub location: PodLocation,
     pub is_running: bool,
     /// Whether it has the quarantine label.
     pub is_quarantined: bool,

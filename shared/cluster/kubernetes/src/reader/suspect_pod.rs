@@ -6,7 +6,7 @@ use crate::objects::{Kind, VersionedStore};
 use futures::future::{join, join_all};
 use picket_core::ids::ServiceId;
 use picket_core::isolation::{admitting_policies, labels_of, selects};
-use picket_core::pod_inspection::{PodInspection, PodRecord, Probe};
+use picket_core::pod_inspection::{PodInspection, PodLocation, PodRecord, Probe};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::quarantine::LABEL;
 use picket_inventory::record::{Event, Record as _};
@@ -45,6 +45,11 @@ impl<O: VersionedStore> ObjectReader<O> {
         let text = |pointer| text_at(&pod, pointer).unwrap_or_default().to_owned();
         Ok(PodInspection {
             identity: (text("/metadata/uid"), text("/status/podIP")),
+            location: PodLocation {
+                addresses: addresses_in_status(&pod, "podIP", "podIPs"),
+                node: text("/spec/nodeName"),
+                node_addresses: addresses_in_status(&pod, "hostIP", "hostIPs"),
+            },
             is_running: pod["status"]["phase"] == "Running"
                 && pod["metadata"]["deletionTimestamp"].is_null(),
             is_quarantined: labels_of(&pod).contains_key(LABEL),
@@ -94,6 +99,16 @@ fn items(list: &Value) -> &[Value] {
 fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
     let of = |key| items(&pod["spec"][key]);
     of("containers").iter().chain(of("initContainers"))
+}
+
+/// Returns the address in one field of the pod's status, and those of other families in a list.
+fn addresses_in_status(pod: &Value, field: &str, list: &str) -> Vec<IpAddr> {
+    let listed = items(&pod["status"][list]).iter().map(|one| &one["ip"]);
+    let all = listed.chain([&pod["status"][field]]);
+    let mut found = Vec::from_iter(all.filter_map(|ip| ip.as_str()?.parse::<IpAddr>().ok()));
+    found.sort_unstable();
+    found.dedup();
+    found
 }
 
 /// Returns the TCP ports that the pod declares. A taken-over node can report any address, so those
