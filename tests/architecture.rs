@@ -278,6 +278,8 @@ const PURE_EXTERNAL_DEPENDENCIES: &[&str] = &[
     "cedar-policy",
     "ed25519-dalek",
     "flate2",
+    // Used only with its fixed seed.
+    "foldhash",
     "futures",
     "hex",
     // Formats times as text. The crate's own clippy.toml forbids jiff's clock.

@@ -131,7 +131,6 @@ impl ChangeLog {
 /// Returns an attribute of a log record, or else of its resource.
 pub(crate) fn log_attribute<'a>(log: &'a LogRecord, key: &str) -> Option<&'a str> {
     log.attributes
-        .get(key)
-        .or_else(|| log.resource.attributes.get(key))
-        .map(String::as_str)
+        .value(key)
+        .or_else(|| log.resource.attributes.value(key))
 }

@@ -1,15 +1,18 @@
 //! Detects anomalies in telemetry signals.
 
+mod attribution;
 mod history;
 mod recovery;
+mod services;
 
 pub use recovery::Acceptance;
+pub(crate) use services::ServiceTable;
 
 use crate::alerts::AlertTracker;
 use crate::changes::ChangeLog;
 use crate::directory::{
     UnattributedCounter, UnattributedReason, UnattributedSignals, WorkloadDirectory,
-    described_resource, is_non_workload_object, sender_name,
+    described_resource,
 };
 use crate::idleness::Idleness;
 use crate::learned::LearnedServiceState;
@@ -19,19 +22,17 @@ use crate::service::{
 };
 use crate::settings::DetectionSettings;
 use crate::use_summary::UsageSummary;
+use attribution::Attributions;
 use picket_core::anomaly::Anomaly;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident::ChangeEvent;
 use picket_core::policy::{DETECTION_SENSITIVITY, SettingValues};
 use picket_core::ports::Readings;
-use picket_core::signal::{Resource, Signal};
+use picket_core::signal::Signal;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A service that has been silent for this long may be evicted to make room for a new one.
-const EVICT_AFTER_SILENCE_MS: i64 = 600_000;
 
 /// Detects anomalies in every service that appears in the signals.
 ///
@@ -43,7 +44,7 @@ pub struct Detector {
     sensitivity: SettingValues,
     directory: WorkloadDirectory,
     lost: UnattributedCounter,
-    services: BTreeMap<ServiceId, ServiceState>,
+    services: ServiceTable,
     namespaces: BTreeMap<(ClusterName, String), BTreeSet<String>>,
     /// State restored from the store, by service. It is applied once the service sends telemetry.
     stored: BTreeMap<ServiceId, LearnedServiceState>,
@@ -60,16 +61,7 @@ pub struct Detector {
     late_ms: i64,
     /// The highest recent novelty scores of gauges that have no dedicated detector.
     records: HighestNoveltyScores,
-    recent: Option<CachedAttribution>,
-}
-
-/// The service of the last metric. Senders report many metrics at once, and those with the same
-/// resource belong to the same service.
-#[derive(Clone, Debug)]
-struct CachedAttribution {
-    resource: Resource,
-    at: Timestamp,
-    service: ServiceId,
+    attributions: Attributions,
 }
 
 impl Detector {
@@ -80,7 +72,7 @@ impl Detector {
             sensitivity: SettingValues::default(),
             directory: WorkloadDirectory::default(),
             lost: UnattributedCounter::default(),
-            services: BTreeMap::new(),
+            services: ServiceTable::default(),
             namespaces: BTreeMap::new(),
             stored: BTreeMap::new(),
             alerts: AlertTracker::default(),
@@ -92,7 +84,7 @@ impl Detector {
             facts_read: None,
             late_ms: 0,
             records: HighestNoveltyScores::default(),
-            recent: None,
+            attributions: Attributions::default(),
         }
     }
 
@@ -103,7 +95,8 @@ impl Detector {
 
     /// Registers the names by which signals can identify a workload.
     pub fn register_workload(&mut self, names: WorkloadNames) {
-        self.recent = None;
+        self.attributions.invalidate();
+        self.attributions.forget_previous_signal();
         self.directory.update(names);
     }
 
@@ -118,7 +111,7 @@ impl Detector {
     ) {
         let snapshot = (facts.observer_epoch, facts.seq);
         if self.facts_read.replace(snapshot) != Some(snapshot) {
-            for (service, state) in &mut self.services {
+            for (service, state) in self.services.iter_mut() {
                 state.observe_workload(readings(service), now);
             }
         }
@@ -138,14 +131,6 @@ impl Detector {
         }
     }
 
-    /// The workload that a resource belongs to.
-    ///
-    /// # Errors
-    /// Returns the reason if no workload can be identified.
-    pub fn resolve_workload(&self, resource: &Resource) -> Result<ServiceId, UnattributedReason> {
-        self.directory.resolve(resource)
-    }
-
     /// Returns the workload that a signal describes. This need not be the sender, because
     /// collectors report on other workloads.
     ///
@@ -161,7 +146,7 @@ impl Detector {
     }
 
     pub(crate) fn has_seen(&self, service: &ServiceId) -> bool {
-        self.services.contains_key(service)
+        self.services.position(service).is_some()
     }
 
     /// Signals that belonged to no workload, by sender and reason.
@@ -184,25 +169,11 @@ impl Detector {
         if matches!(signal, Signal::Flow(_)) {
             return;
         }
-        let (resource, at, is_metric) = (
-            described_resource(signal),
-            signal.at(),
-            matches!(signal, Signal::Metric(_)),
-        );
-        let recent = self
-            .recent
-            .take()
-            .filter(|recent| is_metric && recent.at == at && recent.resource == *resource);
-        let (service, kept) = match recent {
-            Some(recent) => (recent.service, Some(recent.resource)),
-            None => match self.attribute_signal_to_service(signal, &resource) {
-                Some(service) => (service, None),
-                None => return,
-            },
-        };
-        let Some(state) = self.services.get_mut(&service) else {
+        let resource = described_resource(signal);
+        let Some(position) = self.attribute(signal, &resource) else {
             return;
         };
+        let state = self.services.state_at(position);
         match signal {
             Signal::Metric(point) => {
                 state.observe_metric(point, &resource, &self.settings, &mut self.changes)
@@ -214,85 +185,12 @@ impl Detector {
             Signal::Span(span) => state.observe_span(span),
             Signal::Flow(_) => {}
         }
-        if is_metric {
-            self.recent = Some(CachedAttribution {
-                resource: kept.unwrap_or_else(|| resource.into_owned()),
-                at,
-                service,
-            });
-        }
-    }
-
-    /// Finds the service of a signal and records that it reports. Returns `None` if the signal
-    /// belongs to no workload, or if there are too many services.
-    fn attribute_signal_to_service(
-        &mut self,
-        signal: &Signal,
-        resource: &Resource,
-    ) -> Option<ServiceId> {
-        let at = signal.at();
-        let is_other = is_non_workload_object(resource);
-        let service = match self.directory.resolve_and_learn_name(resource, at) {
-            Ok(service)
-                if is_other
-                    && !self.is_registered_workload(&service)
-                    && !self.has_seen(&service) =>
-            {
-                Err(UnattributedReason::Nameless)
-            }
-            found => found,
-        };
-        let is_metric = matches!(signal, Signal::Metric(_));
-        let service = match service {
-            Ok(service) => service,
-            // Metrics of other Kubernetes objects often belong to no workload, so do not count them
-            // as unattributed.
-            Err(_) if is_other && is_metric => return None,
-            Err(reason) => {
-                self.lost
-                    .count_signal(sender_name(signal, resource), reason, at);
-                return None;
-            }
-        };
-        if !self.make_room_for_service(&service, at) {
-            return None;
-        }
-        self.services.get_mut(&service)?.observe_resource(
-            resource,
-            at,
-            is_metric,
-            &mut self.changes,
-        );
-        Some(service)
-    }
-
-    fn make_room_for_service(&mut self, service: &ServiceId, at: Timestamp) -> bool {
-        if self.services.contains_key(service) {
-            return true;
-        }
-        if self.services.len() >= self.settings.services_max {
-            self.services
-                .retain(|_, s| at.since_ms(s.last_seen()) < EVICT_AFTER_SILENCE_MS);
-        }
-        if self.services.len() >= self.settings.services_max {
-            self.left_out += 1;
-            return false;
-        }
-        self.services.insert(
-            service.clone(),
-            ServiceState::new(service.clone(), &self.settings),
-        );
-        self.namespaces
-            .entry((service.cluster.clone(), service.name.clone()))
-            .or_default()
-            .insert(service.namespace.clone());
-        true
     }
 
     /// Ends the current aggregation window and returns all active anomalies. If less than 80 % of
     /// the evaluation interval has passed, which allows for jitter, returns the previous result.
     pub fn tick(&mut self, now: Timestamp) -> Vec<Anomaly> {
-        self.recent = None;
+        self.attributions.forget_previous_signal();
         let closed = *self.closed.get_or_insert(now);
         // If the clock was set back, evaluate now instead of waiting until it catches up.
         if (0..self.settings.interval_ms * 4 / 5).contains(&now.since_ms(closed)) {
@@ -303,7 +201,7 @@ impl Detector {
         self.apply_acceptances(now);
         self.estimate_delays(now);
         let mut found = Vec::new();
-        for (id, state) in &mut self.services {
+        for (id, state) in self.services.iter_mut() {
             let sensitivity =
                 self.sensitivity
                     .get(&DETECTION_SENSITIVITY, &id.cluster, &id.namespace);
@@ -490,7 +388,7 @@ impl Detector {
 
     /// Every service seen, sorted.
     pub fn services(&self) -> impl Iterator<Item = &ServiceId> {
-        self.services.keys()
+        self.services.iter().map(|(id, _)| id)
     }
 
     /// Returns a service's resource usage over the long window, for rightsizing.

@@ -7,7 +7,9 @@ use picket_core::signal::{Signal, sanitize_subject_token};
 use picket_core::time::Timestamp;
 
 /// The maximum number of batches per pull. It limits the memory of one step.
-const BATCHES_PER_PULL_MAX: usize = 256;
+const BATCHES_PER_PULL_MAX: usize = 32;
+/// The maximum number of pulls in one step. It limits the time for which other work waits.
+const PULLS_PER_STEP_MAX: usize = 8;
 
 /// A durable consumer of one cluster's telemetry.
 #[derive(Debug)]
@@ -104,36 +106,39 @@ impl TelemetryConsumer {
         bus: &B,
         mut each: impl FnMut(&Signal) + Send,
     ) -> PortResult<usize> {
-        let deliveries = bus
-            .pull(&self.subscription, BATCHES_PER_PULL_MAX, 0)
-            .await?;
-        self.is_drained = deliveries.is_empty();
-        let Some(last) = deliveries.last().map(|d| d.sequence) else {
-            return Ok(0);
-        };
-        let mut signals = 0;
-        for delivery in &deliveries {
-            match &delivery.batch {
-                Ok(batch) => {
-                    for signal in &batch.signals {
-                        self.newest = self.newest.max(Some(signal.at()));
-                        self.is_measured |= !matches!(signal, Signal::Log(_) | Signal::Event(_));
-                        signals += 1;
-                        match self.exporters.convert_signal(signal) {
-                            None => each(signal),
-                            Some(points) => points
-                                .into_iter()
-                                .map(Signal::Metric)
-                                .for_each(|signal| each(&signal)),
-                        }
-                    }
+        let before = self.received;
+        for pull in 0..PULLS_PER_STEP_MAX {
+            let deliveries = bus
+                .pull(&self.subscription, BATCHES_PER_PULL_MAX, 0)
+                .await?;
+            self.is_drained = pull == 0 && deliveries.is_empty();
+            let Some(last) = deliveries.last().map(|d| d.sequence) else {
+                break;
+            };
+            let is_full = deliveries.len() == BATCHES_PER_PULL_MAX;
+            for delivery in deliveries {
+                match &delivery.batch {
+                    Ok(batch) => self.pass_on(&batch.signals, &mut each),
+                    Err(_) => self.unreadable += 1,
                 }
-                Err(_) => self.unreadable += 1,
+            }
+            bus.acknowledge(&self.subscription, last).await?;
+            if !is_full {
+                break;
             }
         }
-        self.received += signals as u64;
-        bus.acknowledge(&self.subscription, last).await?;
-        Ok(signals)
+        Ok((self.received - before) as usize)
+    }
+
+    fn pass_on(&mut self, signals: &[Signal], each: &mut impl FnMut(&Signal)) {
+        self.received += signals.len() as u64;
+        for signal in signals {
+            self.newest = self.newest.max(Some(signal.at()));
+            self.is_measured |= !matches!(signal, Signal::Log(_) | Signal::Event(_));
+            if !self.exporters.convert(signal, each) {
+                each(signal);
+            }
+        }
     }
 
     /// Returns the number of signals that were passed on to detection. A Prometheus sample counts
@@ -186,7 +191,6 @@ mod tests {
     use picket_core::signal::{
         LogRecord, MetricPoint, MetricValue, Resource, SignalBatch, SignalKind,
     };
-    use std::collections::BTreeMap;
 
     async fn publish(bus: &InMemoryBus, kind: SignalKind, signal: Signal) {
         let batch = SignalBatch {
@@ -215,7 +219,7 @@ mod tests {
             at: Timestamp(0),
             severity: 17,
             body: String::new(),
-            attributes: BTreeMap::new(),
+            attributes: Default::default(),
         };
         publish(&bus, SignalKind::Logs, Signal::Log(alert)).await;
         assert_eq!(intake.drain(&bus, |_| ()).await.unwrap(), 1);
@@ -230,7 +234,7 @@ mod tests {
             at: Timestamp(0),
             name: "up".into(),
             unit: String::new(),
-            attributes: BTreeMap::new(),
+            attributes: Default::default(),
             value: MetricValue::Gauge { value: 1.0 },
         };
         publish(&bus, SignalKind::Metrics, Signal::Metric(point)).await;

@@ -42,6 +42,7 @@ mod idleness;
 pub mod intake;
 mod isolation_forest;
 mod joint;
+mod keys;
 mod learned;
 pub mod measure;
 mod outage;

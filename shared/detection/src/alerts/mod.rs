@@ -6,7 +6,8 @@ mod nodes;
 #[cfg(test)]
 mod tests;
 
-use crate::service::ServiceState;
+use crate::detector::ServiceTable;
+use crate::measure::values_of;
 use heartbeat::Heartbeat;
 use meaning::{is_heartbeat, object_labels, symptom_of};
 use nodes::FailedNode;
@@ -89,13 +90,12 @@ impl AlertTracker {
         let Signal::Log(log) = signal else {
             return false;
         };
-        let (Some(status), Some(fingerprint)) = (
-            log.attributes.get(STATUS_ATTRIBUTE),
-            log.attributes.get(FINGERPRINT_ATTRIBUTE),
-        ) else {
+        let [Some(status), Some(fingerprint)] =
+            values_of(&log.attributes, [STATUS_ATTRIBUTE, FINGERPRINT_ATTRIBUTE])
+        else {
             return false;
         };
-        let key = (log.resource.service.cluster.clone(), fingerprint.clone());
+        let key = (log.resource.service.cluster.clone(), fingerprint.to_owned());
         let name = label(log, "alertname").unwrap_or_default();
         let is_over = status == STATUS_RESOLVED;
         if is_heartbeat(name) {
@@ -195,11 +195,7 @@ impl AlertTracker {
     }
 
     /// Returns the firing alerts as anomalies, one per workload, rule and object.
-    pub fn anomalies(
-        &mut self,
-        now: Timestamp,
-        services: &BTreeMap<ServiceId, ServiceState>,
-    ) -> Vec<Anomaly> {
+    pub fn anomalies(&mut self, now: Timestamp, services: &ServiceTable) -> Vec<Anomaly> {
         self.remove_expired(now);
         for alert in self.firing.values_mut() {
             if let Some(owner) = owner_of_claim(&alert.service, services) {
@@ -271,10 +267,7 @@ fn is_ignored(log: &LogRecord, name: &str) -> bool {
 
 /// Finds the workload that uses a volume claim from telemetry, because alerts on claims do not name
 /// it.
-fn owner_of_claim(
-    claim: &ServiceId,
-    services: &BTreeMap<ServiceId, ServiceState>,
-) -> Option<ServiceId> {
+fn owner_of_claim(claim: &ServiceId, services: &ServiceTable) -> Option<ServiceId> {
     let name = claim.name.strip_prefix("PersistentVolumeClaim/")?;
     let near = services
         .iter()

@@ -4,7 +4,7 @@
 //! attributed to the node if it began at about the same time and is typical of a node failure.
 
 use super::FiringAlert;
-use crate::service::ServiceState;
+use crate::detector::ServiceTable;
 use picket_core::alert::Level;
 use picket_core::anomaly::Symptom;
 use picket_core::ids::ServiceId;
@@ -44,7 +44,7 @@ impl FailedNode {
 pub(super) fn attribute_alerts_to_failed_nodes<'a>(
     alerts: impl Iterator<Item = &'a mut FiringAlert>,
     nodes: &[FailedNode],
-    services: &BTreeMap<ServiceId, ServiceState>,
+    services: &ServiceTable,
 ) {
     if nodes.is_empty() {
         return;
@@ -74,7 +74,7 @@ pub(super) fn attribute_alerts_to_failed_nodes<'a>(
 fn node_failure_explains_alert(
     node: &FailedNode,
     alert: &FiringAlert,
-    services: &BTreeMap<ServiceId, ServiceState>,
+    services: &ServiceTable,
 ) -> bool {
     let apart_ms = alert.since.since_ms(node.since).abs();
     if alert.service == node.id

@@ -95,7 +95,7 @@ impl Alert {
             at: at_second(at_s),
             severity,
             body: String::new(),
-            attributes,
+            attributes: attributes.into(),
         })
     }
 }

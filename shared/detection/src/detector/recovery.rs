@@ -68,10 +68,9 @@ impl Detector {
     /// against the level from before that incident, whatever this detector has learned.
     pub fn inherit_anomaly(&mut self, anomaly: &Anomaly) {
         if needs_evidence_of_recovery(anomaly)
-            && self.make_room_for_service(&anomaly.service, anomaly.last_seen)
-            && let Some(state) = self.services.get_mut(&anomaly.service)
+            && let Some(position) = self.find_or_add_service(&anomaly.service, anomaly.last_seen)
         {
-            state.inherit_anomaly(anomaly);
+            self.services.state_at(position).inherit_anomaly(anomaly);
         }
     }
 

@@ -1,7 +1,9 @@
 //! Learns the service names that programs report, from signals that also name the pod.
 
 use super::index::NameLookup;
+use super::{WorkloadDirectory, name_without_kind};
 use picket_core::ids::ServiceId;
+use picket_core::signal::Resource;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -16,6 +18,21 @@ const NAME_EXPIRY_MS: i64 = 3_600_000;
 #[derive(Clone, Debug, Default)]
 pub(super) struct LearnedNames {
     owners: BTreeMap<String, BTreeMap<ServiceId, Timestamp>>,
+}
+
+impl WorkloadDirectory {
+    /// Learns the service name that a pod of `owner` reports.
+    pub(crate) fn learn_name(&mut self, resource: &Resource, owner: &ServiceId, at: Timestamp) {
+        let name = &resource.service.name;
+        if !name.is_empty() && name_without_kind(owner) != name {
+            self.learned.record(name, owner, at);
+        }
+    }
+
+    /// Returns true if no learned name can change the workload of the resource.
+    pub(crate) fn resolves_without_name(&self, resource: &Resource) -> bool {
+        resource.service.name.is_empty() || self.owning_workload(resource).is_some()
+    }
 }
 
 impl LearnedNames {

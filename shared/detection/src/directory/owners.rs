@@ -23,7 +23,12 @@ const CRON_SUFFIX_LEN: usize = 8;
 
 /// Returns the owner that the attributes of a resource name.
 pub(super) fn workload_from_attributes(resource: &Resource) -> Option<ServiceId> {
-    let attribute = |key: &str| resource.attributes.get(key).filter(|name| !name.is_empty());
+    let attribute = |key: &str| {
+        resource
+            .attributes
+            .value(key)
+            .filter(|name| !name.is_empty())
+    };
     let (cluster, namespace) = (
         &resource.service.cluster,
         resource.service.namespace.as_str(),
@@ -44,8 +49,8 @@ pub(super) fn workload_from_attributes(resource: &Resource) -> Option<ServiceId>
 /// Returns the hash of a pod's template, which distinguishes the revisions of a Deployment. It is
 /// part of the names of the pod and of its `ReplicaSet`.
 pub(crate) fn pod_template_hash(resource: &Resource) -> Option<&str> {
-    let set = match resource.attributes.get("k8s.replicaset.name") {
-        Some(set) => set.as_str(),
+    let set = match resource.attributes.value("k8s.replicaset.name") {
+        Some(set) => set,
         None => {
             resource
                 .pod

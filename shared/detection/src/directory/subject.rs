@@ -23,7 +23,10 @@ pub(crate) const OTHER_OBJECT_KIND_ATTRIBUTE: &str = "k8s.object.kind";
 
 /// Returns true if the resource is named after an object that may not belong to a workload.
 pub(crate) fn is_non_workload_object(about: &Resource) -> bool {
-    about.attributes.contains_key(OTHER_OBJECT_KIND_ATTRIBUTE)
+    about
+        .attributes
+        .value(OTHER_OBJECT_KIND_ATTRIBUTE)
+        .is_some()
 }
 
 /// The resource that a signal is about.
@@ -49,7 +52,7 @@ fn event_object_resource(log: &LogRecord) -> Option<Resource> {
     let sent = &log.resource;
     let namespace = log
         .attributes
-        .get("k8s.namespace.name")
+        .value("k8s.namespace.name")
         .unwrap_or(&sent.service.namespace);
     let service = ServiceId {
         cluster: sent.service.cluster.clone(),

@@ -1,8 +1,9 @@
 //! Converts the container metrics of kube-state-metrics and cAdvisor.
 
 use super::expiring_map::ExpiringMap;
-use super::sample::Sample;
-use picket_core::signal::{MetricPoint, Resource};
+use super::sample::{Sample, packed_attributes};
+use crate::keys::key_of;
+use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
 
 /// Longest time between two samples, in ms, from which CPU usage is computed. An average over a
@@ -36,14 +37,73 @@ pub(super) enum ContainerSeriesKind {
     ThrottledPeriods,
 }
 
-/// Namespace, pod and container.
-type ContainerKey = (String, String, String);
+/// What the labels of a container's series say.
+#[derive(Clone, Debug)]
+pub(super) struct ContainerSeries {
+    kind: ContainerSeriesKind,
+    /// Key of the namespace, the pod and the container.
+    container: u64,
+    is_about_oom_kill: bool,
+    /// The point that each sample becomes, with another time and value.
+    point: Box<Signal>,
+}
+
+impl ContainerSeries {
+    /// Returns `None` if the series says nothing about one container that Picket uses.
+    pub fn read(sample: &Sample<'_>, kind: ContainerSeriesKind) -> Option<Self> {
+        use ContainerSeriesKind as K;
+        // cAdvisor also exports series for whole pods, which have no container name, and for the
+        // container that holds a pod's network.
+        let pod = sample.object_label("pod")?;
+        let container = sample
+            .object_label("container")
+            .filter(|name| *name != "POD")?;
+        let namespace = sample.object_label("namespace").unwrap_or_default();
+        let (name, unit) = match kind {
+            K::Restarts | K::Ended => ("k8s.container.restarts", "{restart}"),
+            K::Waits | K::Ready => ("k8s.container.ready", ""),
+            K::Amount(memory, cpu) => match sample.label("resource")? {
+                "memory" => (memory, "By"),
+                "cpu" => (cpu, "{cpu}"),
+                _ => return None,
+            },
+            K::Memory => ("container.memory.working_set", "By"),
+            K::Periods | K::ThrottledPeriods => ("container.cpu.throttled", "1"),
+            // Some kubelets also export a series for each core.
+            K::CpuTime if sample.label("cpu").is_some_and(|cpu| cpu != "total") => return None,
+            K::CpuTime => ("container.cpu.usage", "{cpu}"),
+        };
+        let waiting_reason = match kind {
+            K::Waits => Some(sample.label("reason")?),
+            _ => None,
+        };
+        let mut resource = sample.resource(namespace, Some(pod));
+        resource.node = sample.label("node").map(str::to_owned);
+        resource.attributes = packed_attributes(&[
+            ("k8s.container.name", Some(container)),
+            ("k8s.container.status.waiting_reason", waiting_reason),
+        ]);
+        Some(Self {
+            kind,
+            container: key_of((namespace, pod, container)),
+            is_about_oom_kill: sample.label("reason") == Some(OOM_KILLED),
+            point: Box::new(Signal::Metric(sample.gauge(resource, name, unit, 0.0))),
+        })
+    }
+
+    fn point(&mut self, at: Timestamp, value: f64) -> &Signal {
+        if let Signal::Metric(point) = &mut *self.point {
+            (point.at, point.value) = (at, MetricValue::Gauge { value });
+        }
+        &self.point
+    }
+}
 
 #[derive(Clone, Debug, Default)]
 struct Container {
     restarts: Option<f64>,
     /// The latest restart count, which is not emitted until the termination reason arrives.
-    unexplained: Option<MetricPoint>,
+    unexplained: Option<Box<MetricPoint>>,
     /// Time of the last sample with a termination reason, and whether that reason was `OOMKilled`.
     ended: Option<(Timestamp, bool)>,
     cpu: Option<(Timestamp, f64)>,
@@ -55,7 +115,7 @@ struct Container {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct ContainerMetricConverter(ExpiringMap<ContainerKey, Container>);
+pub(super) struct ContainerMetricConverter(ExpiringMap<u64, Container>);
 
 impl ContainerMetricConverter {
     pub fn remove_older_than(&mut self, oldest: Timestamp) {
@@ -65,120 +125,60 @@ impl ContainerMetricConverter {
     pub fn convert(
         &mut self,
         sample: &Sample<'_>,
-        what: ContainerSeriesKind,
-        points: &mut Vec<MetricPoint>,
+        series: &mut ContainerSeries,
+        each: &mut dyn FnMut(&Signal),
     ) {
-        // cAdvisor also exports series for whole pods, which have no container name, and for the
-        // container that holds a pod's network.
-        let (Some(pod), Some(container)) = (
-            sample.object_label("pod"),
-            sample
-                .object_label("container")
-                .filter(|name| *name != "POD"),
-        ) else {
-            return;
-        };
-        let namespace = sample.object_label("namespace").unwrap_or_default();
-        let mut resource = sample.resource(namespace, Some(pod));
-        resource.node = sample.label("node").map(str::to_owned);
-        resource
-            .attributes
-            .insert("k8s.container.name".to_owned(), container.to_owned());
-        let key = || (namespace.to_owned(), pod.to_owned(), container.to_owned());
-        match what {
-            ContainerSeriesKind::Restarts => {
-                if let Some(known) = self.0.touch(key(), sample.at) {
-                    known.record_restarts(
-                        sample.gauge(
-                            resource,
-                            "k8s.container.restarts",
-                            "{restart}",
-                            sample.value,
-                        ),
-                        sample.value,
-                        points,
-                    );
-                }
-            }
-            ContainerSeriesKind::Ended if sample.value > 0.0 => {
-                if let Some(known) = self.0.touch(key(), sample.at) {
-                    known.ended = Some((sample.at, sample.label("reason") == Some(OOM_KILLED)));
-                    points.extend(known.take_restart_with_reason());
-                }
-            }
-            ContainerSeriesKind::Waits if sample.value > 0.0 => {
-                if let Some(reason) = sample.label("reason") {
-                    resource.attributes.insert(
-                        "k8s.container.status.waiting_reason".to_owned(),
-                        reason.to_owned(),
-                    );
-                    points.push(sample.gauge(resource, "k8s.container.ready", "", 0.0));
-                }
-            }
-            // A value of 0 is ignored. A container that is not ready may be waiting after a crash,
-            // which `Waits` reports with the reason. A second point without the reason would
-            // contradict it.
-            ContainerSeriesKind::Ready if sample.value > 0.0 => {
-                points.push(sample.gauge(resource, "k8s.container.ready", "", 1.0))
-            }
-            ContainerSeriesKind::Ended
-            | ContainerSeriesKind::Waits
-            | ContainerSeriesKind::Ready => {}
-            ContainerSeriesKind::Amount(memory, cpu) => match sample.label("resource") {
-                Some("memory") => points.push(sample.gauge(resource, memory, "By", sample.value)),
-                Some("cpu") => points.push(sample.gauge(resource, cpu, "{cpu}", sample.value)),
-                _ => {}
-            },
-            ContainerSeriesKind::Memory => points.push(sample.gauge(
-                resource,
-                "container.memory.working_set",
-                "By",
-                sample.value,
-            )),
-            ContainerSeriesKind::Periods | ContainerSeriesKind::ThrottledPeriods => {
-                let is_divisor = matches!(what, ContainerSeriesKind::Periods);
-                let known = self.0.touch(key(), sample.at);
-                if let Some(share) = known.and_then(|c| c.throttled_share(is_divisor, sample)) {
-                    points.push(sample.gauge(resource, "container.cpu.throttled", "1", share));
-                }
-            }
-            ContainerSeriesKind::CpuTime => {
-                // Some kubelets also export a series for each core.
-                if sample.label("cpu").is_none_or(|cpu| cpu == "total") {
-                    points.extend(self.cpu_usage_point(sample, key(), resource));
-                }
-            }
+        if let Some(value) = self.value(sample, series, each) {
+            each(series.point(sample.at, value));
         }
     }
 
-    /// Returns the average number of cores used since the previous sample.
-    fn cpu_usage_point(
+    /// Returns the value of the sample's own point, if it has one. Passes a restart that has waited
+    /// for this sample to `each`.
+    fn value(
         &mut self,
         sample: &Sample<'_>,
-        key: ContainerKey,
-        resource: Resource,
-    ) -> Option<MetricPoint> {
-        let known = self.0.touch(key, sample.at)?;
-        if known.cpu.is_some_and(|(at, _)| at >= sample.at) {
-            return None;
+        series: &mut ContainerSeries,
+        each: &mut dyn FnMut(&Signal),
+    ) -> Option<f64> {
+        use ContainerSeriesKind as K;
+        let (key, at, is_set) = (series.container, sample.at, sample.value > 0.0);
+        match series.kind {
+            K::Restarts => self.0.touch(key, at)?.record_restarts(sample, series, each),
+            K::Ended if is_set => {
+                let known = self.0.touch(key, at)?;
+                known.ended = Some((at, series.is_about_oom_kill));
+                each(&known.take_restart_with_reason()?);
+                None
+            }
+            K::Ended => None,
+            K::Waits => is_set.then_some(0.0),
+            // A value of 0 is ignored. A container that is not ready may be waiting after a crash,
+            // which `Waits` reports with the reason. A second point without the reason would
+            // contradict it.
+            K::Ready => is_set.then_some(1.0),
+            K::Amount(..) | K::Memory => Some(sample.value),
+            K::Periods => self.0.touch(key, at)?.throttled_share(true, sample),
+            K::ThrottledPeriods => self.0.touch(key, at)?.throttled_share(false, sample),
+            K::CpuTime => self.0.touch(key, at)?.cpu_usage(sample),
         }
-        let (before_at, before) = known.cpu.replace((sample.at, sample.value))?;
-        let (used_s, after_ms) = (sample.value - before, sample.at.since_ms(before_at));
-        // The counter falls when the container restarts. The CPU time used before the restart is
-        // then unknown.
-        let is_rate = used_s >= 0.0 && after_ms <= CPU_SAMPLE_GAP_MAX_MS;
-        is_rate.then(|| {
-            sample.gauge(
-                resource,
-                "container.cpu.usage",
-                "{cpu}",
-                used_s / (after_ms as f64 / 1_000.0),
-            )
-        })
     }
 }
 
 impl Container {
+    /// Returns the average number of cores used since the previous sample.
+    fn cpu_usage(&mut self, sample: &Sample<'_>) -> Option<f64> {
+        if self.cpu.is_some_and(|(at, _)| at >= sample.at) {
+            return None;
+        }
+        let (before_at, before) = self.cpu.replace((sample.at, sample.value))?;
+        let (used_s, after_ms) = (sample.value - before, sample.at.since_ms(before_at));
+        // The counter falls when the container restarts. The CPU time used before the restart is
+        // then unknown.
+        let is_rate = used_s >= 0.0 && after_ms <= CPU_SAMPLE_GAP_MAX_MS;
+        is_rate.then(|| used_s / (after_ms as f64 / 1_000.0))
+    }
+
     /// Returns the share of throttled periods since the previous scrape. The counters fall when the
     /// container restarts.
     fn throttled_share(&mut self, is_divisor: bool, sample: &Sample<'_>) -> Option<f64> {
@@ -196,21 +196,28 @@ impl Container {
 
     /// Emits a restart together with its reason, which the same scrape delivers in another series.
     /// If the reason is still missing at the next scrape, the restart is emitted without it.
-    fn record_restarts(&mut self, point: MetricPoint, value: f64, points: &mut Vec<MetricPoint>) {
-        points.extend(self.unexplained.take());
-        let rose = self
-            .restarts
-            .replace(value)
-            .is_some_and(|before| value > before);
-        if rose {
-            self.unexplained = Some(point);
-            points.extend(self.take_restart_with_reason());
-        } else {
-            points.push(point);
+    /// Returns the count if it has not risen.
+    fn record_restarts(
+        &mut self,
+        sample: &Sample<'_>,
+        series: &mut ContainerSeries,
+        each: &mut dyn FnMut(&Signal),
+    ) -> Option<f64> {
+        if let Some(point) = self.unexplained.take() {
+            each(&Signal::Metric(*point));
         }
+        let before = self.restarts.replace(sample.value);
+        if !before.is_some_and(|before| sample.value > before) {
+            return Some(sample.value);
+        }
+        if let Signal::Metric(point) = series.point(sample.at, sample.value) {
+            self.unexplained = Some(Box::new(point.clone()));
+        }
+        each(&self.take_restart_with_reason()?);
+        None
     }
 
-    fn take_restart_with_reason(&mut self) -> Option<MetricPoint> {
+    fn take_restart_with_reason(&mut self) -> Option<Signal> {
         let (ended_at, out_of_memory) = self.ended?;
         let mut point = self.unexplained.take_if(|point| point.at <= ended_at)?;
         if out_of_memory {
@@ -219,6 +226,6 @@ impl Container {
                 OOM_KILLED.to_owned(),
             );
         }
-        Some(point)
+        Some(Signal::Metric(*point))
     }
 }

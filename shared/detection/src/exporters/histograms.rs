@@ -5,8 +5,9 @@
 //! expected series of a scrape have arrived, because missing buckets would make requests look
 //! slower than they were. Late samples count in the next histogram.
 
-use super::sample::Sample;
+use super::sample::{Sample, packed_attributes};
 use super::table::RequestHistogramRule;
+use crate::keys::{KeyMap, key_of};
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Temporality};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -24,11 +25,57 @@ const SCRAPE_TIMES_KEPT: usize = 4;
 /// `SERIES_RULES` may replace it.
 const PREFERRED_FAMILY_TIMEOUT_MS: i64 = 600_000;
 
-/// Namespace, pod, and index of the metric family in `SERIES_RULES`.
-type PodFamilyKey = (String, String, usize);
-
 /// Status class (the first digit) and callee of requests.
 type StatusClassAndCallee = (Option<char>, Option<String>);
+
+/// What the labels of a bucket's series say.
+#[derive(Clone, Debug)]
+pub(super) struct BucketSeries {
+    rule: &'static RequestHistogramRule,
+    /// Index of the rule in `SERIES_RULES`.
+    rank: usize,
+    /// Key of the namespace, the pod and the rule.
+    family: u64,
+    /// Identifies the series within its family, whichever server scraped it.
+    id: u64,
+    kind: StatusClassAndCallee,
+    bound: f64,
+}
+
+impl BucketSeries {
+    /// Returns `None` if the rule does not apply to the labels.
+    pub fn read(
+        sample: &Sample<'_>,
+        rule: &'static RequestHistogramRule,
+        rank: usize,
+    ) -> Option<Self> {
+        let bound: f64 = sample.label("le")?.parse().ok()?;
+        let (namespace, pod) = sender(sample, rule)?;
+        let mut required = rule.only.iter();
+        let applies = required.all(|(label, value)| sample.label(label) == Some(value));
+        (applies && bound >= 0.0).then(|| Self {
+            rule,
+            rank,
+            family: key_of((namespace, pod, rank)),
+            // Classic and native histograms may write the same bound in different ways.
+            id: key_of((sample.series_hash("le"), bound.to_bits())),
+            kind: (
+                status_class(sample, rule),
+                callee_name(sample, rule, namespace),
+            ),
+            bound,
+        })
+    }
+}
+
+/// Returns the namespace and the pod that measured the requests.
+fn sender<'a>(sample: &Sample<'a>, rule: &RequestHistogramRule) -> Option<(&'a str, &'a str)> {
+    let (namespace, pod) = rule.sender;
+    Some((
+        sample.label(namespace).unwrap_or_default(),
+        sample.label(pod)?,
+    ))
+}
 
 /// State of one histogram family of one pod.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +90,7 @@ struct HistogramFamilyState {
     /// since then are not expected, because the new process may never create them.
     restarted: Timestamp,
     /// Time and value of the last sample of each series.
-    last: BTreeMap<u64, (Timestamp, f64)>,
+    last: KeyMap<(Timestamp, f64)>,
     /// Increase since the first scrape, by upper bound. The keys are the bits of the bounds, which
     /// sort like the positive numbers themselves.
     added: BTreeMap<StatusClassAndCallee, BTreeMap<u64, f64>>,
@@ -51,11 +98,11 @@ struct HistogramFamilyState {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct RequestHistogramBuilder {
-    families: BTreeMap<PodFamilyKey, HistogramFamilyState>,
+    families: KeyMap<HistogramFamilyState>,
     series: usize,
     /// The metric family that is used for the requests that a pod serves or sends, and the time of
     /// its last histogram.
-    preferred: BTreeMap<(String, String, &'static str), (usize, Timestamp)>,
+    preferred: KeyMap<(usize, Timestamp)>,
     pub left_out: u64,
 }
 
@@ -69,59 +116,29 @@ impl RequestHistogramBuilder {
     pub fn convert(
         &mut self,
         sample: &Sample<'_>,
-        requests: &RequestHistogramRule,
-        rank: usize,
+        series: &BucketSeries,
         points: &mut Vec<MetricPoint>,
     ) {
-        let Some(bound) = sample
-            .label("le")
-            .and_then(|le| le.parse::<f64>().ok())
-            .filter(|bound| *bound >= 0.0)
-        else {
-            return;
-        };
-        let (namespace, pod) = requests.sender;
-        let (Some(pod), namespace) = (
-            sample.label(pod),
-            sample.label(namespace).unwrap_or_default(),
-        ) else {
-            return;
-        };
-        if !requests
-            .only
-            .iter()
-            .all(|(label, value)| sample.label(label) == Some(value))
-        {
-            return;
-        }
-        let key = (namespace.to_owned(), pod.to_owned(), rank);
-        let resource = sample.resource(namespace, Some(pod));
-        let family = self.families.entry(key).or_default();
+        let family = self.families.entry(series.family).or_default();
         if sample.at > family.times[0] {
             family.begin_scrape(sample.at);
         }
-        // Classic and native histograms may write the same bound in different ways.
-        let series = sample.series_hash("le") ^ bound.to_bits().wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        if self.series >= SERIES_MAX && !family.last.contains_key(&series) {
+        if self.series >= SERIES_MAX && !family.last.contains_key(&series.id) {
             self.left_out += 1;
         } else {
-            self.series += usize::from(family.add_sample(
-                sample,
-                series,
-                (
-                    status_class(sample, requests),
-                    callee_name(sample, requests, namespace),
-                ),
-                bound,
-            ));
+            self.series += usize::from(family.add_sample(sample, series));
         }
-        let mut emitted = family.take_complete_histograms(&resource, requests);
+        // The histograms of a scrape are emitted once, when no expected series is missing.
+        if family.missing > 0 || std::mem::replace(&mut family.is_emitted, true) {
+            return;
+        }
+        let Some((namespace, pod)) = sender(sample, series.rule) else {
+            return;
+        };
+        let mut emitted = family.histograms(&sample.resource(namespace, Some(pod)), series.rule);
+        let requests = key_of((namespace, pod, series.rule.becomes));
         if let Some(last) = emitted.last()
-            && self.is_preferred_family(
-                rank,
-                (namespace.to_owned(), pod.to_owned(), requests.becomes),
-                last.at,
-            )
+            && self.is_preferred_family(series.rank, requests, last.at)
         {
             points.append(&mut emitted);
         }
@@ -130,12 +147,7 @@ impl RequestHistogramBuilder {
     /// Returns true if this metric family is the one used for the pod's requests. A proxy counts
     /// the requests of its pod a second time, so only the family that comes first in `SERIES_RULES`
     /// is used.
-    fn is_preferred_family(
-        &mut self,
-        rank: usize,
-        key: (String, String, &'static str),
-        at: Timestamp,
-    ) -> bool {
+    fn is_preferred_family(&mut self, rank: usize, key: u64, at: Timestamp) -> bool {
         let (best, last) = self.preferred.entry(key).or_insert((rank, at));
         if rank > *best && at.since_ms(*last) < PREFERRED_FAMILY_TIMEOUT_MS {
             return false;
@@ -159,14 +171,8 @@ impl HistogramFamilyState {
     }
 
     /// Counts a sample. Returns true if its series is new.
-    fn add_sample(
-        &mut self,
-        sample: &Sample<'_>,
-        series: u64,
-        kind: StatusClassAndCallee,
-        bound: f64,
-    ) -> bool {
-        let last = self.last.get(&series).copied();
+    fn add_sample(&mut self, sample: &Sample<'_>, series: &BucketSeries) -> bool {
+        let last = self.last.get(&series.id).copied();
         if last.is_some_and(|(at, _)| at >= sample.at) {
             return false;
         }
@@ -175,7 +181,7 @@ impl HistogramFamilyState {
         if sample.at == self.times[0] && is_waited_for {
             self.missing = self.missing.saturating_sub(1);
         }
-        self.last.insert(series, (sample.at, sample.value));
+        self.last.insert(series.id, (sample.at, sample.value));
         let added = match last {
             Some((_, before)) if sample.value >= before => sample.value - before,
             Some(_) => {
@@ -185,35 +191,27 @@ impl HistogramFamilyState {
             None if self.scrapes >= SCRAPES_UNTIL_ALL_SERIES_KNOWN => sample.value,
             None => 0.0,
         };
-        *self
-            .added
-            .entry(kind)
-            .or_default()
-            .entry(bound.to_bits())
-            .or_default() += added;
+        let buckets = match self.added.get_mut(&series.kind) {
+            Some(buckets) => buckets,
+            None => self.added.entry(series.kind.clone()).or_default(),
+        };
+        *buckets.entry(series.bound.to_bits()).or_default() += added;
         last.is_none()
     }
 
-    /// Returns the histograms of the current scrape once, when no expected series is missing.
-    fn take_complete_histograms(
-        &mut self,
-        resource: &Resource,
-        requests: &RequestHistogramRule,
-    ) -> Vec<MetricPoint> {
-        if self.missing > 0 || std::mem::replace(&mut self.is_emitted, true) {
-            return Vec::new();
-        }
+    /// Returns the histograms of the current scrape.
+    fn histograms(&self, resource: &Resource, requests: &RequestHistogramRule) -> Vec<MetricPoint> {
         let histograms = self
             .added
             .iter()
             .filter_map(|(kind, added)| Some((kind, histogram_from_buckets(added)?)));
         let points = histograms.map(|((class, peer), value)| {
-            let mut attributes =
-                BTreeMap::from([("prometheus.metric".to_owned(), requests.family.to_owned())]);
-            attributes.extend(
-                class.map(|class| ("http.response.status_code".to_owned(), format!("{class}00"))),
-            );
-            attributes.extend(peer.clone().map(|peer| ("peer.service".to_owned(), peer)));
+            let status = class.map(|class| String::from_iter([class, '0', '0']));
+            let attributes = packed_attributes(&[
+                ("http.response.status_code", status.as_deref()),
+                ("peer.service", peer.as_deref()),
+                ("prometheus.metric", Some(requests.family)),
+            ]);
             let (name, unit) = (requests.becomes.to_owned(), requests.unit.to_owned());
             MetricPoint {
                 resource: resource.clone(),

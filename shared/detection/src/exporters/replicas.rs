@@ -6,7 +6,8 @@
 //! servers that share the targets among them have different replica labels too.
 
 use super::expiring_map::ExpiringMap;
-use super::sample::{REPLICA_LABELS, Sample, fnv1a_hash};
+use super::sample::{REPLICA_LABELS, Sample};
+use crate::keys::key_of;
 use picket_core::time::Timestamp;
 
 /// Time in ms without a sample from the selected server after which another one is selected.
@@ -16,23 +17,38 @@ const SWITCH_REPLICA_AFTER_MS: i64 = 90_000;
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReplicaSelector(ExpiringMap<u64, Option<(u64, Timestamp)>>);
 
+/// The server of a pair that scraped a series, and the target. Both are hashes.
+#[derive(Copy, Clone, Debug)]
+pub(super) struct Scraper {
+    replica: u64,
+    target: u64,
+}
+
+impl Scraper {
+    /// Returns `None` if the sample names no replica.
+    pub fn of(sample: &Sample<'_>) -> Option<Self> {
+        let replica = REPLICA_LABELS
+            .iter()
+            .find_map(|label| sample.label(label))?;
+        let target = ["prometheus", "job", "instance"].map(|label| sample.label(label));
+        Some(Self {
+            replica: key_of(replica),
+            target: key_of(target),
+        })
+    }
+}
+
 impl ReplicaSelector {
-    pub fn is_from_selected_replica(&mut self, sample: &Sample<'_>) -> bool {
-        let Some(replica) = REPLICA_LABELS.iter().find_map(|label| sample.label(label)) else {
-            return true;
-        };
-        let replica = fnv1a_hash([replica].into_iter());
-        let target =
-            ["prometheus", "job", "instance"].map(|label| sample.label(label).unwrap_or_default());
+    pub fn is_selected(&mut self, Scraper { replica, target }: Scraper, at: Timestamp) -> bool {
         // There are too many targets to remember. Counting samples twice is better than ignoring
         // them.
-        let Some(counted) = self.0.touch(fnv1a_hash(target.into_iter()), sample.at) else {
+        let Some(counted) = self.0.touch(target, at) else {
             return true;
         };
         match counted {
-            Some((counted, last)) if *counted == replica => *last = sample.at.max(*last),
-            Some((_, last)) if sample.at.since_ms(*last) < SWITCH_REPLICA_AFTER_MS => return false,
-            _ => *counted = Some((replica, sample.at)),
+            Some((counted, last)) if *counted == replica => *last = at.max(*last),
+            Some((_, last)) if at.since_ms(*last) < SWITCH_REPLICA_AFTER_MS => return false,
+            _ => *counted = Some((replica, at)),
         }
         true
     }

@@ -1,9 +1,9 @@
 //! A Prometheus sample with its labels.
 
+use crate::keys::key_of;
 use picket_core::ids::ServiceId;
-use picket_core::signal::{MetricPoint, MetricValue, Resource};
+use picket_core::signal::{MetricPoint, MetricValue, Resource, SharedAttributes};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 /// Label with the name of the series. Only Prometheus samples have it.
 const METRIC_NAME_LABEL: &str = "__name__";
@@ -15,17 +15,17 @@ pub(super) struct Sample<'a> {
     pub name: &'a str,
     pub value: f64,
     pub at: Timestamp,
-    labels: &'a BTreeMap<String, String>,
+    labels: &'a SharedAttributes,
     point: &'a MetricPoint,
 }
 
 impl<'a> Sample<'a> {
     /// Returns `None` if the point is not a Prometheus sample.
     pub fn from_point(point: &'a MetricPoint) -> Option<Self> {
-        let name = point.attributes.get(METRIC_NAME_LABEL)?;
         let MetricValue::Gauge { value } = point.value else {
             return None;
         };
+        let name = point.attributes.value(METRIC_NAME_LABEL)?;
         Some(Self {
             name,
             value,
@@ -35,30 +35,33 @@ impl<'a> Sample<'a> {
         })
     }
 
+    /// Returns a key that is the same only for samples with the same labels.
+    pub fn key(&self) -> u64 {
+        key_of((&self.point.resource.service.cluster, self.labels.packed()))
+    }
+
     /// Returns the value of a label, or `None` if it is missing or empty.
     pub fn label(&self, name: &str) -> Option<&'a str> {
-        self.labels
-            .get(name)
-            .map(String::as_str)
-            .filter(|text| !text.is_empty())
+        self.labels.value(name).filter(|text| !text.is_empty())
     }
 
     /// Returns a label that describes the observed object, not the exporter. If Prometheus sets a
     /// label of the same name for the exporter, it adds the prefix `exported_` to that of the
     /// object.
     pub fn object_label(&self, name: &str) -> Option<&'a str> {
-        self.label(&format!("exported_{name}"))
-            .or_else(|| self.label(name))
+        let exported = self.labels.pairs().find_map(|(label, text)| {
+            (label.strip_prefix("exported_") == Some(name) && !text.is_empty()).then_some(text)
+        });
+        exported.or_else(|| self.label(name))
     }
 
     /// Returns a hash that identifies the series. It covers all labels except `except` and those of
     /// the scraping server.
     pub fn series_hash(&self, except: &str) -> u64 {
-        let labels = self
-            .labels
-            .iter()
-            .filter(|(name, _)| *name != except && !REPLICA_LABELS.contains(&name.as_str()));
-        fnv1a_hash(labels.flat_map(|(name, value)| [name.as_str(), value.as_str()]))
+        let labels = self.labels.pairs();
+        labels
+            .filter(|(name, _)| *name != except && !REPLICA_LABELS.contains(name))
+            .fold(0, |hash, label| key_of((hash, label)))
     }
 
     /// Returns the resource of a pod or a namespace, without a service name.
@@ -66,7 +69,7 @@ impl<'a> Sample<'a> {
         let service = ServiceId {
             namespace: namespace.replace('/', "_"),
             name: String::new(),
-            ..self.point.resource.service.clone()
+            cluster: self.point.resource.service.cluster.clone(),
         };
         Resource {
             service,
@@ -81,18 +84,17 @@ impl<'a> Sample<'a> {
             resource,
             name: name.to_owned(),
             unit: unit.to_owned(),
-            attributes: BTreeMap::new(),
+            attributes: SharedAttributes::default(),
             at: self.at,
             value: MetricValue::Gauge { value },
         }
     }
 }
 
-/// Returns the FNV-1a hash of the texts, with a separator after each. The hash is the same in every
-/// process.
-pub(super) fn fnv1a_hash<'a>(texts: impl Iterator<Item = &'a str>) -> u64 {
-    let bytes = texts.flat_map(|text| text.bytes().chain([0xff]));
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-    })
+/// Packs attributes, whose keys must ascend, and leaves out those without a value.
+pub(super) fn packed_attributes(pairs: &[(&str, Option<&str>)]) -> SharedAttributes {
+    let present = pairs
+        .iter()
+        .filter_map(|(key, value)| Some((key.as_bytes(), (*value)?.as_bytes())));
+    SharedAttributes::from_sorted(&present.collect::<Vec<_>>()).expect("the keys ascend")
 }

@@ -20,6 +20,7 @@ pub(super) enum Conversion {
 }
 
 /// Describes a Prometheus histogram of request durations and the meaning of its labels.
+#[derive(Debug)]
 pub(super) struct RequestHistogramRule {
     /// Name of the series without `_bucket`.
     pub family: &'static str,

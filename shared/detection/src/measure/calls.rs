@@ -1,8 +1,7 @@
 //! Recognises duration metrics of requests and messages in all supported conventions.
 
-use super::{Peer, first_attribute};
-use picket_core::signal::{MetricPoint, MetricValue};
-use std::collections::BTreeMap;
+use super::{Peer, first_attribute, values_of};
+use picket_core::signal::{MetricPoint, MetricValue, SharedAttributes};
 
 /// Which side of a call is measured.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -255,7 +254,7 @@ pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
     // Waiting for messages is not a call.
     let waits = point
         .attributes
-        .get("messaging.operation.type")
+        .value("messaging.operation.type")
         .is_some_and(|operation| operation == "receive");
     if waits || matches!(point.value, MetricValue::Gauge { .. }) {
         return None;
@@ -272,7 +271,7 @@ pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
             Some(Peer::Service(service_graph_endpoints(point)?.server))
         }
         (_, CallMetricSource::Proxy) => {
-            Some(Peer::Service(point.attributes.get("envoy_cluster_name")?))
+            Some(Peer::Service(point.attributes.value("envoy_cluster_name")?))
         }
         _ => Peer::from_attributes(&point.attributes),
     };
@@ -308,21 +307,14 @@ fn call_side_of_span_kind(kind: &str) -> Option<CallSide> {
 ///
 /// A success at one layer hides no failure at another: gRPC fails with HTTP status 200, and so does
 /// a response that breaks off after its headers.
-pub(super) fn is_callee_failure(
-    attributes: &BTreeMap<String, String>,
-    is_error: bool,
-) -> Option<bool> {
-    let get = |key: &str| {
-        attributes
-            .get(key)
-            .map(String::as_str)
-            .filter(|text| !text.is_empty())
-    };
+pub(super) fn is_callee_failure(attributes: &SharedAttributes, is_error: bool) -> Option<bool> {
     // Proxies and browsers write 0 for a call without a response.
-    let http = HTTP_STATUS_ATTRIBUTES
-        .iter()
-        .find_map(|key| get(key)?.parse::<u16>().ok().filter(|code| *code >= 100));
-    let grpc = GRPC_STATUS_ATTRIBUTES.iter().find_map(|key| get(key));
+    let http = values_of(attributes, HTTP_STATUS_ATTRIBUTES)
+        .into_iter()
+        .find_map(|code| code?.parse::<u16>().ok().filter(|code| *code >= 100));
+    let grpc = values_of(attributes, GRPC_STATUS_ATTRIBUTES)
+        .into_iter()
+        .find_map(|code| code.filter(|code| !code.is_empty()));
     let is_grpc = |(number, name): (&str, &str)| {
         grpc.is_some_and(|code| code == number || code.eq_ignore_ascii_case(name))
     };
@@ -333,11 +325,13 @@ pub(super) fn is_callee_failure(
     if http.is_some_and(|code| code >= 300) || (grpc.is_some() && !is_grpc(("0", "OK"))) {
         return Some(false);
     }
-    let marks = ["status.code", "status_code", "failed"].map(get);
+    let keys = ["error.type", "status.code", "status_code", "failed"];
+    let [error_type, marks @ ..] =
+        values_of(attributes, keys).map(|text| text.filter(|text| !text.is_empty()));
     let is_marked = marks
         .iter()
         .any(|mark| matches!(mark, Some("STATUS_CODE_ERROR" | "true")));
-    if is_error || is_marked || get("error.type").is_some() {
+    if is_error || is_marked || error_type.is_some() {
         return Some(true);
     }
     (http.is_some() || grpc.is_some() || marks.iter().any(Option::is_some)).then_some(false)
@@ -366,13 +360,7 @@ impl<'a> ServiceGraphEndpoints<'a> {
 /// other point.
 pub(crate) fn service_graph_endpoints(point: &MetricPoint) -> Option<ServiceGraphEndpoints<'_>> {
     let view = point.name.strip_prefix("traces_service_graph_request_")?;
-    let side = |key: &str| {
-        point
-            .attributes
-            .get(key)
-            .map(String::as_str)
-            .filter(|name| !name.is_empty())
-    };
+    let side = |key: &str| point.attributes.value(key).filter(|name| !name.is_empty());
     Some(ServiceGraphEndpoints {
         client: side("client")?,
         server: side("server")?,
@@ -405,7 +393,7 @@ mod tests {
             (&[("status.code", "STATUS_CODE_UNSET")], false, Some(false)),
             (&[], false, None),
         ] {
-            let map: BTreeMap<_, _> = attributes
+            let map: SharedAttributes = attributes
                 .iter()
                 .map(|&(key, value)| (key.to_owned(), value.to_owned()))
                 .collect();

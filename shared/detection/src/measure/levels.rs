@@ -147,13 +147,12 @@ mod tests {
     use picket_core::time::Timestamp;
 
     fn is_error_line(body: &str, severity: u8) -> bool {
-        let attributes = std::collections::BTreeMap::new();
         is_error_log(&LogRecord {
             resource: Resource::default(),
             at: Timestamp(0),
             severity,
             body: body.to_owned(),
-            attributes,
+            attributes: Default::default(),
         })
     }
 

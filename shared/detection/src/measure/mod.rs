@@ -22,7 +22,7 @@ pub use peers::Peer;
 pub(crate) use peers::probed_host;
 pub(crate) use spans::{SpanCall, span_call};
 
-use picket_core::signal::{MetricPoint, MetricValue};
+use picket_core::signal::{MetricPoint, MetricValue, SharedAttributes};
 
 /// The quantity that a metric point measures, whatever name its sender uses for it.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -177,14 +177,28 @@ impl MetricMapping<'_> {
     }
 }
 
+/// Returns the values of several attributes, which it finds in one pass.
+#[inline]
+pub(crate) fn values_of<'a, const N: usize>(
+    attributes: &'a SharedAttributes,
+    keys: [&str; N],
+) -> [Option<&'a str>; N] {
+    let mut values = [None; N];
+    for (key, value) in attributes.pairs() {
+        if let Some(place) = keys.iter().position(|wanted| *wanted == key) {
+            values[place] = Some(value);
+        }
+    }
+    values
+}
+
 /// An attribute of the point, or else of its resource.
 fn first_attribute<'a>(point: &'a MetricPoint, keys: &[&str]) -> Option<&'a str> {
     let of = |key: &&str| {
         point
             .attributes
-            .get(*key)
-            .or_else(|| point.resource.attributes.get(*key))
-            .map(String::as_str)
+            .value(key)
+            .or_else(|| point.resource.attributes.value(key))
     };
     keys.iter().find_map(of).filter(|text| !text.is_empty())
 }

@@ -1,7 +1,6 @@
 //! Identifies the callee of a call by service name or host.
 
-use picket_core::signal::MetricPoint;
-use std::collections::BTreeMap;
+use picket_core::signal::{MetricPoint, SharedAttributes};
 
 /// Standard OTLP ports. Calls to them are ignored, because SDKs measure their own telemetry exports
 /// as calls.
@@ -25,13 +24,8 @@ pub enum Peer<'a> {
 
 impl<'a> Peer<'a> {
     /// The peer that a client's attributes name.
-    pub(super) fn from_attributes(attributes: &'a BTreeMap<String, String>) -> Option<Self> {
-        let get = |key: &str| {
-            attributes
-                .get(key)
-                .map(String::as_str)
-                .filter(|text| !text.is_empty())
-        };
+    pub(super) fn from_attributes(attributes: &'a SharedAttributes) -> Option<Self> {
+        let get = |key: &str| attributes.value(key).filter(|text| !text.is_empty());
         if let Some(service) = get("peer.service").or_else(|| get("service.peer.name")) {
             return Some(Self::Service(service));
         }
@@ -65,8 +59,8 @@ impl<'a> Peer<'a> {
 /// Returns the target host of a certificate probe, or `None` if it checks a local file.
 pub(crate) fn probed_host(point: &MetricPoint) -> Option<&str> {
     let peer = match point.name.as_str() {
-        "tlscheck.time_left" => split_port(point.resource.attributes.get("tlscheck.target")?),
-        "httpcheck.tls.cert_remaining" => host_of_url(point.attributes.get("http.url")?)?,
+        "tlscheck.time_left" => split_port(point.resource.attributes.value("tlscheck.target")?),
+        "httpcheck.tls.cert_remaining" => host_of_url(point.attributes.value("http.url")?)?,
         _ => return None,
     };
     peer.callee_name()
@@ -152,12 +146,12 @@ mod tests {
                 None,
             ),
         ] {
-            let attributes = BTreeMap::from([(key.to_owned(), value.to_owned())]);
+            let attributes = SharedAttributes::from([(key.to_owned(), value.to_owned())]);
             let found = Peer::from_attributes(&attributes).unwrap();
             assert_eq!((found, found.callee_name()), (peer, callee), "{value}");
         }
         assert_eq!(
-            Peer::from_attributes(&BTreeMap::from([(
+            Peer::from_attributes(&SharedAttributes::from([(
                 "http.url".to_owned(),
                 "not a url".to_owned()
             )])),

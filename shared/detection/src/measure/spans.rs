@@ -1,8 +1,10 @@
 //! Derives calls from spans. Spans are sampled, so they provide ratios and durations but not rates.
 
-use super::Peer;
 use super::calls::{CallSide, is_callee_failure};
+use super::{Peer, values_of};
 use picket_core::signal::{Span, SpanKind};
+
+const STORE_ATTRIBUTES: [&str; 3] = ["db.system", "db.system.name", "messaging.system"];
 
 #[derive(Copy, Clone, Debug, PartialEq)]
 pub(crate) struct SpanCall<'a> {
@@ -32,9 +34,7 @@ pub(crate) fn span_call(span: &Span) -> Option<SpanCall<'_>> {
         None
     };
     let failed = is_callee_failure(&span.attributes, span.error) == Some(true);
-    let to_store = ["db.system", "db.system.name", "messaging.system"]
-        .iter()
-        .any(|key| span.attributes.contains_key(*key));
+    let to_store = values_of(&span.attributes, STORE_ATTRIBUTES) != [None; 3];
     Some(SpanCall {
         side,
         peer,

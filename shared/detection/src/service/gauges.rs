@@ -126,10 +126,13 @@ impl UnrecognisedGauge {
 /// Builds the name of a series from its metric and attributes.
 pub(super) fn series_name(point: &MetricPoint) -> String {
     let mut name = point.name.clone();
-    for (key, value) in &point.attributes {
-        name.push_str(&format!(" {key}={value}"));
+    for (key, value) in point.attributes.pairs() {
+        name.extend([" ", key, "=", value]);
     }
-    name.chars().take(NAME_MAX_CHARS).collect()
+    if name.len() > NAME_MAX_CHARS {
+        name = name.chars().take(NAME_MAX_CHARS).collect();
+    }
+    name
 }
 
 impl ServiceState {

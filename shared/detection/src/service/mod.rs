@@ -100,6 +100,8 @@ pub(crate) struct ServiceState {
     /// Interval at which one process reports the requests that it serves.
     requests_every_ms: Option<i64>,
     pods: BTreeMap<String, Pod>,
+    /// No pod was last seen before this time. It saves a search for every report beyond the limit.
+    pods_seen_since: Option<Timestamp>,
     /// Name of the main container, as opposed to its sidecars.
     main: String,
     served: CallAggregator,
@@ -156,6 +158,7 @@ impl ServiceState {
             cadence: ReportingInterval::default(),
             requests_every_ms: None,
             pods: BTreeMap::new(),
+            pods_seen_since: None,
             main: String::new(),
             served: CallAggregator::default(),
             sent: BTreeMap::new(),

@@ -31,14 +31,16 @@ impl ServiceState {
     ) -> Option<&mut Pod> {
         let name = sender_key(resource);
         if !self.pods.contains_key(name) {
-            if self.pods.len() >= PODS_MAX {
-                self.pods
-                    .retain(|_, pod| at.since_ms(pod.last_seen) < POD_EXPIRY_MS);
+            let is_recent = |seen: Timestamp| at.since_ms(seen) < POD_EXPIRY_MS;
+            if self.pods.len() >= PODS_MAX && !self.pods_seen_since.is_some_and(is_recent) {
+                self.pods.retain(|_, pod| is_recent(pod.last_seen));
+                self.pods_seen_since = self.pods.values().map(|pod| pod.last_seen).min();
             }
             if self.pods.len() >= PODS_MAX {
                 self.left_out += 1;
                 return None;
             }
+            self.pods_seen_since = None;
             let appeared = self.have_all_pods_reported(at).then_some(at);
             self.pods.entry(name.to_owned()).or_default().appeared = appeared;
         }
@@ -233,8 +235,8 @@ impl ServiceState {
         } = context;
         let named = resource
             .attributes
-            .get("k8s.container.name")
-            .map_or("", String::as_str);
+            .value("k8s.container.name")
+            .unwrap_or_default();
         let name = if reading.whole_pod { "" } else { named };
         let is_main = !reading.whole_pod && (self.main.is_empty() || self.main == name);
         match reading.measure {
@@ -311,7 +313,7 @@ impl ServiceState {
             .is_some_and(|(_, known)| is_other(known))
         {
             for label in ["", container] {
-                self.series.remove(&SeriesKey::Memory(label).name());
+                self.series.remove(&*SeriesKey::Memory(label).name());
             }
             self.gates.remove(&(Symptom::MemoryHigh, None));
         }
@@ -520,9 +522,8 @@ fn container_state_reason<'a>(
 ) -> Option<&'a str> {
     point
         .attributes
-        .get(key)
-        .or_else(|| resource.attributes.get(key))
-        .map(String::as_str)
+        .value(key)
+        .or_else(|| resource.attributes.value(key))
 }
 
 /// Returns the name of a container that was killed for memory, because its limit is the one to

@@ -45,7 +45,8 @@ pub(super) struct Pod {
     pub last_seen: Timestamp,
     pub cadence: ReportingInterval,
     pub node: Option<String>,
-    pub containers: BTreeMap<String, Container>,
+    /// Boxed, because a map reserves room for eleven entries.
+    pub containers: BTreeMap<String, Box<Container>>,
     pub pools: BTreeMap<String, ConnectionPool>,
     /// In bytes, by memory pool.
     heap_limits: BTreeMap<String, u64>,
@@ -57,7 +58,7 @@ pub(super) struct Pod {
 
 /// Identifies a sender within a service by its pod, or else its process, or else its host.
 pub(super) fn sender_key(resource: &Resource) -> &str {
-    let attribute = |key: &str| resource.attributes.get(key).map(String::as_str);
+    let attribute = |key: &str| resource.attributes.value(key);
     resource
         .pod
         .as_deref()
@@ -91,7 +92,7 @@ impl Pod {
 
     /// A container by its name; `None` when there are too many.
     pub(super) fn get_or_insert_container(&mut self, name: &str) -> Option<&mut Container> {
-        get_or_insert_bounded(&mut self.containers, name)
+        get_or_insert_bounded(&mut self.containers, name).map(Box::as_mut)
     }
 
     pub(super) fn set_heap_limit(&mut self, pool: &str, bytes: f64) {

@@ -197,7 +197,7 @@ impl ServiceState {
         if self.span_series_in_use(&name).is_some() {
             return Some(0);
         }
-        (self.series.contains_key(&name) && self.arrival.has_metrics())
+        (self.series.contains_key(&*name) && self.arrival.has_metrics())
             .then(|| self.arrival.metric_delay_ms())
     }
 

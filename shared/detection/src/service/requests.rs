@@ -53,7 +53,10 @@ impl ServiceState {
                 to_peer.accept_source(calls.source, at)
             }
         };
-        let counters: usize = self.pods.values().map(|pod| pod.counters.len()).sum();
+        let sender = self.pods.get(sender_key(resource));
+        let counters = self.pods.values().map(|pod| pod.counters.len());
+        let is_over_limit = sender.is_none_or(|pod| !pod.counters.contains_key(&key))
+            && counters.sum::<usize>() >= settings.series_max;
         // A dropped point may have contained requests, so reset the idle time.
         let Some(pod) = self.record_pod_report(resource, at) else {
             if is_served {
@@ -65,7 +68,7 @@ impl ServiceState {
             pod.rate.remove(&key);
             return;
         }
-        if counters >= settings.series_max && !pod.counters.contains_key(&key) {
+        if is_over_limit {
             self.left_out += 1;
             if is_served {
                 self.requests.record_interruption(at);
@@ -74,11 +77,11 @@ impl ServiceState {
         }
         let process = resource
             .attributes
-            .get("service.instance.id")
-            .map_or("", String::as_str);
+            .value("service.instance.id")
+            .unwrap_or_default();
         let (cadence, last, before) = pod
             .reported
-            .entry(format!("{}\u{1f}{process}", point.name))
+            .entry([&point.name, process].join("\u{1f}"))
             .or_insert((Default::default(), at, None));
         cadence.record_report(at);
         if at > *last {
@@ -164,7 +167,10 @@ impl ServiceState {
                     self.left_out += 1;
                     return;
                 }
-                self.traced.sent.entry(peer.to_owned()).or_default()
+                match self.traced.sent.get_mut(peer) {
+                    Some(calls) => calls,
+                    None => self.traced.sent.entry(peer.to_owned()).or_default(),
+                }
             }
         };
         calls.add_single_call(span.end, ms, failed);
@@ -186,7 +192,7 @@ impl ServiceState {
 fn has_successful_http_status(span: &Span) -> bool {
     ["http.response.status_code", "http.status_code"]
         .into_iter()
-        .filter_map(|key| span.attributes.get(key))
+        .filter_map(|key| span.attributes.value(key))
         .any(|code| code.starts_with('2'))
 }
 
@@ -194,16 +200,11 @@ fn has_successful_http_status(span: &Span) -> bool {
 fn counter_key(point: &MetricPoint, resource: &Resource) -> String {
     let process = resource
         .attributes
-        .get("service.instance.id")
+        .value("service.instance.id")
         .filter(|id| *id != sender_key(resource));
     std::iter::once(point.name.as_str())
-        .chain(
-            point
-                .attributes
-                .iter()
-                .flat_map(|(key, value)| [key.as_str(), value.as_str()]),
-        )
-        .chain(process.map(String::as_str))
+        .chain(point.attributes.pairs().flat_map(<[&str; 2]>::from))
+        .chain(process)
         .collect::<Vec<_>>()
         .join("\u{1f}")
 }

@@ -33,11 +33,13 @@ impl ServiceState {
         }
         self.known_since.get_or_insert(at);
         let Some(pod) = &resource.pod else { return };
-        let uid = resource.attributes.get("k8s.pod.uid");
-        let is_new = self
-            .pods
-            .get_mut(pod)
-            .is_none_or(|known| uid.is_some_and(|uid| known.observe_uid(uid, at)));
+        let known = self.pods.get_mut(pod);
+        let is_new = known.is_none_or(|known| {
+            let uid = resource.attributes.value("k8s.pod.uid");
+            let is_replaced = uid.is_some_and(|uid| known.observe_uid(uid, at));
+            self.pods_seen_since.take_if(|_| is_replaced);
+            is_replaced
+        });
         if let Some(version) = &resource.version
             && self.version.as_ref() != Some(version)
             && is_new

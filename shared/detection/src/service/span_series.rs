@@ -97,13 +97,13 @@ impl ServiceState {
         let name = key.name();
         let series = self
             .span_series
-            .entry(name.clone())
+            .entry(name.to_string())
             .or_insert_with(|| key.new_series(format!("{name} from spans"), settings));
         let was_harmed = series.is_harmed();
         series.observe(now, point, self.is_in_incident, settings);
         if was_harmed
             && !series.is_harmed()
-            && let Some(of_metric) = self.series.get_mut(&name)
+            && let Some(of_metric) = self.series.get_mut(&*name)
         {
             of_metric.end_anomaly_ahead_of_reports(now);
         }
@@ -122,11 +122,11 @@ impl ServiceState {
         }
         let rate = (keys[0] == SeriesKey::Latency).then_some(SeriesKey::Rate);
         for name in keys.into_iter().chain(rate).map(SeriesKey::name) {
-            let is_healthy = self.series.get(&name).is_some_and(|of_metric| {
+            let is_healthy = self.series.get(&*name).is_some_and(|of_metric| {
                 of_metric.is_monitored(now, settings) && !of_metric.has_recent_breach()
             });
-            if is_healthy || !self.span_series.get(&name).is_some_and(Series::is_harmed) {
-                self.span_series.remove(&name);
+            if is_healthy || !self.span_series.get(&*name).is_some_and(Series::is_harmed) {
+                self.span_series.remove(&*name);
             }
         }
     }

@@ -9,24 +9,27 @@ use crate::series::{Series, SeriesKind, SeriesPoint};
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The score of every anomaly that needs no statistics.
 const OUTAGE_SCORE: f64 = 10.0;
 
 impl<'a> SeriesKey<'a> {
-    pub(super) fn name(self) -> String {
+    pub(super) fn name(self) -> Cow<'static, str> {
         match self {
-            Self::Latency => "http.server.request.duration p95 (ms)".to_owned(),
-            Self::Errors => "http.server.request error ratio".to_owned(),
-            Self::Rate => "http.server.request rate (1/s)".to_owned(),
+            Self::Latency => "http.server.request.duration p95 (ms)".into(),
+            Self::Errors => "http.server.request error ratio".into(),
+            Self::Rate => "http.server.request rate (1/s)".into(),
             Self::Cpu(container) => with_container_name("container.cpu.usage of limit", container),
             Self::Memory(container) => {
                 with_container_name("container.memory.working_set of limit", container)
             }
-            Self::ErrorLogs => "error log records".to_owned(),
-            Self::PeerLatency(peer) => format!("http.client.request.duration p95 to {peer} (ms)"),
-            Self::PeerErrors(peer) => format!("http.client.request error ratio to {peer}"),
+            Self::ErrorLogs => "error log records".into(),
+            Self::PeerLatency(peer) => {
+                format!("http.client.request.duration p95 to {peer} (ms)").into()
+            }
+            Self::PeerErrors(peer) => format!("http.client.request error ratio to {peer}").into(),
         }
     }
 
@@ -64,11 +67,11 @@ impl<'a> SeriesKey<'a> {
     }
 }
 
-fn with_container_name(series: &str, container: &str) -> String {
+fn with_container_name(series: &'static str, container: &str) -> Cow<'static, str> {
     if container.is_empty() {
-        series.to_owned()
+        series.into()
     } else {
-        format!("{series}, {container}")
+        [series, container].join(", ").into()
     }
 }
 
@@ -224,7 +227,7 @@ impl ServiceState {
         let Some(every_ms) = self.pending_rate_interval_ms else {
             return;
         };
-        let series = self.series.get(&SeriesKey::Rate.name());
+        let series = self.series.get(&*SeriesKey::Rate.name());
         if !is_due(
             series.and_then(Series::latest_point).map(|(at, _)| at),
             now,
@@ -329,18 +332,18 @@ impl ServiceState {
         settings: &DetectionSettings,
     ) -> bool {
         let name = key.name();
-        let is_new = self.read.get(&name).is_none_or(|read| share.read > *read);
+        let is_new = self.read.get(&*name).is_none_or(|read| share.read > *read);
         let last = self
             .series
-            .get(&name)
+            .get(&*name)
             .and_then(Series::latest_point)
             .map(|(at, _)| at);
         if !is_new || !is_due(last, now, share.every_ms) {
             return false;
         }
         self.add_series_point(now, key, value, 1.0, settings);
-        if self.series.contains_key(&name) {
-            self.read.insert(name, share.read);
+        if self.series.contains_key(&*name) {
+            self.read.insert(name.into_owned(), share.read);
         }
         true
     }
@@ -364,15 +367,15 @@ impl ServiceState {
         settings: &DetectionSettings,
     ) {
         let name = key.name();
-        if !self.series.contains_key(&name) {
+        if !self.series.contains_key(&*name) {
             if self.series.len() >= settings.series_max {
                 self.left_out += 1;
                 return;
             }
-            self.series
-                .insert(name.clone(), key.new_series(name.clone(), settings));
+            let series = key.new_series(name.to_string(), settings);
+            self.series.insert(name.to_string(), series);
         }
-        if let Some(series) = self.series.get_mut(&name) {
+        if let Some(series) = self.series.get_mut(&*name) {
             let point = SeriesPoint {
                 value,
                 samples,
@@ -386,7 +389,7 @@ impl ServiceState {
     pub(super) fn series_by_key(&self, key: SeriesKey<'_>) -> Option<&Series> {
         let name = key.name();
         self.span_series_in_use(&name)
-            .or_else(|| self.series.get(&name))
+            .or_else(|| self.series.get(&*name))
     }
 
     fn confirmed_breach_detections(

@@ -7,7 +7,6 @@ use crate::{DetectionSettings, Detector};
 use picket_core::signal::{MetricPoint, MetricValue, Signal, Temporality};
 use picket_core::time::Timestamp;
 use proptest::prelude::*;
-use std::collections::BTreeMap;
 
 #[test]
 fn ignores_non_finite_values() {
@@ -80,7 +79,7 @@ fn services_pods_and_series_are_bounded() {
             resource: resource("s0", "p0"),
             name: "http.server.request.duration".into(),
             unit: "s".into(),
-            attributes: BTreeMap::from([("http.route".to_owned(), format!("/{i}"))]),
+            attributes: [("http.route".to_owned(), format!("/{i}"))].into(),
             at,
             value: MetricValue::Sum {
                 value: 1.0,

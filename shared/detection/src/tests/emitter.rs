@@ -32,7 +32,7 @@ pub fn gauge(service: &str, pod: &str, name: &str, at: Timestamp, value: f64) ->
         resource: resource(service, pod),
         name: name.to_owned(),
         unit: String::new(),
-        attributes: BTreeMap::new(),
+        attributes: Default::default(),
         at,
         value: MetricValue::Gauge { value },
     })
@@ -64,7 +64,7 @@ pub fn kubernetes_event(
         at,
         severity: 9,
         body: String::new(),
-        attributes,
+        attributes: attributes.into(),
     })
 }
 
@@ -245,7 +245,7 @@ impl SyntheticService {
                 at,
                 severity: 17,
                 body: "failed".into(),
-                attributes: BTreeMap::new(),
+                attributes: Default::default(),
             }));
         }
         out

@@ -5,7 +5,6 @@ use super::restart::restarted_detector;
 use crate::{DetectionSettings, Detector};
 use picket_core::signal::{MetricPoint, MetricValue, Signal, Span, SpanKind, Temporality};
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 const STEP_MS: i64 = 60_000;
 
@@ -33,7 +32,7 @@ fn served_requests_signal(
         resource: resource("cart", pod),
         name: "http.server.request.duration".to_owned(),
         unit: "s".to_owned(),
-        attributes: BTreeMap::new(),
+        attributes: Default::default(),
         at: now,
         value: MetricValue::Sum {
             value: total as f64,
@@ -234,7 +233,7 @@ fn server_span_resets_idle_time() {
             end: at_minute(cart.minute),
             error: false,
             peer_service: None,
-            attributes: BTreeMap::new(),
+            attributes: Default::default(),
         }));
         cart.report_for_minutes(10, &BOTH_PODS)
     };
