@@ -29,7 +29,8 @@ pub struct SecretsOptions {
     /// Comma-separated names of files that hold a random password.
     #[arg(long, value_delimiter = ',')]
     random: Vec<String>,
-    /// A further Secret, and the files that it gets. Can be repeated.
+    /// A further Secret, and the files that it gets. Write NAMESPACE/SECRET for one in another
+    /// namespace. Can be repeated.
     #[arg(long, value_name = "SECRET=FILE,FILE", value_parser = parse_copy)]
     copy: Vec<RoleSecret>,
     /// Get the certificates from this hub instead of creating a CA.
@@ -81,7 +82,10 @@ async fn update_secrets(
     namespace: &str,
     options: &SecretsOptions,
 ) -> anyhow::Result<Vec<String>> {
-    let secret = |name: &str| SecretFiles::new(objects.clone(), namespace, name);
+    let secret = |name: &str| {
+        let (namespace, name) = name.split_once('/').unwrap_or((namespace, name));
+        SecretFiles::new(objects.clone(), namespace, name)
+    };
     let mut copies = Vec::new();
     for copy in &options.copy {
         copies.push((copy, secret(&copy.name).read().await?));
@@ -188,10 +192,15 @@ mod tests {
 
     type Secrets = Arc<Mutex<BTreeMap<String, Value>>>;
 
+    fn stored_name(namespace: &str, name: &str) -> String {
+        format!("{namespace}/{name}").replace("ops/", "")
+    }
+
     async fn read(
         State(secrets): State<Secrets>,
-        UrlPath(name): UrlPath<String>,
+        UrlPath((namespace, name)): UrlPath<(String, String)>,
     ) -> (StatusCode, Json<Value>) {
+        let name = stored_name(&namespace, &name);
         let found = secrets.lock().unwrap().get(&name).cloned();
         let missing = json!({"kind": "Status", "status": "Failure", "code": 404});
         found.map_or((StatusCode::NOT_FOUND, Json(missing)), |secret| {
@@ -199,8 +208,12 @@ mod tests {
         })
     }
 
-    async fn write(State(secrets): State<Secrets>, Json(mut secret): Json<Value>) -> Json<Value> {
-        let name = secret["metadata"]["name"].as_str().unwrap().to_owned();
+    async fn write(
+        State(secrets): State<Secrets>,
+        UrlPath(path): UrlPath<Vec<String>>,
+        Json(mut secret): Json<Value>,
+    ) -> Json<Value> {
+        let name = stored_name(&path[0], secret["metadata"]["name"].as_str().unwrap());
         let mut secrets = secrets.lock().unwrap();
         let is_update = secret["metadata"]["resourceVersion"] == "1";
         assert_eq!(is_update, secrets.contains_key(&name));
@@ -223,7 +236,7 @@ mod tests {
             "--copy=gateway=ca.pem,gateway.key,ingest.token",
         ];
         let line = <Line as clap::Parser>::parse_from(usual.iter().chain(more));
-        let path = "/api/v1/namespaces/ops/secrets";
+        let path = "/api/v1/namespaces/{namespace}/secrets";
         let router = Router::new()
             .route(path, post(write))
             .route(&format!("{path}/{{name}}"), get(read).put(write))
@@ -245,6 +258,16 @@ mod tests {
         let more = ["--principals=recorder", "--copy=recorder=ca.pem"];
         assert_eq!(update(&secrets, &more).await.unwrap(), ["all", "recorder"]);
         assert_eq!(data("recorder")["ca.pem"], first["ca.pem"]);
+
+        let elsewhere = ["--copy=probes/flows=ingest.token"];
+        assert_eq!(
+            update(&secrets, &elsewhere).await.unwrap(),
+            ["probes/flows"]
+        );
+        assert_eq!(
+            data("probes/flows"),
+            json!({"ingest.token": first["ingest.token"]})
+        );
 
         secrets.lock().unwrap().remove("gateway");
         assert_eq!(update(&secrets, &[]).await.unwrap(), ["gateway"]);

@@ -15,6 +15,8 @@ const JOINED: &[&str] = &[
     "--set=cluster.name=eu-west,join.hub=hub.example:443,join.token=12.ab",
     "--set=writes.enabled=true",
 ];
+const FLOWS: &str = "--set=flows.enabled=true";
+const NARROWED: &str = "--set=networkPolicy.from.gateway[0].podSelector.matchLabels.app=collector";
 const VARIANTS: [&[&str]; 3] = [&[], EVERYTHING, JOINED];
 
 fn helm(arguments: &[&str]) -> Command {
@@ -85,7 +87,7 @@ fn permissions(objects: &[Value]) -> BTreeSet<String> {
 
 #[test]
 fn chart_passes_lint_and_renders_the_same_twice() {
-    for values in VARIANTS {
+    for values in VARIANTS.into_iter().chain([&[FLOWS][..]]) {
         run_successfully(helm(&["lint", "--strict", CHART, IMAGE]).args(values));
         assert_eq!(render(values), render(values));
     }
@@ -103,6 +105,45 @@ fn wrong_values_are_refused_with_advice() {
         ("--set=ingress.enabled=true", "set dashboard.url"),
     ] {
         assert_fails(&mut template(&[value]), reason);
+    }
+    for (value, reason) in [
+        ("--set=flows.namespace=tools", "another namespace"),
+        (NARROWED, "set flows.nodeCidrs"),
+    ] {
+        assert_fails(&mut template(&[FLOWS, value]), reason);
+    }
+}
+
+#[test]
+fn probe_has_its_own_namespace_one_capability_and_no_key() {
+    assert!(!pods(&render(&[])).contains_key("flows"));
+    let options = "--set=flows.nodeCidrs={10.0.0.0/16},flows.cgroups={/sys/fs/cgroup/kubepods},\
+                   flows.gatewayUrl=https://gateway.example:4318";
+    for role in [&[][..], JOINED] {
+        let objects = render(&[role, &[FLOWS, NARROWED, options]].concat());
+        let of_kind = |kind: &'static str| objects.iter().filter(move |one| one["kind"] == kind);
+        let namespaces = of_kind("Namespace").map(|one| &one["metadata"]["name"]);
+        assert_eq!(Vec::from_iter(namespaces), ["tools-flows"]);
+        let probes = of_kind("DaemonSet").map(|one| &one["metadata"]["namespace"]);
+        assert_eq!(Vec::from_iter(probes), ["tools-flows"]);
+        let nodes =
+            json!({"ports": [{"port": 4318}], "from": [{"ipBlock": {"cidr": "10.0.0.0/16"}}]});
+        let mut rules = of_kind("NetworkPolicy").flat_map(|one| items(&one["spec"]["ingress"]));
+        assert!(rules.any(|rule| *rule == nodes));
+
+        let pods = pods(&objects);
+        let (pod, container) = (pods["flows"], &pods["flows"]["containers"][0]);
+        assert_eq!(pod["automountServiceAccountToken"], false);
+        assert_eq!(
+            container["securityContext"]["capabilities"],
+            json!({"drop": ["ALL"], "add": ["SYS_ADMIN"]})
+        );
+        let secrets = items(&pod["volumes"]).filter_map(|one| one["secret"]["secretName"].as_str());
+        assert_eq!(Vec::from_iter(secrets), ["ops-picket-flows-keys"]);
+        let copy = "--copy=tools-flows/ops-picket-flows-keys=ca.pem,ingest.token";
+        assert!(texts(&pods["keys"]["containers"][0]["args"]).contains(&copy));
+        // Without `--help`, it would load the probe into this machine's kernel.
+        run_successfully(picket().args(texts(&container["args"])).arg("--help"));
     }
 }
 

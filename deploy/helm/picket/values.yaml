@@ -152,6 +152,37 @@ keys:
   # When the certificates are checked and renewed.
   schedule: "41 3 * * *"
 
+# The probe that reports TCP connections (docs/flows.md), on each node. It takes nothing from `pods`.
+flows:
+  enabled: false
+  # By default, the release's namespace with the suffix -flows.
+  namespace: ""
+  # If false, the namespace must exist and admit privileged pods.
+  createNamespace: true
+  # The filter in the kernel: the nodes' folders with the network namespaces of pods, and cgroups.
+  networkNamespaces: [/var/run/netns]
+  cgroups: []
+  # By default, the gateway's Service without TLS.
+  gatewayUrl: ""
+  # In PEM, the CA of a gateway whose certificate does not come from Picket's CA.
+  ca: ""
+  # The addresses of the nodes. Required with networkPolicy.from.gateway.
+  nodeCidrs: []
+  resources: { requests: { cpu: 10m, memory: 32Mi }, limits: { memory: 128Mi } }
+  labels: {}
+  annotations: {}
+  nodeSelector: { kubernetes.io/os: linux }
+  # A node without the probe would hide callers.
+  tolerations: [{ operator: Exists }]
+  affinity: {}
+  priorityClassName: ""
+  securityContext:
+    # Kubernetes gives capabilities to no other user.
+    runAsUser: 0
+    capabilities: { drop: [ALL], add: [SYS_ADMIN] }
+    readOnlyRootFilesystem: true
+    seccompProfile: { type: RuntimeDefault }
+
 # In the hub only.
 coordinator:
   # 1, 3 or 5.

@@ -53,3 +53,20 @@ metadata:
 {{ if . }},{{ end }}{{ $name }}-{{ . }}.{{ $name }}.{{ include "picket.namespace" $ }}.svc
 {{- end -}}
 {{- end }}
+
+{{- define "picket.flowsNamespace" -}}
+{{- $own := include "picket.namespace" . -}}
+{{- $name := .Values.flows.namespace | default (printf "%s-flows" (trunc 57 $own)) -}}
+{{- if eq $name $own -}}
+{{- fail "set flows.namespace to another namespace than Picket's, because it must admit privileged pods" -}}
+{{- end -}}
+{{- $name -}}
+{{- end }}
+
+{{/* Takes the root and the values of an image. Returns its name in quotes. */}}
+{{- define "picket.image" -}}
+{{- $ := index . 0 -}}
+{{- $image := index . 1 -}}
+{{- $repository := required "set image.repository. No image is published: build one with `cargo xtask image`, and push it to your registry (docs/helm.md)" $image.repository -}}
+"{{ $repository }}:{{ $image.tag | default $.Chart.AppVersion | toJson | trimAll "\"" }}{{ with $image.digest }}@{{ . }}{{ end }}"
+{{- end }}

@@ -10,7 +10,6 @@
 {{- $parts := include (ternary "picket.natsParts" "picket.picketParts" $isNats) . | fromYaml -}}
 {{- with $parts.Error }}{{ fail . }}{{ end -}}
 {{- $image := ternary $.Values.nats.image $.Values.image $isNats -}}
-{{- $repository := required "set image.repository. No image is published: build one with `cargo xtask image`, and push it to your registry (docs/helm.md)" $image.repository -}}
 metadata:
   labels: {{- merge (include "picket.labels" . | fromYaml) $own.labels | toYaml | nindent 4 }}
   annotations: {{- merge (dict "checksum/config" $parts.checksum) $own.annotations | toYaml | nindent 4 }}
@@ -44,7 +43,7 @@ spec:
   {{- end }}
   containers:
     - name: {{ $name }}
-      image: "{{ $repository }}:{{ $image.tag | default $.Chart.AppVersion | toJson | trimAll "\"" }}{{ with $image.digest }}@{{ . }}{{ end }}"
+      image: {{ include "picket.image" (list $ $image) }}
       imagePullPolicy: {{ $image.pullPolicy }}
       {{- with $row.command }}
       command: {{ toJson . }}

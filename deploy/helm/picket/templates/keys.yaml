@@ -26,6 +26,10 @@
 {{- $secrets = append $secrets (printf "%s-%s-keys" $full $name) }}
 {{- $args = append $args (printf "--copy=%s=%s" (last $secrets) (join "," $files)) }}
 {{- end }}
+{{- $flows := .Values.flows | default dict }}
+{{- if $flows.enabled }}
+{{- $args = append $args (printf "--copy=%s/%s-flows-keys=ca.pem,ingest.token" (include "picket.flowsNamespace" .) $full) }}
+{{- end }}
 {{- $pod := include "picket.pod" (list . "keys" (set $components.keys "args" $args)) }}
 ---
 apiVersion: batch/v1
@@ -66,14 +70,19 @@ rules:
   - { apiGroups: [""], resources: [secrets], verbs: [get, update], resourceNames: {{ toJson $secrets }} }
 {{- end }}
 {{- if not .Values.persistence.keep }}
-{{- range $secrets }}
+{{- $namespaces := dict }}
+{{- range $secrets }}{{ $_ := set $namespaces . (include "picket.namespace" $) }}{{ end }}
+{{- if and $flows.enabled (not $flows.createNamespace) }}
+{{- $_ := set $namespaces (printf "%s-flows-keys" $full) (include "picket.flowsNamespace" .) }}
+{{- end }}
+{{- range $name, $namespace := $namespaces }}
 ---
 # Helm does not own this Secret, but it deletes whatever has the name of a hook.
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ . }}
-  namespace: {{ include "picket.namespace" $ | quote }}
+  name: {{ $name }}
+  namespace: {{ quote $namespace }}
   annotations:
     helm.sh/hook: post-delete
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded

@@ -51,6 +51,14 @@ spec:
       from: {{ toJson . }}
       {{- end }}
     {{- end }}
+    {{- if and (eq $name "gateway") ($.Values.flows).enabled $policy.from.gateway }}
+    # The probe uses its node's network, so no selector of pods matches it.
+    - ports: [{ port: 4318 }]
+      from:
+        {{- range $.Values.flows.nodeCidrs | default nil | required "set flows.nodeCidrs to the addresses of your nodes, because networkPolicy.from.gateway would keep the probe out" }}
+        - ipBlock: { cidr: {{ quote . }} }
+        {{- end }}
+    {{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
