@@ -1,5 +1,6 @@
 //! The detector as a whole, on synthetic services.
 
+mod attribution;
 mod bad_input;
 mod containers;
 mod default_sdk;
