@@ -17,6 +17,7 @@ pub mod export;
 mod falco;
 mod falco_line;
 mod falco_subject;
+mod flows;
 mod gateway;
 mod grpc;
 mod http;

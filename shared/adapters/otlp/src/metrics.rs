@@ -2,29 +2,27 @@
 
 use super::attributes::{convert_attributes, insert_text, sanitize, signal_attributes};
 use super::batches::{Rejected, SignalBatcher};
+use super::flows::FlowNormaliser;
 use super::names;
 use super::points::{
-    convert_exponential_histogram, convert_histogram, convert_sum, convert_temporality,
-    number_value, timestamp_from_nanos,
+    convert_exponential_histogram, convert_histogram, convert_sum, number_value,
+    timestamp_from_nanos,
 };
-use super::resource::{convert_resource, service_id};
+use super::resource::convert_resource;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::metrics::v1::{
     DataPointFlags, Metric, NumberDataPoint, ResourceMetrics, SummaryDataPoint,
 };
-use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::ids::ClusterName;
 use picket_core::signal::{
-    MetricPoint, MetricValue, NetworkFlow, Resource, SharedAttributes, Signal, SignalBatch,
-    SignalKind, Temporality,
+    MetricPoint, MetricValue, Resource, SharedAttributes, Signal, SignalBatch, SignalKind,
 };
 use picket_core::time::Timestamp;
 
 const NAME_BYTES_MAX: usize = 255;
 const UNIT_BYTES_MAX: usize = 63;
-/// Workload kinds whose service id includes the kind.
-const KINDS_IN_SERVICE_ID: [&str; 5] = ["StatefulSet", "DaemonSet", "CronJob", "Job", "Pod"];
 
 /// Converts all kinds of metrics. Exponential histograms get explicit bounds, summaries become one
 /// gauge per quantile, and flow counters become flow signals. Counter resets pass through
@@ -42,7 +40,11 @@ pub fn normalise_metrics(
         }
         let mut resource = convert_resource(sent.resource.as_ref(), cluster);
         copy_status_reasons(sent, &mut resource);
+        let mut flows = FlowNormaliser::new(&resource, received_at);
         for metric in sent.scope_metrics.iter().flat_map(|scope| &scope.metrics) {
+            if flows.take(metric, &mut batches) {
+                continue;
+            }
             MetricNormaliser {
                 resource: &resource,
                 metric,
@@ -51,6 +53,7 @@ pub fn normalise_metrics(
             }
             .convert_metric();
         }
+        flows.finish(&mut batches);
     }
     batches.finish()
 }
@@ -91,7 +94,7 @@ fn number_points(metric: &Metric) -> &[NumberDataPoint] {
 
 /// The flag "no recorded value" marks the end of a series. Such points are skipped and do not count
 /// as rejected.
-fn is_staleness_marker(flags: u32) -> bool {
+pub(super) fn is_staleness_marker(flags: u32) -> bool {
     flags & (DataPointFlags::NoRecordedValueMask as u32) != 0
 }
 
@@ -117,10 +120,6 @@ impl MetricNormaliser<'_> {
             Some(Data::Gauge(_) | Data::Sum(_)) if metric.name == "k8s.pod.status.phase" => {
                 self.convert_pod_phases()
             }
-            Some(Data::Sum(flows)) if names::is_flow_metric(&metric.name) => flows
-                .data_points
-                .iter()
-                .for_each(|point| self.convert_network_flow(point, flows.aggregation_temporality)),
             Some(Data::Gauge(gauge)) => {
                 for point in gauge
                     .data_points
@@ -275,58 +274,6 @@ impl MetricNormaliser<'_> {
         }
     }
 
-    /// Converts a point of a network flow counter. Cumulative totals pass through unchanged,
-    /// because computing the increase requires the previous point.
-    fn convert_network_flow(&mut self, point: &NumberDataPoint, sent_temporality: i32) {
-        if is_staleness_marker(point.flags) {
-            return;
-        }
-        let mut attributes = convert_attributes(&point.attributes);
-        let mut take = |name: &str| attributes.remove(name).unwrap_or_default();
-        let source = [
-            take("k8s.src.namespace"),
-            take("k8s.src.owner.type"),
-            take("k8s.src.owner.name"),
-        ];
-        let peer = [
-            take("k8s.dst.namespace"),
-            take("k8s.dst.owner.type"),
-            take("k8s.dst.owner.name"),
-        ];
-        let at = timestamp_from_nanos(point.time_unix_nano, self.received_at);
-        let (bytes, total_since) =
-            match (number_value(point), convert_temporality(sent_temporality)) {
-                (Err(reason), _) | (_, Err(reason)) => return self.batches.rejected.add(reason),
-                (Ok(bytes), _) if bytes < 0.0 => {
-                    return self.batches.rejected.add("negative_counter");
-                }
-                (Ok(bytes), Ok(Temporality::Cumulative)) => (
-                    bytes,
-                    Some(timestamp_from_nanos(point.start_time_unix_nano, at)),
-                ),
-                (Ok(bytes), Ok(Temporality::Delta)) => (bytes, None),
-            };
-        if source[2].is_empty() || peer[2].is_empty() {
-            return self.batches.rejected.add("flow_without_sides");
-        }
-        let cluster = self.resource.service.cluster.clone();
-        let sender = Resource {
-            service: flow_endpoint_id(&cluster, &source),
-            pod: None,
-            attributes: attributes.into(),
-            ..self.resource.clone()
-        };
-        let flow = NetworkFlow {
-            resource: sender,
-            peer: flow_endpoint_id(&cluster, &peer),
-            at,
-            bytes,
-            total_since,
-            ..NetworkFlow::default()
-        };
-        self.batches.push(SignalKind::Flows, Signal::Flow(flow));
-    }
-
     fn convert_summary(&mut self, point: &SummaryDataPoint) {
         for quantile in &point.quantile_values {
             // A summary without observations reports NaN.
@@ -345,17 +292,6 @@ impl MetricNormaliser<'_> {
                 },
             );
         }
-    }
-}
-
-/// Returns the service id of the source or destination of a network flow. The id includes the kind
-/// only for [`KINDS_IN_SERVICE_ID`].
-fn flow_endpoint_id(cluster: &ClusterName, [namespace, kind, name]: &[String; 3]) -> ServiceId {
-    let bare = service_id(cluster, namespace, name);
-    if KINDS_IN_SERVICE_ID.contains(&kind.as_str()) {
-        ServiceId::of_workload(cluster.clone(), &bare.namespace, kind, name)
-    } else {
-        bare
     }
 }
 

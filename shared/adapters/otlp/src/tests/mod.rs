@@ -1,5 +1,6 @@
 mod alerts;
 mod falco;
+mod flows;
 mod grpc;
 mod http;
 mod normalise;
