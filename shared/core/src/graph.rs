@@ -7,9 +7,41 @@ use petgraph::stable_graph::{NodeIndex, StableDiGraph};
 use petgraph::visit::{EdgeRef as _, IntoEdgeReferences as _};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
+
+/// The kind of telemetry that shows an edge.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EdgeSource {
+    Spans,
+    /// The caller's metrics of its requests.
+    ClientMetrics,
+    /// The OpenTelemetry Collector's service graph connector.
+    ServiceGraphConnector,
+    Obi,
+    /// `picket flows`.
+    Probe,
+    /// A source of a later release.
+    #[serde(other)]
+    Other,
+}
+
+/// The TCP connections of an edge, as the probe saw them on the caller's side.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EdgeConnections {
+    /// Connections that were established since the edge was added.
+    pub opened: u64,
+    /// Connections that failed since the edge was added.
+    pub failed: u64,
+    /// The latest mean round-trip time.
+    pub rtt_ms: Option<f64>,
+    /// The kind of database that usually listens on the callee's port.
+    pub database: Option<String>,
+}
 
 /// Calls from one service to another.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct CallEdge {
     pub caller: ServiceId,
     pub callee: ServiceId,
@@ -17,6 +49,11 @@ pub struct CallEdge {
     pub last_seen: Timestamp,
     /// Number of calls since the edge was added.
     pub count: u64,
+    /// Each source that shows the edge, and when it last did.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sources: BTreeMap<EdgeSource, Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connections: Option<EdgeConnections>,
 }
 
 /// The serialisable form of the graph.
@@ -28,14 +65,43 @@ pub struct GraphSnapshot {
     pub services: Vec<ServiceId>,
     /// All edges, sorted.
     pub calls: Vec<CallEdge>,
+    /// When a probe last reported, if that was recently.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probe_seen: Option<Timestamp>,
+}
+
+impl GraphSnapshot {
+    /// See [`ServiceGraph::has_source`].
+    #[must_use]
+    pub const fn has_source(&self) -> bool {
+        !self.calls.is_empty() || self.probe_seen.is_some()
+    }
+}
+
+/// What the graph stores about an edge. See [`CallEdge`].
+#[derive(Clone, Debug, Default)]
+struct Calls {
+    last_seen: Timestamp,
+    count: u64,
+    sources: BTreeMap<EdgeSource, Timestamp>,
+    connections: Option<EdgeConnections>,
+}
+
+impl ServiceId {
+    /// Returns true for a host outside the cluster that is known only by its IP address.
+    #[must_use]
+    pub fn is_outside_address(&self) -> bool {
+        self.namespace.is_empty() && self.name.parse::<IpAddr>().is_ok()
+    }
 }
 
 /// A directed graph of services. An edge points from the caller to the callee.
 #[derive(Clone, Debug, Default)]
 pub struct ServiceGraph {
     version: u64,
-    graph: StableDiGraph<ServiceId, (Timestamp, u64)>,
+    graph: StableDiGraph<ServiceId, Calls>,
     index: BTreeMap<ServiceId, NodeIndex>,
+    probe_seen: Option<Timestamp>,
 }
 
 impl ServiceGraph {
@@ -81,30 +147,95 @@ impl ServiceGraph {
         at: Timestamp,
         count: u64,
     ) {
-        if caller == callee {
-            return;
-        }
-        let (Some(from), Some(to)) = (self.get_or_add_node(caller), self.get_or_add_node(callee))
-        else {
-            return;
-        };
-        if let Some(edge) = self.graph.find_edge(from, to) {
-            let (seen, calls) = &mut self.graph[edge];
-            *seen = (*seen).max(at);
-            *calls += count;
-        } else {
-            self.graph.add_edge(from, to, (at, count));
-            self.version += 1;
+        self.add_calls(caller, callee, at, count);
+    }
+
+    /// Like [`Self::observe_call`], but also records which telemetry shows the calls.
+    pub fn observe_call_from(
+        &mut self,
+        source: EdgeSource,
+        (caller, callee): (&ServiceId, &ServiceId),
+        at: Timestamp,
+        count: u64,
+    ) {
+        if let Some(calls) = self.add_calls(caller, callee, at, count) {
+            let seen = calls.sources.entry(source).or_insert(at);
+            *seen = at.max(*seen);
         }
     }
 
+    fn add_calls(
+        &mut self,
+        caller: &ServiceId,
+        callee: &ServiceId,
+        at: Timestamp,
+        count: u64,
+    ) -> Option<&mut Calls> {
+        if caller == callee {
+            return None;
+        }
+        let (from, to) = (self.get_or_add_node(caller)?, self.get_or_add_node(callee)?);
+        let edge = self.graph.find_edge(from, to).unwrap_or_else(|| {
+            self.version += 1;
+            let calls = Calls {
+                last_seen: at,
+                ..Calls::default()
+            };
+            self.graph.add_edge(from, to, calls)
+        });
+        let calls = &mut self.graph[edge];
+        calls.last_seen = calls.last_seen.max(at);
+        calls.count = calls.count.saturating_add(count);
+        Some(calls)
+    }
+
+    /// Returns the figures of an edge's connections for an update, if the probe shows the edge.
+    pub fn connections_mut(
+        &mut self,
+        caller: &ServiceId,
+        callee: &ServiceId,
+    ) -> Option<&mut EdgeConnections> {
+        let (from, to) = (*self.index.get(caller)?, *self.index.get(callee)?);
+        let edge = self.graph.find_edge(from, to)?;
+        let calls = &mut self.graph[edge];
+        let is_probed = calls.sources.contains_key(&EdgeSource::Probe);
+        is_probed.then(|| calls.connections.get_or_insert_default())
+    }
+
+    /// Records that a probe was running. This is forgotten like a call.
+    pub fn observe_probe(&mut self, at: Timestamp) {
+        self.probe_seen = self.probe_seen.max(Some(at));
+    }
+
+    /// Returns true if anything shows the cluster's calls: there is an edge, or a probe is running.
+    /// Otherwise, a service without dependants may well have some.
+    #[must_use]
+    pub fn has_source(&self) -> bool {
+        self.graph.edge_count() > 0 || self.probe_seen.is_some()
+    }
+
     /// Removes edges without a call since `before`. Services stay, because a service without
-    /// traffic still exists.
+    /// traffic still exists. A host that is known only by its address goes with its last edge.
     pub fn forget_calls_before(&mut self, before: Timestamp) {
-        let edges = self.graph.edge_count();
+        self.probe_seen = self.probe_seen.filter(|at| *at >= before);
+        let size = (self.graph.edge_count(), self.index.len());
         self.graph
-            .retain_edges(|graph, edge| graph[edge].0 >= before);
-        if self.graph.edge_count() != edges {
+            .retain_edges(|graph, edge| graph[edge].last_seen >= before);
+        for calls in self.graph.edge_weights_mut() {
+            calls.sources.retain(|_, seen| *seen >= before);
+            if !calls.sources.contains_key(&EdgeSource::Probe) {
+                calls.connections = None;
+            }
+        }
+        self.index.retain(|service, node| {
+            let is_gone = service.is_outside_address()
+                && self.graph.neighbors_undirected(*node).next().is_none();
+            if is_gone {
+                self.graph.remove_node(*node);
+            }
+            !is_gone
+        });
+        if (self.graph.edge_count(), self.index.len()) != size {
             self.version += 1;
         }
     }
@@ -221,8 +352,10 @@ impl ServiceGraph {
             .map(|e| CallEdge {
                 caller: self.graph[e.source()].clone(),
                 callee: self.graph[e.target()].clone(),
-                last_seen: e.weight().0,
-                count: e.weight().1,
+                last_seen: e.weight().last_seen,
+                count: e.weight().count,
+                sources: e.weight().sources.clone(),
+                connections: e.weight().connections.clone(),
             })
             .collect();
         calls.sort_unstable_by(|a, b| (&a.caller, &a.callee).cmp(&(&b.caller, &b.callee)));
@@ -230,6 +363,7 @@ impl ServiceGraph {
             version: self.version,
             services: self.index.keys().cloned().collect(),
             calls,
+            probe_seen: self.probe_seen,
         }
     }
 
@@ -241,8 +375,14 @@ impl ServiceGraph {
             graph.observe_service(service);
         }
         for call in &snapshot.calls {
-            graph.observe_call(&call.caller, &call.callee, call.last_seen, call.count);
+            if let Some(calls) =
+                graph.add_calls(&call.caller, &call.callee, call.last_seen, call.count)
+            {
+                calls.sources.clone_from(&call.sources);
+                calls.connections.clone_from(&call.connections);
+            }
         }
+        graph.probe_seen = snapshot.probe_seen;
         graph.version = snapshot.version;
         graph
     }
@@ -300,7 +440,11 @@ mod tests {
 
     #[test]
     fn snapshot_round_trips() {
-        let graph = call_chain_graph();
+        let mut graph = call_chain_graph();
+        let (cart, db) = (service_id("cart"), service_id("db"));
+        graph.observe_call_from(EdgeSource::Probe, (&cart, &db), Timestamp(11), 1);
+        graph.connections_mut(&cart, &db).unwrap().opened = 1;
+        graph.observe_probe(Timestamp(11));
         assert_eq!(
             ServiceGraph::from_snapshot(&graph.snapshot()).snapshot(),
             graph.snapshot()

@@ -2,8 +2,10 @@
 //! ways.
 
 use crate::ids::ServiceId;
+use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 
 /// The names of one workload, read from the cluster's API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +17,37 @@ pub struct WorkloadNames {
     /// and `app.kubernetes.io/instance`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub aliases: BTreeSet<String>,
+    /// Set if this is no workload but a Service or a node. It then has neither pods nor aliases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<NetworkNames>,
+    /// True if its pods collect metrics from other pods.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_scraper: bool,
+}
+
+/// The addresses of the cluster that are not those of pods.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NetworkNames {
+    Service(ServiceAddresses),
+    Node {
+        ips: Vec<IpAddr>,
+        /// `spec.podCIDRs`, as the first address and the length of the prefix.
+        pod_ranges: Vec<(IpAddr, u8)>,
+    },
+}
+
+/// Where clients reach a Service, and what is behind it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServiceAddresses {
+    pub cluster_ips: Vec<IpAddr>,
+    /// Addresses that it may share with other Services, each with a port: those of load balancers,
+    /// external IPs, and endpoints that are not pods.
+    pub sockets: BTreeSet<SocketAddr>,
+    pub node_ports: BTreeSet<u16>,
+    /// The workloads of its endpoints: the `name` of their ids, in the Service's namespace.
+    pub workloads: BTreeSet<String>,
 }
 
 /// Identifiers of a pod other than its name.
@@ -28,4 +61,7 @@ pub struct PodNames {
     /// Ids of its containers, without the runtime's prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub containers: Vec<String>,
+    /// When the pod was created. Before that, its addresses were another pod's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<Timestamp>,
 }

@@ -51,15 +51,13 @@ impl Detector {
             }
             // A response flows from callee to caller.
             Signal::Flow(flow)
-                if flow
-                    .resource
-                    .attributes
-                    .get("direction")
-                    .is_some_and(|direction| direction == "response") =>
+                if flow.resource.attributes.value("direction") == Some("response") =>
             {
                 None
             }
-            Signal::Flow(flow) if flow.peer.name.is_empty() => None,
+            // The probe's flows have no names, and the source of OBI's TCP statistics may be the
+            // server.
+            Signal::Flow(flow) if flow.peer.name.is_empty() || flow.tcp.is_some() => None,
             Signal::Flow(flow) => Some((
                 caller()?,
                 self.resolve_workload(&Resource {

@@ -97,7 +97,12 @@ impl Detector {
     pub fn register_workload(&mut self, names: WorkloadNames) {
         self.attributions.invalidate();
         self.attributions.forget_previous_signal();
+        self.directory.set_time(self.closed.unwrap_or_default());
         self.directory.update(names);
+    }
+
+    pub(crate) const fn directory(&self) -> &WorkloadDirectory {
+        &self.directory
     }
 
     /// Records what the cluster's API shows about the services that send telemetry. `readings`

@@ -1,7 +1,9 @@
 //! Finds calls between services in spans, flows and request metrics.
 
 use crate::Detector;
-use picket_core::graph::ServiceGraph;
+use crate::measure::service_graph_endpoints;
+use crate::probe_edges::ProbeEdges;
+use picket_core::graph::{EdgeSource, ServiceGraph};
 use picket_core::ids::ServiceId;
 use picket_core::signal::{NetworkFlow, Signal, Span, SpanKind};
 use picket_core::time::Timestamp;
@@ -19,6 +21,7 @@ pub struct CallEdgeFinder {
     totals: HashMap<(ServiceId, ServiceId), f64>,
     /// For each caller, when its calls to each host last failed.
     failed: HashMap<ServiceId, BTreeMap<String, Timestamp>>,
+    probe: ProbeEdges,
 }
 
 /// Maximum number of failed hosts of one caller. The oldest is dropped first.
@@ -56,6 +59,9 @@ impl CallEdgeFinder {
     /// Adds the calls that this signal reports or completes to the graph. `detector` maps the
     /// signal to a service.
     pub fn observe(&mut self, signal: &Signal, graph: &mut ServiceGraph, detector: &Detector) {
+        if let Signal::Flow(flow) = signal {
+            self.probe.observe(flow, detector);
+        }
         if let Signal::Span(span) = signal
             && let Ok(service) = detector.resolve_workload(&span.resource)
         {
@@ -64,13 +70,19 @@ impl CallEdgeFinder {
         if let Some((caller, callee)) = detector.caller_and_callee(signal)
             && self.shows_new_call(signal, &caller, &callee)
         {
-            graph.observe_call(&caller, &callee, signal.at(), 1);
+            graph.observe_call_from(source_of(signal), (&caller, &callee), signal.at(), 1);
         }
         if self.failed.len() < ServiceGraph::SERVICES_MAX
             && let Some((caller, host)) = detector.caller_and_failed_host(signal)
         {
             self.record_failure(caller, host, signal.at());
         }
+    }
+
+    /// Adds the calls that the probe has reported. Call this each time that `detector` has been
+    /// given the current names of the cluster's workloads.
+    pub fn resolve_probe_flows(&mut self, graph: &mut ServiceGraph, detector: &Detector) {
+        self.probe.resolve(graph, detector);
     }
 
     /// Returns the hosts to which calls of a service have failed. They need not be workloads: a
@@ -121,18 +133,29 @@ impl CallEdgeFinder {
         match span.kind {
             SpanKind::Client | SpanKind::Producer => {
                 if let Some(callee) = self.callees.services.get(&span.span_id) {
-                    graph.observe_call(service, callee, span.end, 1);
+                    graph.observe_call_from(EdgeSource::Spans, (service, callee), span.end, 1);
                 }
                 self.callers.insert(&span.span_id, service);
             }
             SpanKind::Server | SpanKind::Consumer if !span.parent_span_id.is_empty() => {
                 if let Some(caller) = self.callers.services.get(&span.parent_span_id) {
-                    graph.observe_call(caller, service, span.end, 1);
+                    graph.observe_call_from(EdgeSource::Spans, (caller, service), span.end, 1);
                 }
                 self.callees.insert(&span.parent_span_id, service);
             }
             _ => {}
         }
+    }
+}
+
+fn source_of(signal: &Signal) -> EdgeSource {
+    match signal {
+        Signal::Metric(point) if service_graph_endpoints(point).is_some() => {
+            EdgeSource::ServiceGraphConnector
+        }
+        Signal::Metric(_) => EdgeSource::ClientMetrics,
+        Signal::Flow(_) => EdgeSource::Obi,
+        Signal::Span(_) | Signal::Log(_) | Signal::Event(_) => EdgeSource::Spans,
     }
 }
 
@@ -217,6 +240,7 @@ mod tests {
                 at: Timestamp(minute * 60_000),
                 bytes,
                 total_since: Some(Timestamp(0)),
+                ..NetworkFlow::default()
             };
             finder.observe(&Signal::Flow(flow), &mut graph, &detector);
         }
@@ -224,8 +248,8 @@ mod tests {
             .snapshot()
             .calls
             .into_iter()
-            .map(|call| call.count)
+            .map(|call| (call.count, call.sources.into_keys().collect::<Vec<_>>()))
             .collect();
-        assert_eq!(calls, [2]);
+        assert_eq!(calls, [(2, vec![EdgeSource::Obi])]);
     }
 }

@@ -5,6 +5,7 @@
 //! read counts as unknown, never as absent.
 
 pub mod activity;
+mod addresses;
 pub mod fields;
 mod history;
 mod inventory;

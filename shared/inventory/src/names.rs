@@ -2,9 +2,47 @@
 
 use crate::ProblemSubject;
 use crate::inventory::Inventory;
+use crate::record::Pod;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::workload_names::{PodNames, WorkloadNames};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The images of programs that collect metrics from pods, without registry, path and tag.
+const SCRAPER_IMAGES: [&str; 11] = [
+    "prometheus",
+    "vmagent",
+    "victoria-metrics",
+    "alloy",
+    "grafana-agent",
+    "telegraf",
+    "otelcol",
+    "otelcol-contrib",
+    "opentelemetry-collector",
+    "opentelemetry-collector-contrib",
+    "opentelemetry-collector-k8s",
+];
+/// Parts of the names of the images that usually run beside them.
+const SCRAPER_HELPERS: [&str; 5] = ["reload", "thanos", "rbac-proxy", "oauth", "proxyv2"];
+
+/// Returns true if a pod does nothing but collect metrics. One with a collector as its sidecar
+/// makes calls of its own.
+fn is_scraper(pod: &Pod) -> bool {
+    let mut scrapes = false;
+    for container in pod
+        .containers
+        .iter()
+        .filter(|one| !one.is_init && !one.is_sidecar)
+    {
+        let image = container.image.rsplit('/').next().unwrap_or_default();
+        let image = image.split([':', '@']).next().unwrap_or_default();
+        if SCRAPER_IMAGES.contains(&image) {
+            scrapes = true;
+        } else if !SCRAPER_HELPERS.iter().any(|part| image.contains(part)) {
+            return false;
+        }
+    }
+    scrapes
+}
 
 impl ProblemSubject {
     /// Returns the workload's ID, which is unique across clusters. The namespace of cluster-scoped
@@ -45,8 +83,10 @@ impl Inventory {
                     uid: pod.uid.clone(),
                     ips: pod.ips.clone(),
                     containers,
+                    created: Some(pod.created),
                 },
             );
+            known.is_scraper |= is_scraper(pod);
             known.aliases.extend(pod.applications.iter().cloned());
             known.aliases.extend(
                 services
@@ -119,6 +159,21 @@ mod tests {
             ]},
             "status": {"phase": "Running", "podIPs": [{"ip": "10.0.0.7"}],
                 "containerStatuses": [{"name": "app", "containerID": "containerd://ab12"}]}})
+    }
+
+    #[test]
+    fn a_collector_beside_an_application_is_no_scraper() {
+        for (other, is_scraper) in [("prometheus-config-reloader:v1", true), ("cart", false)] {
+            let containers = [other, "quay.io/prometheus/prometheus:v3"]
+                .map(|image| json!({"name": image, "image": image}));
+            let pod = json!({"metadata": {"namespace": "shop", "name": "a"}, "spec": {"containers": containers}});
+            let mut inventory = Inventory::default();
+            inventory.put(Kind::Pod, &pod);
+            assert_eq!(
+                inventory.workload_names(&"east".into())[0].is_scraper,
+                is_scraper
+            );
+        }
     }
 
     #[test]

@@ -407,6 +407,7 @@ fn workload_names_of(service: usize) -> WorkloadNames {
         workload: ServiceId::new("east", "shop", deployment),
         pods,
         aliases: [program.to_owned()].into(),
+        ..WorkloadNames::default()
     }
 }
 

@@ -92,11 +92,13 @@ async fn publish_workloads(running: &RunningDashboard, cluster: &ClusterName) {
         callee: service(index),
         last_seen: now(),
         count: 100,
+        ..CallEdge::default()
     });
     let mut graph = GraphSnapshot {
         version: 1,
         services: (0..WORKLOADS).map(service).collect(),
         calls: calls.collect(),
+        probe_seen: None,
     };
     graph.services.sort();
     put(running, &graph_topic(cluster), &graph).await;

@@ -1,6 +1,7 @@
 //! Attributes signals to workloads. Senders identify the same program in many ways, and the
 //! directory resolves all of them.
 
+mod addresses;
 mod index;
 mod learned;
 mod owners;
@@ -9,11 +10,14 @@ mod subject;
 mod tests;
 mod unattributed;
 
+pub(crate) use addresses::FORMER_HOLDER_AGE_MS_MAX;
+pub use addresses::{EndKind, FlowEnd};
 pub(crate) use owners::{pod_template_hash, replica_set_template_hash};
 pub(crate) use subject::{OTHER_OBJECT_KIND_ATTRIBUTE, described_resource, is_non_workload_object};
 pub(crate) use unattributed::{UnattributedCounter, sender_name};
 pub use unattributed::{UnattributedReason, UnattributedSignals};
 
+use addresses::AddressBook;
 use index::{NameLookup, WorkloadNameIndex};
 use learned::LearnedNames;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -38,13 +42,16 @@ pub struct WorkloadDirectory {
     names: WorkloadNameIndex,
     aliases: WorkloadNameIndex,
     learned: LearnedNames,
+    book: AddressBook,
 }
 
 impl WorkloadDirectory {
     /// Replaces the names of a workload. A workload without pods and aliases is removed.
-    pub fn update(&mut self, names: WorkloadNames) {
+    pub fn update(&mut self, mut names: WorkloadNames) {
         let workload = names.workload.clone();
+        self.book.update_network(&workload, names.network.take());
         if let Some(before) = self.known.remove(&workload) {
+            self.book.release_pods(&before);
             self.update_indexes(&before, WorkloadNameIndex::remove);
         }
         if names.pods.is_empty() && names.aliases.is_empty() {
@@ -54,12 +61,25 @@ impl WorkloadDirectory {
         if self.known.len() >= WORKLOADS_MAX {
             return;
         }
-        let mut names = names;
         while names.pods.len() > PODS_MAX {
             names.pods.pop_last();
         }
         self.update_indexes(&names, WorkloadNameIndex::insert);
+        self.book.add_pods(&names);
         self.known.insert(workload, names);
+    }
+
+    /// Sets the time until which the addresses that the next updates release were in use.
+    pub(crate) fn set_time(&mut self, now: Timestamp) {
+        self.book.set_time(now);
+    }
+
+    pub(crate) const fn address_book(&self) -> &AddressBook {
+        &self.book
+    }
+
+    pub(crate) fn is_scraper(&self, workload: &ServiceId) -> bool {
+        self.known.get(workload).is_some_and(|one| one.is_scraper)
     }
 
     fn update_indexes(
@@ -116,10 +136,7 @@ impl WorkloadDirectory {
         let Some(owner) = self.owning_workload(resource) else {
             return self.resolve_by_name(resource);
         };
-        let name = &resource.service.name;
-        if !name.is_empty() && name_without_kind(&owner) != name {
-            self.learned.record(name, &owner, at);
-        }
+        self.learn_name(resource, &owner, at);
         Ok(owner)
     }
 
@@ -196,7 +213,7 @@ impl WorkloadDirectory {
         if self.is_empty() {
             return None;
         }
-        let attribute = |key: &str| resource.attributes.get(key).map(String::as_str);
+        let attribute = |key: &str| resource.attributes.value(key);
         let uid =
             attribute("k8s.pod.uid").and_then(|uid| self.uids.find_in_cluster(uid).unique_match());
         let pod = || {
@@ -225,7 +242,7 @@ impl WorkloadDirectory {
     fn workload_of_address(&self, resource: &Resource) -> Option<&ServiceId> {
         ["k8s.pod.ip", "server.address", "net.host.name"]
             .iter()
-            .filter_map(|key| resource.attributes.get(*key))
+            .filter_map(|key| resource.attributes.value(key))
             .find_map(|address| self.addresses.find_in_cluster(address).unique_match())
     }
 

@@ -17,6 +17,7 @@ fn workload(namespace: &str, name: &str, pod: &str, aliases: &[&str]) -> Workloa
         uid: format!("uid-{pod}"),
         ips: vec![format!("ip-{pod}")],
         containers: vec![format!("container-{pod}")],
+        created: None,
     };
     WorkloadNames {
         workload: service_id(namespace, name),
@@ -25,6 +26,7 @@ fn workload(namespace: &str, name: &str, pod: &str, aliases: &[&str]) -> Workloa
             .iter()
             .map(|alias| (*alias).to_owned())
             .collect::<BTreeSet<_>>(),
+        ..WorkloadNames::default()
     }
 }
 

@@ -2,14 +2,17 @@
 //! certificates.
 
 use super::{Owner, Record, creation_time};
+use crate::addresses;
 use crate::fields::{
     Condition, array_at, bool_at, status_condition, str_at, string_at, string_map_at, timestamp_at,
     u32_at,
 };
 use picket_core::quantity;
 use picket_core::time::Timestamp;
+use picket_core::workload_names::{NetworkNames, ServiceAddresses};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
@@ -21,6 +24,7 @@ pub struct Node {
     pub cordoned: bool,
     /// When the node was cordoned, or the Cluster Autoscaler began to remove it.
     pub draining_since: Option<Timestamp>,
+    pub addresses: NetworkNames,
 }
 
 impl Node {
@@ -59,6 +63,7 @@ impl Record for Node {
                 .iter()
                 .filter_map(drain_start_time)
                 .max(),
+            addresses: addresses::of_node(object),
         }
     }
 }
@@ -79,6 +84,8 @@ pub struct Service {
     pub created: Timestamp,
     /// Empty if the Service's endpoints are managed manually or by another controller.
     pub selector: BTreeMap<String, String>,
+    /// Without what only its slices show.
+    pub addresses: ServiceAddresses,
 }
 
 impl Record for Service {
@@ -92,6 +99,7 @@ impl Record for Service {
         Self {
             created: creation_time(object),
             selector,
+            addresses: addresses::of_service(object),
         }
     }
 }
@@ -102,6 +110,8 @@ pub struct EndpointSlice {
     pub ready: u32,
     /// Names of the pods in the slice, whether they are ready or not.
     pub pods: Vec<String>,
+    /// The endpoints that are neither pods nor nodes.
+    pub others: BTreeSet<SocketAddr>,
 }
 
 impl Record for EndpointSlice {
@@ -128,6 +138,7 @@ impl Record for EndpointSlice {
             pods: pods
                 .map(|endpoint| string_at(endpoint, "/targetRef/name"))
                 .collect(),
+            others: addresses::of_other_endpoints(object),
         }
     }
 }

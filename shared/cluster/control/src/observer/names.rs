@@ -46,7 +46,7 @@ impl PublishedNames {
             let known = left.iter().filter_map(|value| {
                 let names = serde_json::from_slice::<WorkloadNames>(&value.value)
                     .ok()
-                    .filter(|names| !names.pods.is_empty())?;
+                    .filter(|names| !names.pods.is_empty() || names.network.is_some())?;
                 Some((names.workload, (now, Digest::of(&value.value))))
             });
             self.written = known.collect();

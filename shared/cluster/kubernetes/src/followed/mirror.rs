@@ -260,11 +260,16 @@ impl ClusterMirror {
         find_suspects(&self.view.inventory, failing)
     }
 
-    /// Returns the names of the workloads, or `None` until the cluster was read completely.
+    /// Returns the names of the workloads, Services and nodes, or `None` until the cluster was read
+    /// completely.
     pub fn workload_names(&self, cluster: &ClusterName) -> Option<Vec<WorkloadNames>> {
         self.view
             .is_complete(&Inventory::KINDS, self.namespace_count)
-            .then(|| self.view.inventory.workload_names(cluster))
+            .then(|| {
+                let mut names = self.view.inventory.workload_names(cluster);
+                names.extend(self.view.inventory.network_names(cluster));
+                names
+            })
     }
 
     pub fn pod_info(&self, cluster: &ClusterName, namespace: &str, name: &str) -> Option<PodInfo> {
