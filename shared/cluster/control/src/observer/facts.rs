@@ -242,6 +242,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             .chain([id.namespace.clone()])
             .collect();
         facts.namespaces_touched = touched.into_iter().collect();
+        facts.callers_unknown = !self.graph.has_source();
         facts.security_rules = self.fired_rules.count(id);
         let (_, errors) = latency_and_error_ratio(&self.detector, id);
         // Service level objectives that users define take precedence over the estimate from the
