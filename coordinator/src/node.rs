@@ -328,9 +328,7 @@ impl NodeHandle {
     /// Raft wakes a hundred times a second for heartbeats and elections. A leader without peers needs
     /// neither.
     fn rest_while_alone(&self) {
-        let metrics = self.node.raft.metrics();
-        let now = metrics.borrow_watched();
-        let is_alone = now.state.is_leader() && now.membership_config.nodes().count() == 1;
+        let is_alone = self.node.leads_alone();
         self.node.raft.runtime_config().tick(!is_alone);
     }
 

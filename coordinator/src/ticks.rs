@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// A snapshot is started after this many bytes of commands, regardless of the number of entries.
 const SNAPSHOT_THRESHOLD_BYTES: u64 = 64 << 20;
+/// How far the replicated clock of an idle, lone node may fall behind before the next tick.
+const IDLE_LAG_MS_MAX: i64 = 900;
 
 /// While this node leads, proposes a `Tick` periodically, which advances the replicated clock. Runs
 /// until dropped. A failed tick is not repeated, because the next one carries a later time.
@@ -36,7 +38,7 @@ pub async fn propose_ticks<C: NodeEnvironment>(node: Arc<Node<C>>, every_ms: u64
         }
         let leads = node.raft.is_leader();
         metrics::gauge!("picket_coordinator_leads").set(if leads { 1.0 } else { 0.0 });
-        if !leads {
+        if !leads || (node.leads_alone() && can_skip_tick(&node)) {
             continue;
         }
         count += 1;
@@ -58,6 +60,17 @@ pub async fn propose_ticks<C: NodeEnvironment>(node: Arc<Node<C>>, every_ms: u64
             Err(error) => tracing::error!(%error, "cannot serialise a tick"),
         }
     }
+}
+
+/// Returns true if nothing waits for the clock. Commands carry their own time, so only readers see
+/// the lag, and it makes facts and evidence look older, never newer. A group skips no tick, because
+/// its members tell by the ticks that they still hear the leader.
+fn can_skip_tick<C: NodeEnvironment>(node: &Node<C>) -> bool {
+    let now = (node.clock)();
+    node.machine.read(|state| {
+        let lag_ms_max = IDLE_LAG_MS_MAX.min(state.settings().limits.facts_ttl_ms / 10);
+        state.is_idle() && (1..lag_ms_max).contains(&now.since_ms(state.now()))
+    })
 }
 
 /// Exports the number of violations of each invariant as metrics. The counters are replicated, so

@@ -1,6 +1,7 @@
 //! `picket actuator`: carries out permitted actions in one cluster. It is the only role with write
 //! credentials.
 
+use super::rest::{AWAKE_WATCH_MS, REST_MAX, RestingClient};
 use super::write_access::WriteAccessReporter;
 use crate::cluster_executor::ClusterExecutor;
 use crate::counted::InstrumentedPort;
@@ -10,7 +11,6 @@ use crate::wiring::{Wiring, build_kubernetes_executor};
 use picket_adapters::journal::FileJournal;
 use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings, WriteGate};
 use picket_coordinator::pki;
-use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::ports::{AuditLog, Coordinator, Journal, RemediationExecutor};
@@ -19,8 +19,6 @@ use picket_gitops::SyncStatusPoller;
 use picket_sqlite::SqliteAuditLog;
 use std::time::Duration;
 
-/// How long one query to the ledger waits for a change, in real time.
-const LEDGER_WATCH_TIMEOUT_MS: u64 = 500;
 /// Real time between two iterations of the actuator's loop. It is short, because each one already
 /// waits for a change in the ledger.
 const STEP_INTERVAL_MS: u64 = 20;
@@ -44,12 +42,8 @@ pub fn audit_log_file_name(cluster: &str) -> String {
 }
 
 /// The coordinator client, executor, audit log and journal that an actuator uses in production.
-pub type ProductionActuatorPorts = ActuatorPorts<
-    InstrumentedPort<CoordinatorClient>,
-    ClusterExecutor,
-    SqliteAuditLog,
-    FileJournal,
->;
+pub type ProductionActuatorPorts =
+    ActuatorPorts<InstrumentedPort<RestingClient>, ClusterExecutor, SqliteAuditLog, FileJournal>;
 
 /// Runs the actuator until it should exit.
 ///
@@ -91,9 +85,9 @@ pub async fn run_with_wrapped_ports<
         tokio::spawn(log_gitops_sync_problems(deliveries, clock.clone()));
     }
     let ports = wrap(ActuatorPorts {
-        coordinator: InstrumentedPort(
+        coordinator: InstrumentedPort(RestingClient::new(
             wiring.coordinator_client(&Principal::Actuator(cluster.into()))?,
-        ),
+        )),
         executor: cluster_executor,
         audit: SqliteAuditLog::open(
             wiring
@@ -103,7 +97,8 @@ pub async fn run_with_wrapped_ports<
         .await?,
         journal: FileJournal::open(wiring.ensure_data_dir(&format!("actuator-{cluster}"))?)?,
     });
-    let mut actuator = Actuator::new(settings, ports, outer_lock::from_config(&wiring.config)?);
+    let mut actuator = Actuator::new(settings, ports, outer_lock::from_config(&wiring.config)?)
+        .with_idle_wait(REST_MAX.as_millis() as u64);
     let reporter = WriteAccessReporter::new(parts::health_reporter(
         wiring,
         Part::Actuator {
@@ -117,7 +112,7 @@ pub async fn run_with_wrapped_ports<
     let (gate, displaced) = (actuator.write_gate(), tokio::sync::Notify::new());
     crate::metrics_endpoint::set_ready(true);
     let step = async || {
-        let result = actuator.step(&*clock, LEDGER_WATCH_TIMEOUT_MS).await;
+        let result = actuator.step(&*clock, AWAKE_WATCH_MS).await;
         if let Some(report) = actuator.take_stop_report() {
             stop_reports.send_replace(Some(report));
         }

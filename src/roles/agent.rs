@@ -12,6 +12,7 @@ mod vectors;
 pub use crate::search_models::{load_retriever_with_fallback, load_shared_retriever};
 
 use super::pager::Pager;
+use super::rest::Rest;
 use crate::bus_marker::BusMarker;
 use crate::counted::InstrumentedPort;
 use crate::election::Candidate;
@@ -28,6 +29,7 @@ use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
 use picket_built_in_agents::built_in_catalogue;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
+use picket_core::incident::IncidentStatus;
 use picket_core::parts::Part;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, DiagnosticEngine};
@@ -47,6 +49,17 @@ const RULES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 const STEP_INTERVAL_MS: u64 = 250;
 /// Added after a step without telemetry. Each step costs a dozen requests for each cluster.
 const IDLE_PAUSE: Duration = Duration::from_millis(750);
+/// The topics that end the agents' rest. Facts are left out: they change every two seconds, and
+/// whatever they say about a service is under `service.`.
+const WAKING_TOPICS: &[&str] = &[
+    "accepted.",
+    "finding.",
+    "finding-accepted.",
+    "graph.",
+    "incident.",
+    "names.",
+    "service.",
+];
 /// The coordinator may be stopping too, and the lease also expires by itself.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The topic whose loss tells the agents that the bus has lost all its values.
@@ -240,7 +253,7 @@ async fn run_together(
             current = number.map(|number| Term::begin(number, &bus, live_kinds));
         }
         let Some(term) = &mut current else {
-            return Ok(());
+            return Ok(Duration::ZERO);
         };
         // The first step waits for the settings, or it would report what they exclude.
         if term
@@ -269,6 +282,7 @@ async fn run_together(
             agents.publish_again().await?;
             (term.must_publish, term.unattributed) = (false, UnattributedPublisher::default());
         }
+        let revision = agents.ledger_revision();
         let stepped = agents.step(wiring.clock.now()).await;
         let signals = agents.used_signal_count();
         let before = std::mem::replace(&mut term.signals, signals);
@@ -295,12 +309,21 @@ async fn run_together(
         if agents.is_idle() {
             tokio::time::sleep(IDLE_PAUSE.div_f64(wiring.clock.speed())).await;
         }
-        stepped
+        stepped?;
+        let has_incident = agents.cases().any(|(_, case)| {
+            case.incident.status == IncidentStatus::Open && !case.incident.is_episode()
+        });
+        if replay || has_incident || !agents.is_idle() || agents.ledger_revision() != revision {
+            return Ok(Duration::ZERO);
+        }
+        let look_ms = wiring.config.mesh.look_interval.ms().unsigned_abs();
+        Ok(Duration::from_millis(look_ms).div_f64(wiring.clock.speed()))
     };
+    let rest = Rest::until_news_or_message(coordinator.clone(), bus.clone(), WAKING_TOPICS, true);
     let pager = Pager::new(&wiring.config.mesh.page_url);
     crate::metrics_endpoint::set_ready(true);
     tokio::select! {
-        () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
+        () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
         () = duty::campaign(&mut candidate, &on_duty), if !replay => {}
         () = crate::cap_pages::forward(coordinator.clone(), pager), if !replay => {}
         _ = futures::future::join_all(rule_updates) => {}

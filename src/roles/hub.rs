@@ -1,5 +1,6 @@
 //! `picket hub`: the one port to which joined clusters connect.
 
+use super::rest::{REST_MAX, Rest};
 use crate::hub::{self, Hub};
 use crate::parts;
 use crate::wiring::Wiring;
@@ -9,7 +10,7 @@ use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use tokio::net::TcpListener;
 
-/// Real time between two reads of the list of clusters, and so the delay of a revocation.
+/// The shortest time between two reads of the list of clusters, and the longest delay of a revocation.
 const STEP_INTERVAL_MS: u64 = 1_000;
 
 /// Runs the endpoint until it should exit.
@@ -27,12 +28,13 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
         .with_context(|| format!("hub.listen: cannot listen on {listen}"))?;
     let bus = wiring.start_bus().await?;
     let reporter = parts::health_reporter(wiring, Part::Hub, Some(bus.clone()));
+    let rest = Rest::until_news(coordinator.clone());
     let endpoint = Hub::new(wiring, bus, coordinator);
     tracing::info!(listen, "the hub's endpoint is up");
     crate::metrics_endpoint::set_ready(true);
-    let step = async || endpoint.follow_fleet().await;
+    let step = async || endpoint.follow_fleet().await.map(|()| REST_MAX);
     tokio::select! {
-        () = super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => Ok(()),
+        () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => Ok(()),
         ended = hub::serve(endpoint.clone(), listener) => ended,
     }
 }

@@ -14,6 +14,7 @@ pub mod observer;
 pub mod pager;
 mod questions;
 pub mod recorder;
+mod rest;
 pub mod sign_in;
 pub(crate) mod site_phase;
 pub mod store;

@@ -2,6 +2,7 @@
 //! the results of actions there.
 
 use super::pager::Pager;
+use super::rest::Rest;
 use crate::bus_marker::BusMarker;
 use crate::counted::InstrumentedPort;
 use crate::link::ClusterBus;
@@ -44,6 +45,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     };
     let role = Principal::Observer(cluster.into());
     let coordinator = InstrumentedPort(wiring.coordinator_client(&role)?);
+    let rest = Rest::until_news(coordinator.0.clone());
     let bus = ClusterBus::start(wiring, &role).await?;
     let reporter = parts::report_on(
         Part::Observer {
@@ -82,14 +84,15 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let mut marker = BusMarker::new(topics::marker_topic(&cluster.into()));
     crate::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
-    super::run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, async || {
+    rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, async || {
         if marker.shows_loss(&bus).await? {
             observer.forget_published();
         }
         observer.step(wiring.clock.now()).await?;
         let until = Instant::now() + BACKLOG_TIME.div_f64(wiring.clock.speed());
         while Instant::now() < until && observer.read_backlog(wiring.clock.now()).await? {}
-        Ok(())
+        let idle_ms = observer.idle_ms(wiring.clock.now()).unsigned_abs();
+        Ok(Duration::from_millis(idle_ms).div_f64(wiring.clock.speed()))
     })
     .await;
     if let Some((saving, file)) = saving.zip(history_file) {

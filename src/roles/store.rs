@@ -5,6 +5,7 @@ pub(crate) mod client;
 
 pub(super) use audit_copy::copy_audit_log;
 
+use super::rest::{REST_MAX, Rest};
 use crate::wiring::Wiring;
 use anyhow::Context as _;
 use futures::StreamExt as _;
@@ -12,12 +13,16 @@ use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::access::{Bindings, Permission, Target};
 use picket_core::config::VectorDb;
+use picket_core::finding_record::FindingRecord;
 use picket_core::ids::Principal;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::{Coordinator as _, HealthReporter, PortResult};
 use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_store::{
-    AnyStore, BatchJournal, LedgerAndBusReader, OversightReader, PostgresSettings, QUERY_SUBJECT,
-    Retention, StoreLocation, StoreRequest, StoreResponse, StoreService,
+    AnyStore, BatchJournal, GRADE_TOPIC_PREFIX, LedgerAndBusReader, OversightReader,
+    PostgresSettings, QUERY_SUBJECT, Retention, StoreLocation, StoreRequest, StoreResponse,
+    StoreService,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -28,6 +33,13 @@ use tokio::sync::watch;
 const DATABASE_VARIABLE: &str = "DATABASE_URL";
 /// Real time between two reads of the ledger and the bus.
 const POLL_INTERVAL_MS: u64 = 1_000;
+/// The topics that the store copies.
+const STORED_TOPICS: &[&str] = &[
+    IncidentRecord::TOPIC_PREFIX,
+    GRADE_TOPIC_PREFIX,
+    PodEvidence::TOPIC_PREFIX,
+    FindingRecord::TOPIC_PREFIX,
+];
 /// Real time between two attempts to aggregate stored metrics into longer intervals.
 const ROLL_UP_INTERVAL_MS: u64 = 10_000;
 /// Maximum size of the journal that buffers records while the database is down. It holds tens of
@@ -148,9 +160,22 @@ pub async fn run(
     );
     let mut follower = LedgerAndBusReader::default();
     let mut oversight = OversightReader::default();
+    let copy_commands = async || {
+        follow_people(&mut oversight, ledger, &owner, &bindings).await?;
+        Ok(REST_MAX)
+    };
+    let copy_records = async || {
+        follower.step(ledger, bus, &owner).await?;
+        Ok(match follower.has_backlog() {
+            true => Duration::ZERO,
+            false => REST_MAX,
+        })
+    };
+    let commands = Rest::until_news(ledger.clone());
+    let records = Rest::until_news_or_message(ledger.clone(), bus.clone(), STORED_TOPICS, false);
     tokio::select! {
-        () = super::run_steps_until_shutdown(POLL_INTERVAL_MS, &(), async || follow_people(&mut oversight, ledger, &owner, &bindings).await) => {}
-        () = super::run_steps_until_shutdown(POLL_INTERVAL_MS, reporter, async || follower.step(ledger, bus, &owner).await) => {}
+        () = commands.run_steps_until_shutdown(POLL_INTERVAL_MS, &(), copy_commands) => {}
+        () = records.run_steps_until_shutdown(POLL_INTERVAL_MS, reporter, copy_records) => {}
         () = serve_queries(&owner, bus) => {}
         () = prune_periodically(&owner) => {}
         () = super::run_steps_until_shutdown(ROLL_UP_INTERVAL_MS, &(), async || owner.roll_up().await) => {}

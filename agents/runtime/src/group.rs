@@ -266,6 +266,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         !self.clusters.values().any(|view| view.is_receiving)
     }
 
+    /// Returns the revision up to which the agents have read the ledger.
+    #[must_use]
+    pub const fn ledger_revision(&self) -> u64 {
+        self.ledger_revision
+    }
+
     /// Returns the entries that changed since the last step, and the ledger's revision after them.
     async fn changed_entries(&self) -> PortResult<(Vec<LedgerEntry>, u64)> {
         let coordinator = &self.agents[0].ports.coordinator;

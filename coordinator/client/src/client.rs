@@ -117,6 +117,13 @@ impl ApiCall<'_> {
             Self::Read { path, .. } => format!("read {path}"),
         }
     }
+
+    fn parse_answer<T: DeserializeOwned>(&self, answer: &[u8]) -> PortResult<T> {
+        serde_json::from_slice(answer).map_err(|e| PortError::Damaged {
+            what: format!("the answer to {}", self.name()),
+            why: e.to_string(),
+        })
+    }
 }
 
 impl CoordinatorClient {
@@ -337,10 +344,20 @@ impl CoordinatorClient {
 
     pub(crate) async fn call<T: DeserializeOwned>(&self, call: &ApiCall<'_>) -> PortResult<T> {
         let answer = self.call_for_bytes(call, RESPONSE_MAX_BYTES).await?;
-        serde_json::from_slice(&answer).map_err(|e| PortError::Damaged {
-            what: format!("the answer to {}", call.name()),
-            why: e.to_string(),
-        })
+        call.parse_answer(&answer)
+    }
+
+    /// Asks only the preferred node, which may wait for `waits_ms`.
+    pub(crate) async fn call_without_retry<T: DeserializeOwned>(
+        &self,
+        call: &ApiCall<'_>,
+        waits_ms: u64,
+    ) -> PortResult<T> {
+        let (name, node) = (call.name(), self.inner.route.preferred_node(Instant::now()));
+        tracing::trace!(call = name, "calling the coordinator");
+        let timeout = Duration::from_millis(ATTEMPT_TIMEOUT_MS + waits_ms);
+        let attempt = self.attempt_call(call, &name, node, timeout, RESPONSE_MAX_BYTES);
+        call.parse_answer(&attempt.await.map_err(|failed| failed.error)?)
     }
 
     pub(crate) async fn call_for_bytes(

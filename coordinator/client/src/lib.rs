@@ -10,6 +10,7 @@ mod errors;
 pub mod guard;
 mod identity;
 mod membership;
+mod news;
 mod once;
 mod policy;
 mod relay;

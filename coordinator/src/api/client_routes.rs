@@ -4,7 +4,8 @@ use super::error::Problem;
 use super::openapi::{self, DocumentedRoute, OperationDoc};
 use super::submitted::{SubmitResult, handle_submit};
 use super::{
-    CLIENT_BODY_MAX_BYTES, Caller, Node, access_routes, backup_route, member_routes, reads,
+    CLIENT_BODY_MAX_BYTES, Caller, Node, access_routes, backup_route, member_routes, news_route,
+    reads,
 };
 use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::http::{HeaderName, HeaderValue};
@@ -131,6 +132,7 @@ fn all_documented_routes() -> Vec<DocumentedRoute> {
         .chain(member_routes::documented_routes())
         .chain(backup_route::documented_routes())
         .chain(access_routes::documented_routes())
+        .chain(news_route::documented_routes())
         .collect()
 }
 

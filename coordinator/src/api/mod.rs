@@ -8,6 +8,7 @@ pub mod client_routes;
 pub mod error;
 pub mod listen;
 mod member_routes;
+mod news_route;
 mod node_calls;
 mod openapi;
 pub mod peer_calls;
@@ -75,6 +76,7 @@ pub struct Node<C: NodeEnvironment = TypeConfig> {
     pki_dir: Option<PathBuf>,
     calls: Semaphore,
     watches: Semaphore,
+    news_waits: Semaphore,
 }
 
 impl<C: NodeEnvironment> Node<C> {
@@ -105,6 +107,7 @@ impl<C: NodeEnvironment> Node<C> {
             pki_dir: None,
             calls: Semaphore::new(CONCURRENT_CALLS_MAX),
             watches: Semaphore::new(CONCURRENT_WATCHES_MAX),
+            news_waits: Semaphore::new(CONCURRENT_WATCHES_MAX),
         }
     }
 
@@ -144,6 +147,13 @@ impl<C: NodeEnvironment> Node<C> {
         } else {
             self.raft.current_leader().await
         }
+    }
+
+    /// Returns true if this node leads a group that has no other member.
+    pub(crate) fn leads_alone(&self) -> bool {
+        let metrics = self.raft.metrics();
+        let now = metrics.borrow_watched();
+        now.state.is_leader() && now.membership_config.nodes().count() == 1
     }
 
     /// Wraps a command for the log, with this node's clock and current term.

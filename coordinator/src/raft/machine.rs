@@ -25,12 +25,47 @@ use tokio::sync::watch;
 /// Maximum number of entries applied before the lock is released for readers.
 const APPLY_BATCH_ENTRIES_MAX: usize = 64;
 
+/// What the waits for news follow. Each number is the index of a log entry.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The last entry that an idle role should wake for.
+    pub news: u64,
+    tick: u64,
+}
+
+impl Progress {
+    /// A snapshot does not say which of its entries were news, so the last one counts.
+    fn after_snapshot(last: Option<LogId>) -> Self {
+        let index = last.map_or(0, |last| last.index);
+        Self {
+            news: index,
+            tick: index,
+        }
+    }
+}
+
+/// Returns true for the commands that an idle mesh keeps sending, and those about leases.
+const fn is_routine(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Tick
+            | Command::PostFacts { .. }
+            | Command::PostChanges { .. }
+            | Command::AcquireLease { .. }
+            | Command::QueueLease { .. }
+            | Command::RenewLease { .. }
+            | Command::ReleaseLease { .. }
+            | Command::ForgetAnswers { .. }
+    )
+}
+
 struct AppliedState {
     last: Option<LogId>,
     membership: StoredMembership,
     state: State,
     /// Bytes of commands applied since the last snapshot was started.
     bytes: u64,
+    progress: Progress,
 }
 
 impl AppliedState {
@@ -56,8 +91,16 @@ impl AppliedState {
                         .check_supported()
                         .map_err(io::Error::other)?;
                 }
+                let followed = |state: &State| (state.revision(), state.stop_epoch());
+                let (before, command) = (followed(&self.state), &attributed.request.command);
                 let mut reply =
                     picket_state_machine::apply(&mut self.state, &attributed, at).answer;
+                if !is_routine(command) || followed(&self.state) != before {
+                    self.progress.news = entry.log_id.index;
+                }
+                if matches!(command, Command::Tick) {
+                    self.progress.tick = entry.log_id.index;
+                }
                 if is_planted(Fault::TokenFromLocalCounter) {
                     corrupt_tokens(&mut reply);
                 }
@@ -75,6 +118,7 @@ impl AppliedState {
 pub struct ReplicatedStateMachine<C: NodeEnvironment = TypeConfig> {
     applied: Arc<RwLock<AppliedState>>,
     revision: watch::Sender<u64>,
+    progress: watch::Sender<Progress>,
     file: SnapshotFile<C::Disk>,
     settings_json: Arc<str>,
 }
@@ -129,6 +173,7 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
                 membership: StoredMembership::default(),
                 state: State::new(settings),
                 bytes: 0,
+                progress: Progress::after_snapshot(None),
             },
             Some((meta, json)) => {
                 let state =
@@ -138,11 +183,13 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
                     membership: meta.last_membership,
                     state,
                     bytes: 0,
+                    progress: Progress::after_snapshot(meta.last_log_id),
                 }
             }
         };
         let revision = watch::Sender::new(applied.state.revision());
         Ok(Self {
+            progress: watch::Sender::new(applied.progress),
             applied: Arc::new(RwLock::new(applied)),
             revision,
             file,
@@ -186,7 +233,14 @@ impl<C: NodeEnvironment> ReplicatedStateMachine<C> {
         self.revision.subscribe()
     }
 
-    fn publish_revision(&self, revision: u64) {
+    /// Returns a receiver that is notified of news and of ticks.
+    pub(crate) fn subscribe_to_progress(&self) -> watch::Receiver<Progress> {
+        self.progress.subscribe()
+    }
+
+    fn publish(&self, revision: u64, progress: Progress) {
+        self.progress
+            .send_if_modified(|now| std::mem::replace(now, progress) != progress);
         self.revision
             .send_if_modified(|now| std::mem::replace(now, revision) != revision);
     }
@@ -213,19 +267,19 @@ impl<C: NodeEnvironment> RaftStateMachine<C> for ReplicatedStateMachine<C> {
         let mut entries = entries.ready_chunks(APPLY_BATCH_ENTRIES_MAX);
         while let Some(chunk) = entries.next().await {
             let mut answered = Vec::with_capacity(chunk.len());
-            let revision = {
+            let (revision, progress) = {
                 let mut applied = self.applied.write().unwrap_or_else(PoisonError::into_inner);
                 for item in chunk {
                     let (entry, responder) = item?;
                     let effect = applied.apply::<C>(&entry)?;
                     answered.extend(responder.map(|responder| (responder, effect)));
                 }
-                applied.state.revision()
+                (applied.state.revision(), applied.progress)
             };
             for (responder, effect) in answered {
                 responder.send(effect);
             }
-            self.publish_revision(revision);
+            self.publish(revision, progress);
         }
         Ok(())
     }
@@ -242,14 +296,15 @@ impl<C: NodeEnvironment> RaftStateMachine<C> for ReplicatedStateMachine<C> {
         let state = snapshot::read(&text).map_err(io::Error::other)?;
         // Write the snapshot first: the log must never be purged beyond the snapshot on disk.
         self.write_snapshot_file(meta.clone(), text).await?;
-        let revision = state.revision();
+        let (revision, progress) = (state.revision(), Progress::after_snapshot(meta.last_log_id));
         *self.applied.write().unwrap_or_else(PoisonError::into_inner) = AppliedState {
             last: meta.last_log_id,
             membership: meta.last_membership.clone(),
             state,
             bytes: 0,
+            progress,
         };
-        self.publish_revision(revision);
+        self.publish(revision, progress);
         Ok(())
     }
 

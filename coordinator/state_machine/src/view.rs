@@ -106,6 +106,18 @@ impl State {
             .count()
     }
 
+    /// Returns true if no entry is open, and no lease other than an election's is held.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.open.is_empty() && self.leases.len() == self.election_count()
+    }
+
+    /// Returns the epoch of the last STOP.
+    #[must_use]
+    pub const fn stop_epoch(&self) -> u64 {
+        self.stop.epoch
+    }
+
     /// Returns the number of violations of each invariant. An invariant that is not listed was
     /// never violated.
     #[must_use]

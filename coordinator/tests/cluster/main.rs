@@ -8,6 +8,7 @@ mod guard;
 mod load;
 mod lost_node;
 mod membership;
+mod news;
 mod openapi;
 mod proxy;
 mod restart;

@@ -136,6 +136,7 @@ impl Caller {
                 )
             }
         };
+        server.audience.arrive(&server.refresh).await;
         let mut access = known_access(&server, &principal);
         if token.is_some() && access.role().is_none() {
             // The role may have been granted since the last poll.

@@ -37,7 +37,7 @@ pub use picket_dashboard_api::wire;
 use axum::Router;
 use guard::AllowedHosts;
 use inventory::Inventory;
-use listen::Poller;
+use listen::{Audience, Poller};
 use picket_core::ids::Principal;
 use picket_core::knowledge::Document;
 use picket_core::parts::ComponentHealthProvider;
@@ -164,6 +164,7 @@ struct ServerState {
     /// Notified after a command, to start a poll at once.
     refresh: Notify,
     refresh_inventory: Notify,
+    audience: Audience,
     /// Set at shutdown. Open streams must end then, or the shutdown would wait for them forever.
     closing: watch::Sender<bool>,
     feeds: Feeds,
@@ -273,6 +274,7 @@ impl Dashboard {
             inventory: watch::Sender::new(Arc::default()),
             refresh: Notify::new(),
             refresh_inventory: Notify::new(),
+            audience: Audience::new(),
             closing: watch::Sender::new(false),
             feeds: Feeds::with_random_ids(),
             streams: Arc::new(Semaphore::new(EVENT_STREAMS_MAX)),

@@ -1,4 +1,4 @@
-//! Polls the coordinator and the bus a few times a second.
+//! Polls the coordinator and the bus: every second, and less often while nobody looks.
 
 use crate::ServerState;
 use crate::mesh::{Call, with_timeout};
@@ -12,6 +12,7 @@ use picket_core::ports::{HealthReporter, PortResult, TopicValue};
 use picket_core::time::Timestamp;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::{Notify, watch};
 
 /// Number of finished ledger entries to fetch in addition to the open ones.
 const FINISHED_ENTRIES_MAX: usize = 40;
@@ -24,6 +25,49 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 const UNATTRIBUTED_TOPIC_PREFIX: &str = "unattributed.";
 /// Timeout for one call to the coordinator or the bus.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The poller rests after this long without a request. An open stream counts every five seconds.
+const UNWATCHED_AFTER: Duration = Duration::from_secs(20);
+/// Time between two polls during the rest. They keep the dashboard's health report current.
+const RESTING_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a request waits for the poll that ends a rest.
+const WAKING_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Tells the poller whether anybody looks at its results.
+pub struct Audience {
+    arrived_at: watch::Sender<Instant>,
+    is_resting: watch::Sender<bool>,
+}
+
+impl Audience {
+    pub fn new() -> Self {
+        Self {
+            arrived_at: watch::Sender::new(Instant::now()),
+            is_resting: watch::Sender::new(false),
+        }
+    }
+
+    /// Counts a request. If the poller rests, waits for a new poll, so that the request sees
+    /// current roles and data.
+    pub async fn arrive(&self, refresh: &Notify) {
+        self.arrived_at.send_replace(Instant::now());
+        if *self.is_resting.borrow() {
+            let mut is_resting = self.is_resting.subscribe();
+            refresh.notify_one();
+            let woken = is_resting.wait_for(|is_resting| !is_resting);
+            _ = tokio::time::timeout(WAKING_TIMEOUT, woken).await;
+        }
+    }
+
+    /// Call this after each poll. Returns true if the poller may rest. It does not after a failed
+    /// poll, because requests would wait for the next one in vain.
+    fn record_poll(&self, has_succeeded: bool, now: Instant) -> bool {
+        let unwatched = now.saturating_duration_since(*self.arrived_at.borrow());
+        let rests = has_succeeded && unwatched >= UNWATCHED_AFTER;
+        self.is_resting.send_replace(rests);
+        rests
+    }
+}
 
 /// Keeps the server's polled state current.
 pub struct Poller {
@@ -46,10 +90,14 @@ impl Poller {
         loop {
             tokio::select! {
                 _ = tick.tick() => {}
-                () = self.server.refresh.notified() => {}
+                () = self.server.refresh.notified() => tick.reset(),
             }
             self.poll(&mut polled, &mut cursor).await;
             self.server.polled.send_replace(Arc::new(polled.clone()));
+            let audience = &self.server.audience;
+            if audience.record_poll(polled.fault.is_empty(), Instant::now()) {
+                tick.reset_after(RESTING_INTERVAL);
+            }
         }
     }
 
@@ -253,4 +301,24 @@ fn merge_unattributed_telemetry(
 pub fn report_unreadable_record(topic: &str) {
     metrics::counter!("picket_dashboard_unreadable_records_total").increment(1);
     tracing::warn!(topic, "skipping an unreadable record on the bus");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt as _;
+
+    #[tokio::test]
+    async fn request_during_a_rest_waits_for_a_new_poll() {
+        let (audience, refresh) = (Audience::new(), Notify::new());
+        let later = Instant::now() + UNWATCHED_AFTER;
+        assert!(!audience.record_poll(false, later));
+        assert!(audience.arrive(&refresh).now_or_never().is_some());
+        assert!(audience.record_poll(true, later + UNWATCHED_AFTER));
+        let mut request = Box::pin(audience.arrive(&refresh));
+        assert!((&mut request).now_or_never().is_none());
+        assert!(refresh.notified().now_or_never().is_some());
+        assert!(!audience.record_poll(true, Instant::now()));
+        assert!(request.now_or_never().is_some());
+    }
 }

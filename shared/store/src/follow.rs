@@ -99,6 +99,12 @@ impl OversightReader {
 }
 
 impl LedgerAndBusReader {
+    /// Returns true if the last poll has left findings for the next one.
+    #[must_use]
+    pub fn has_backlog(&self) -> bool {
+        !self.unstored_pages.is_empty()
+    }
+
     /// Polls the ledger and the bus once. A read position advances only after the records are
     /// durable.
     ///

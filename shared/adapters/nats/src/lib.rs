@@ -11,6 +11,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod wake;
 
 pub use bus::JetStreamBus;
 pub use questions::{IncomingQuestion, QuestionSubscription};

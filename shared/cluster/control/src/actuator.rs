@@ -98,6 +98,7 @@ pub struct Actuator<C, X, A, J, L> {
     stop_report: Option<StopReport>,
     gate: Arc<WriteGate>,
     is_displaced: bool,
+    idle_wait_ms: u64,
 }
 
 /// The actuator's current registration with the coordinator, without which it cannot claim permits.
@@ -185,7 +186,16 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
             stop_report: None,
             gate: Arc::default(),
             is_displaced: false,
+            idle_wait_ms: 0,
         }
+    }
+
+    /// Lets a step with nothing to do wait this long for a ledger change. The coordinator's port
+    /// must then end the wait at a STOP, which need not change the ledger.
+    #[must_use]
+    pub const fn with_idle_wait(mut self, wait_ms: u64) -> Self {
+        self.idle_wait_ms = wait_ms;
+        self
     }
 
     pub const fn ports(&self) -> &ActuatorPorts<C, X, A, J> {
@@ -228,6 +238,10 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         // A failure to raise the fences delays no permit, because the coordinator issues no permits
         // during a STOP.
         let fenced = self.raise_stop_fences(&status, epoch, clock).await;
+        let wait_ms = match proven.is_ok() && fenced.is_ok() && self.is_idle(&status) {
+            true => wait_ms.max(self.idle_wait_ms),
+            false => wait_ms,
+        };
         self.follow_ledger(wait_ms).await?;
         let mut acted = Ok(());
         let mut permits: Vec<_> = std::mem::take(&mut self.permits).into_values().collect();
@@ -243,6 +257,21 @@ impl<C: Coordinator, X: RemediationExecutor, A: AuditLog, J: Journal, L: OuterLo
         let recovered = self.recover_claims(epoch, clock).await;
         self.clean_up_one_cancelled_action(&status, clock).await;
         proven.and(recovered).and(fenced).and(acted)
+    }
+
+    /// Returns true if only news from the coordinator can give the actuator work.
+    fn is_idle(&self, status: &CoordinatorStatus) -> bool {
+        !status.stop.set
+            && status.restore.is_none()
+            && !self.is_displaced
+            && self.stop_report.is_none()
+            && self.permits.is_empty()
+            && self.sent.is_empty()
+            && self.unproven.is_empty()
+            && self.unreported.is_empty()
+            && self.unfenced.is_empty()
+            && self.locks.is_idle()
+            && self.cleanup.is_idle()
     }
 
     /// Refuses a group that a restore has replaced, and notices a newer actuator.

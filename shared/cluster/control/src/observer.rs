@@ -15,6 +15,7 @@ mod outbox;
 mod paging;
 mod problems;
 mod published;
+mod rest;
 mod revision_health;
 mod security_rules;
 

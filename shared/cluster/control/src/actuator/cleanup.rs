@@ -56,6 +56,10 @@ impl CleanupQueue {
         }
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.newly_cancelled.is_empty() && self.due.is_empty()
+    }
+
     /// Makes the actions that were cancelled during the previous step due for cleanup.
     pub(super) fn begin_step(&mut self) {
         self.due.extend(

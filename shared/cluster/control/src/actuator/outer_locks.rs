@@ -65,6 +65,10 @@ impl<L: OuterLock> OuterLocks<L> {
         }
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.held.is_empty() && self.waiting.is_empty()
+    }
+
     /// Locks either all scopes of a ledger entry or none. `scopes` is sorted to prevent deadlock.
     pub(super) async fn acquire(
         &mut self,

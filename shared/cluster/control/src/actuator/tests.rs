@@ -120,6 +120,7 @@ struct FakeLedger {
     restore_epoch: u64,
     backup_revision: u64,
     uploaded: Vec<JournaledAct>,
+    last_wait_ms: u64,
 }
 
 struct FakeEntry {
@@ -441,8 +442,9 @@ impl Coordinator for FakePorts {
             .collect())
     }
 
-    async fn watch(&self, revision: u64, _wait_ms: u64) -> PortResult<WatchPage> {
-        let ledger = self.ledger.lock().unwrap();
+    async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
+        let mut ledger = self.ledger.lock().unwrap();
+        ledger.last_wait_ms = wait_ms;
         let changes = ledger
             .changes
             .iter()

@@ -54,6 +54,10 @@ impl ActivityPublisher {
         }
     }
 
+    pub const fn is_busy(&self) -> bool {
+        !self.outbox.is_empty()
+    }
+
     pub fn forget_published(&mut self) {
         self.log.forget_published();
     }

@@ -73,6 +73,10 @@ impl ObjectPublisher {
         *self = Self::new(self.cluster.clone(), self.source.clone());
     }
 
+    pub(super) const fn is_busy(&self) -> bool {
+        self.is_in_round
+    }
+
     /// Does a bounded part of the work.
     ///
     /// # Errors

@@ -15,6 +15,10 @@ impl Outbox {
         self.0.push((topic, value));
     }
 
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub async fn flush<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
         while !self.0.is_empty() {
             self.send_some(bus).await?;

@@ -24,6 +24,23 @@ async fn unready_target_does_not_block_others() {
 }
 
 #[tokio::test]
+async fn waits_long_only_with_nothing_to_do() {
+    let world = FakePorts::new();
+    let mut actuator = world.actuator().with_idle_wait(5_000);
+    let mut wait_of_step = async || {
+        _ = world.step(&mut actuator).await;
+        world.ledger.lock().unwrap().last_wait_ms
+    };
+    world.ledger.lock().unwrap().stop.set = true;
+    assert_eq!(wait_of_step().await, 0);
+    world.ledger.lock().unwrap().stop.set = false;
+    world.not_ready.store(1, Ordering::SeqCst);
+    world.add_permit("act-1", "shop");
+    assert_eq!(wait_of_step().await, 5_000);
+    assert_eq!(wait_of_step().await, 0, "the permit is still to be claimed");
+}
+
+#[tokio::test]
 async fn quarantine_leaves_the_observer_time_to_inspect_the_pod() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();

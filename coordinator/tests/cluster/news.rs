@@ -1,0 +1,48 @@
+//! Tests of waiting for news.
+
+use crate::group::{TestCluster, acquire_lease, eventually, http_client};
+use crate::watch::post_facts_and_enable_autonomy;
+use picket_core::coordination::Command;
+use picket_core::ids::Principal;
+use picket_core::ports::Coordinator as _;
+use std::time::Duration;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stop_and_a_lost_quorum_end_the_wait_but_a_lease_does_not() {
+    let mut group = TestCluster::start().await;
+    post_facts_and_enable_autonomy(&group).await;
+    let follower = group.wait_for_leader().await % 3 + 1;
+    let actuator = Principal::Actuator("east".into());
+    let http = http_client(&group.pki_dir(), &actuator);
+    let url = format!("https://{}/v1/news", group.addresses[&follower]);
+    let news = async |query: &str| {
+        let answer = http.get(format!("{url}{query}")).send().await.unwrap();
+        answer.json::<u64>().await.ok()
+    };
+    let person = group.human_client(&[follower]);
+    // A linearizable read lets the follower catch up.
+    person.status().await.unwrap();
+    let before = news("").await.unwrap();
+    acquire_lease(&person, "lease", "a").await.unwrap();
+    person.status().await.unwrap();
+    // On a busy machine, a late tick can end a wait with an error.
+    let short = format!("?seen={before}&wait_ms=600");
+    let unchanged = eventually("a wait without news", || news(&short)).await;
+    assert_eq!(unchanged, before);
+
+    let long = format!("?seen={before}&wait_ms=30000");
+    let (woken, stopped) = tokio::join!(
+        tokio::time::timeout(Duration::from_secs(20), eventually("news", || news(&long))),
+        person.submit("stop".into(), Command::Stop { keep_undos: false })
+    );
+    stopped.unwrap();
+    assert!(woken.unwrap() > before);
+
+    let client = group.client(&actuator, &[follower]);
+    for id in (1..=3).filter(|id| *id != follower) {
+        group.stop(id).await;
+    }
+    let ended = tokio::time::timeout(Duration::from_secs(20), client.wait_for_news()).await;
+    let error = ended.unwrap().unwrap_err().to_string();
+    assert!(error.contains("hears no leader"), "{error}");
+}
