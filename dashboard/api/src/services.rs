@@ -10,6 +10,8 @@ pub struct Graph {
     /// Sorted by id.
     pub nodes: Vec<Node>,
     pub edges: Vec<Edge>,
+    /// True if nothing shows the cluster's calls, so that every blast radius is unknown.
+    pub calls_unknown: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -43,6 +45,22 @@ pub struct Edge {
     pub callee: u32,
     /// Number of calls seen; 0 if unknown.
     pub calls: u64,
+    /// What shows the calls now: `spans`, `client metrics`, `service graph connector`, `OBI` or
+    /// `probe`.
+    pub sources: Vec<String>,
+    pub connections: Option<Connections>,
+}
+
+/// The TCP connections of an edge since it appeared, as the probe saw them on the caller's side.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Connections {
+    pub opened: u64,
+    pub failed: u64,
+    /// The latest mean round-trip time.
+    pub rtt_ms: Option<f64>,
+    /// The kind of database that usually listens on the callee's port.
+    pub database: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

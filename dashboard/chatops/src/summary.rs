@@ -391,8 +391,14 @@ fn describe_actuator_report(entry: &LedgerEntry) -> Option<String> {
 fn describe_blast_radius(entry: &LedgerEntry) -> String {
     let pods = entry.cost_pods;
     let services = entry.proposal.services_degraded;
+    let mut reasons = entry.violations.iter().map(|one| &one.reason);
+    let callers = if reasons.any(|reason| reason.starts_with("the blast radius is unknown")) {
+        "; its callers are unknown, because the cluster has no traces or `picket flows`"
+    } else {
+        ""
+    };
     format!(
-        "{pods} {} unavailable at a time; {services} {} degraded",
+        "{pods} {} unavailable at a time; {services} {} degraded{callers}",
         format_count(pods, "pod"),
         format_count(services, "service")
     )

@@ -7,8 +7,9 @@ use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::workload_names::{PodNames, WorkloadNames};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The images of programs that collect metrics from pods, without registry, path and tag.
-const SCRAPER_IMAGES: [&str; 11] = [
+/// The images of programs that watch pods, without registry, path and tag.
+const SCRAPER_IMAGES: [&str; 12] = [
+    "picket",
     "prometheus",
     "vmagent",
     "victoria-metrics",
@@ -25,8 +26,12 @@ const SCRAPER_IMAGES: [&str; 11] = [
 const SCRAPER_HELPERS: [&str; 5] = ["reload", "thanos", "rbac-proxy", "oauth", "proxyv2"];
 
 /// Returns true if a pod does nothing but collect metrics. One with a collector as its sidecar
-/// makes calls of its own.
+/// makes calls of its own. Picket counts too: the observer connects to pods to test a quarantine,
+/// which must not put Picket into their blast radius.
 fn is_scraper(pod: &Pod) -> bool {
+    if pod.applications.iter().any(|name| name == "picket") {
+        return true;
+    }
     let mut scrapes = false;
     for container in pod
         .containers

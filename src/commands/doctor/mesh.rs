@@ -7,9 +7,10 @@ use crate::commands::{current_user, db};
 use crate::unattributed::{self, UnattributedSender};
 use crate::wiring::Wiring;
 use picket_core::coordination::CoordinatorStatus;
+use picket_core::graph::GraphSnapshot;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::membership::seat_of;
-use picket_core::ports::Coordinator as _;
+use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_embedding::model;
 use picket_nats::JetStreamBus;
 use picket_store::{StoreRequest, StoreResponse};
@@ -240,4 +241,23 @@ pub async fn check_telemetry(bus: &JetStreamBus) -> Vec<CheckResult> {
         CheckResult::warning(format!("{cluster}: telemetry"), found, fix)
     };
     by_reason.into_iter().map(warning).collect()
+}
+
+/// Warns about each cluster whose published service graph has no source.
+pub async fn check_service_graphs(bus: &JetStreamBus) -> Vec<CheckResult> {
+    const PREFIX: &str = "graph.";
+    let values = with_timeout(async { Ok(bus.latest(PREFIX, 0).await?) }).await;
+    let warnings = values.into_iter().flatten().filter_map(|value| {
+        let graph: GraphSnapshot = serde_json::from_slice(&value.value).ok()?;
+        let cluster = value.topic.strip_prefix(PREFIX)?;
+        (!graph.has_source()).then(|| {
+            CheckResult::warning(
+                format!("{cluster}: service graph"),
+                "nothing shows the calls between services, so the blast radius is unknown",
+                "Send traces, or run `picket flows` (docs/flows.md). Until then, actions that \
+                 callers would notice need approval.",
+            )
+        })
+    });
+    warnings.collect()
 }

@@ -61,6 +61,7 @@ async fn check_all(wiring: &Wiring) -> Vec<CheckResult> {
     checks.extend(people::check_people(wiring).await);
     if let Ok(bus) = &bus {
         checks.extend(mesh::check_telemetry(bus).await);
+        checks.extend(mesh::check_service_graphs(bus).await);
         checks.push(mesh::check_store(wiring).await);
     }
     checks.push(mesh::check_embedding_model(

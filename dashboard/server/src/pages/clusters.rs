@@ -11,14 +11,14 @@ use axum::Json;
 use axum::extract::Path;
 use picket_core::access::{AccessChange, Permission, Target};
 use picket_core::coordination::Command;
-use picket_core::graph::CallEdge;
+use picket_core::graph::{CallEdge, EdgeSource};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::parts::format_duration_ms;
 use picket_core::phase::Phase;
 use picket_core::telemetry_coverage::ServiceCoverage;
 use picket_core::topics::{PublishedService, graph_topic};
-use picket_dashboard_api::services::{Cluster, Coverage, Edge, Graph, Node};
+use picket_dashboard_api::services::{Cluster, Connections, Coverage, Edge, Graph, Node};
 use picket_store::sees_service;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,26 +110,51 @@ impl<'a> Nodes<'a> {
     ) -> Graph {
         let index: BTreeMap<&ServiceId, u32> = services.iter().copied().zip(0..).collect();
         let mut edges = BTreeMap::new();
-        let mut add = |caller: &ServiceId, callee: &ServiceId, count: u64| {
-            if let (Some(from), Some(to)) = (index.get(caller), index.get(callee)) {
-                edges.insert((*from, *to), count);
+        let mut add = |caller: &ServiceId, callee: &ServiceId, call: Option<&CallEdge>| {
+            if let (Some(&caller), Some(&callee)) = (index.get(caller), index.get(callee)) {
+                let edge = Edge {
+                    caller,
+                    callee,
+                    ..call.map(describe_call).unwrap_or_default()
+                };
+                edges.insert((caller, callee), edge);
             }
         };
         for (caller, callee) in recorded {
-            add(caller, callee, 0);
+            add(caller, callee, None);
         }
         for call in calls(self.view, cluster) {
-            add(&call.caller, &call.callee, call.count);
+            add(&call.caller, &call.callee, Some(call));
         }
-        let edge = |((caller, callee), calls): ((u32, u32), u64)| Edge {
-            caller,
-            callee,
-            calls,
-        };
+        let published = self.view.inventory.graphs.get(&graph_topic(cluster));
         Graph {
             nodes: services.iter().map(|service| self.node(service)).collect(),
-            edges: edges.into_iter().map(edge).collect(),
+            edges: edges.into_values().collect(),
+            calls_unknown: !published.is_some_and(|graph| graph.has_source()),
         }
+    }
+}
+
+/// Returns an edge without its ends.
+fn describe_call(call: &CallEdge) -> Edge {
+    let sources = call.sources.keys().map(|source| match source {
+        EdgeSource::Spans => "spans",
+        EdgeSource::ClientMetrics => "client metrics",
+        EdgeSource::ServiceGraphConnector => "service graph connector",
+        EdgeSource::Obi => "OBI",
+        EdgeSource::Probe => "probe",
+        EdgeSource::Other => "other",
+    });
+    Edge {
+        calls: call.count,
+        sources: sources.map(str::to_owned).collect(),
+        connections: call.connections.as_ref().map(|figures| Connections {
+            opened: figures.opened,
+            failed: figures.failed,
+            rtt_ms: figures.rtt_ms,
+            database: figures.database.clone(),
+        }),
+        ..Edge::default()
     }
 }
 

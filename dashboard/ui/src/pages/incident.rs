@@ -126,7 +126,9 @@ fn surroundings(detail: &IncidentDetail) -> AnyView {
         .iter()
         .filter(|node| node.hops.is_some_and(|hops| hops > 0));
     let reached: Vec<&str> = reached.map(|node| node.name.as_str()).collect();
-    let names = if reached.is_empty() {
+    let names = if reached.is_empty() && detail.graph.calls_unknown {
+        super::services::CALLS_UNKNOWN.to_owned()
+    } else if reached.is_empty() {
         "no known service depends on this one".to_owned()
     } else {
         reached.join(", ")

@@ -18,6 +18,7 @@ use picket_dashboard_presentation::reach::blast_radius;
 use std::cmp::Reverse;
 
 const TABLE_ROWS_MAX: usize = 25;
+pub const CALLS_UNKNOWN: &str = "Nothing shows the calls in this cluster, so the blast radius is unknown. Send traces, or run the probe `picket flows` (docs/flows.md).";
 
 pub fn page() -> Vec<AnyView> {
     let cluster = Memo::new(|_| match app().parameter("cluster") {
@@ -70,7 +71,7 @@ fn results(mut graph: Graph) -> AnyView {
     if graph.nodes.is_empty() {
         return paragraph(
             "empty",
-            "No service is known in this cluster. Services appear once the observer has listed the workloads, and calls once traces arrive.",
+            "No service is known in this cluster. Services appear once the observer has listed the workloads, and calls once traces or flows arrive.",
         );
     }
     let (search, open) = (
@@ -110,7 +111,13 @@ fn results(mut graph: Graph) -> AnyView {
         (false, _) => nothing(),
     };
     let legend = "Calls run from left to right; a dashed one closes a cycle. Size shows traffic, and a halo the blast radius of the chosen service.";
+    let unknown = if graph.calls_unknown {
+        CALLS_UNKNOWN
+    } else {
+        ""
+    };
     let drawing = vec![
+        paragraph("note", unknown),
         hint,
         picture(&shown, &open),
         paragraph("small quiet", legend),
@@ -148,7 +155,7 @@ fn with_neighbours(graph: &Graph, matches: &[bool]) -> Graph {
             part.edges.push(Edge {
                 caller,
                 callee,
-                calls: edge.calls,
+                ..edge.clone()
             });
         }
     }
@@ -187,12 +194,39 @@ fn state(node: &Node) -> AnyView {
     }
 }
 
+fn connections(edge: &Edge) -> String {
+    let Some(figures) = &edge.connections else {
+        return String::new();
+    };
+    let mut parts = Vec::from_iter(figures.database.clone());
+    parts.push(format!("{} opened", figures.opened));
+    parts.extend((figures.failed > 0).then(|| format!("{} failed", figures.failed)));
+    parts.extend(
+        figures
+            .rtt_ms
+            .map(|ms| format!("round trip {} ms", number(ms))),
+    );
+    parts.join(", ")
+}
+
+/// Lists edges by the service at their other end, which is the first of a pair.
+fn edge_table(title: &'static str, edges: Vec<(&Node, &Edge)>) -> AnyView {
+    let rows = edges.into_iter().map(|(other, edge)| {
+        vec![
+            link("", &service_href(other), &other.name),
+            span("", &edge.sources.join(", ")),
+            span("", &connections(edge)),
+        ]
+    });
+    table(&[title, "Sources", "Connections"], rows.collect(), "")
+}
+
 fn service(graph: &Graph, index: usize) -> AnyView {
     let (mut callers, mut callees) = (Vec::new(), Vec::new());
-    for (from, to) in calls(graph) {
+    for (edge, (from, to)) in graph.edges.iter().zip(calls(graph)) {
         if let (Some(caller), Some(callee)) = (graph.nodes.get(from), graph.nodes.get(to)) {
-            callers.extend((to == index).then_some(caller.name.as_str()));
-            callees.extend((from == index).then_some(callee.name.as_str()));
+            callers.extend((to == index).then_some((caller, edge)));
+            callees.extend((from == index).then_some((callee, edge)));
         }
     }
     let node = &graph.nodes[index];
@@ -201,6 +235,11 @@ fn service(graph: &Graph, index: usize) -> AnyView {
         .iter()
         .filter(|node| node.hops == Some(1))
         .count();
+    let radius = if graph.calls_unknown {
+        "unknown".to_owned()
+    } else {
+        count(dependents as u32, "other service")
+    };
     let history = Page::Incidents
         .with("q", &node.name)
         .with("namespace", &node.namespace);
@@ -209,10 +248,10 @@ fn service(graph: &Graph, index: usize) -> AnyView {
         facts(vec![
             ("Pods ready", pods(node)),
             ("Requests", traffic(node)),
-            ("Called by", callers.join(", ")),
-            ("Calls", callees.join(", ")),
-            ("Blast radius", count(dependents as u32, "other service")),
+            ("Blast radius", radius),
         ]),
+        edge_table("Called by", callers),
+        edge_table("Calls", callees),
         link("", &history.href(), "Its incidents"),
     ];
     panel(&node.id, parts)

@@ -345,6 +345,13 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 .await?;
             news.into_iter()
                 .for_each(|names| self.detector.register_workload(names));
+            let before = (self.graph.version(), self.graph.has_source());
+            self.edges
+                .resolve_probe_flows(&mut self.graph, &self.detector);
+            // The flows have already waited for the names, so what they add is published at once.
+            if (self.graph.version(), self.graph.has_source()) != before {
+                self.graph_at = None;
+            }
         }
         let is_measured_by_others = self
             .others_at
@@ -452,6 +459,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 let at = Some(signal.at());
                 let is_of_container = matches!(signal, Signal::Metric(point) if point.name == "container.memory.working_set");
                 let is_new = at > *newest || (is_of_container && at > *newest_of_container);
+                // Flows do not show the agents that a workload's pods have a problem.
+                let is_new = is_new && !matches!(signal, Signal::Flow(_));
                 if is_new && !signal.resource().attributes.contains_key(SignalBatch::SOURCE_ATTRIBUTE) {
                     *newest = (*newest).max(at);
                     if is_of_container {
