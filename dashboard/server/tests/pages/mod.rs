@@ -257,6 +257,10 @@ async fn incident_has_its_curves_and_the_exact_change_and_can_be_judged() {
         (detail.graph.nodes[0].hops, detail.can_judge),
         (Some(0), true)
     );
+    assert!(
+        detail.graph.calls_unknown,
+        "without a published graph, the blast radius must be unknown"
+    );
 
     wait_for(&running, "", "/api/agents/sre", "inc-1").await;
     let verdict = json!({ "request_id": "judge-001", "correct": false, "cause": "memory_leak" });
