@@ -73,6 +73,8 @@ enum Command {
     Notifier,
     /// Run the recorder, which writes decisions and incidents to the store and answers queries.
     Recorder,
+    /// Run the eBPF probe, which reports the TCP connections of this node to a gateway.
+    Flows(roles::flows::FlowsOptions),
     /// Run the telemetry bus of a local mesh.
     #[command(hide = true)]
     Bus {
@@ -338,6 +340,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Hub => roles::hub::run(&wiring()?).await?,
         Command::Notifier => roles::notifier::run(&wiring()?).await?,
         Command::Recorder => roles::recorder::run(&wiring()?).await?,
+        Command::Flows(options) => return roles::flows::run(options).await,
         Command::Bus { data, port } => roles::bus::run(data, port).await?,
         Command::SignIn => roles::sign_in::run(&wiring()?).await?,
         Command::Up(options) => up::run(&options).await?,

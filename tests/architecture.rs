@@ -22,6 +22,7 @@ const ADAPTER_DEPENDENCIES: &[&str] = &[
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-core", &[]),
     ("picket-detection", &["picket-core"]),
+    ("picket-flows", &["picket-files", "picket-http"]),
     ("picket-knowledge", &["picket-core"]),
     ("picket-diagnosis", &["picket-core", "picket-knowledge"]),
     (

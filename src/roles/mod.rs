@@ -7,6 +7,7 @@ mod chat;
 pub mod coordinator;
 pub mod dashboard;
 mod embedded;
+pub mod flows;
 pub mod gateway;
 pub mod hub;
 pub mod notifier;

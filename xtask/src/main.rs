@@ -11,6 +11,7 @@ mod eval;
 mod image;
 mod model;
 mod packages;
+mod probe;
 mod python;
 mod suites;
 mod test_programs;
@@ -65,6 +66,8 @@ enum Command {
     },
     /// Build the dashboard page (WebAssembly).
     Dashboard,
+    /// Compile the eBPF program of `picket flows`.
+    Probe,
     /// Build the container image, without a container daemon.
     Image(image::ImageOptions),
     /// Measure speed. Needs a release build, which takes many minutes the first time.
@@ -98,6 +101,7 @@ fn main() -> ExitCode {
         Command::Dashboard => {
             dashboard::build().map(|dist| println!("the page is in {}", dist.display()))
         }
+        Command::Probe => probe::build(),
         Command::Image(options) => image::run(&options),
         Command::Bench(command) => bench::run(&command),
         Command::Eval(options) => eval::run(&options),

@@ -117,6 +117,16 @@ pub const IPROUTE: Package = Package {
     debian: "iproute2",
     why: "partitions in the coordinator's chaos test",
 };
+pub const CLANG: Package = Package {
+    file: "clang",
+    debian: "clang",
+    why: "the eBPF program",
+};
+pub const LLVM: Package = Package {
+    file: "llvm-strip",
+    debian: "llvm",
+    why: "the eBPF program",
+};
 
 /// What the node of `cargo xtask cluster` needs besides Kubernetes itself.
 pub const KUBERNETES_NODE: &[Package] = &[
