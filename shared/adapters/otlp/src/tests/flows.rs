@@ -84,7 +84,7 @@ fn obis_failed_connections_are_flows_if_they_name_their_ends() {
         sum(FAILED, 2, true, vec![number_point(7.0, &owners)]),
         sum(FAILED, 2, true, vec![number_point(7.0, &[])]),
     ]);
-    let [metric, flow] = signals.as_slice() else {
+    let [flow, metric] = signals.as_slice() else {
         panic!("{signals:?}")
     };
     assert_eq!(metric["type"], "metric");
