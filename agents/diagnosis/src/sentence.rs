@@ -147,6 +147,7 @@ fn describe_harm(incident: &Incident, service: &ServiceId) -> (String, String) {
         .unwrap_or((&incident.service, Vec::new()));
     let has = |s| symptoms.contains(&s);
     let mut own = incident.anomalies.iter().filter(|a| &a.service == service);
+    let unconnected = own.clone().find(|a| a.is_about_connections());
     let is_unreached = own.any(|a| a.series == UNREACHED_PODS_SERIES);
     let harm = match () {
         () if has(Symptom::OomKilled) => "was killed for memory",
@@ -159,6 +160,12 @@ fn describe_harm(incident: &Incident, service: &ServiceId) -> (String, String) {
         () if has(Symptom::FailedScheduling) => "has pods that cannot be scheduled",
         () if is_unreached => "does not get its requests",
         () if has(Symptom::ReplicasUnavailable) => "has pods that are not ready",
+        () if let Some(callee) = unconnected.and_then(|a| a.peer.as_ref()) => {
+            return (
+                service.name.clone(),
+                format!("cannot connect to {}", callee.name),
+            );
+        }
         () if has(Symptom::DiskFilling) => "is running out of disk",
         () if has(Symptom::CertificateExpiring) => "will fail TLS handshakes",
         () if has(Symptom::SecurityFinding) => "behaves suspiciously",

@@ -83,7 +83,10 @@ pub fn describe_measured_and_usual(anomaly: &Anomaly) -> String {
     if anomaly.symptom == Symptom::Idle {
         return describe_idle_time(anomaly);
     }
-    if anomaly.detector == DetectorKind::Alert || !anomaly.symptom.is_built_in() {
+    if anomaly.detector == DetectorKind::Alert
+        || anomaly.is_about_connections()
+        || !anomaly.symptom.is_built_in()
+    {
         return anomaly.series.clone();
     }
     let whose = if anomaly.object.is_some() {

@@ -35,6 +35,7 @@ pub fn describe_deviation(anomaly: &Anomaly, value: f64, expected: f64) -> Strin
     };
     match anomaly.symptom {
         _ if anomaly.detector == DetectorKind::Alert => anomaly.series.clone(),
+        _ if anomaly.is_about_connections() => anomaly.series.clone(),
         Symptom::LatencyHigh | Symptom::DependencyLatencyHigh => {
             format!("the slowest 5 % take over {now} ms, usually {usual} ms")
         }

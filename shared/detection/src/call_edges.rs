@@ -80,6 +80,7 @@ impl Detector {
                 }
                 _ => return None,
             },
+            Signal::Flow(flow) => return self.failed_connection_host(flow),
             _ => return None,
         };
         let name = peer.callee_name()?;

@@ -1,6 +1,7 @@
 //! Detects anomalies in telemetry signals.
 
 mod attribution;
+mod flows;
 mod history;
 mod recovery;
 mod services;
@@ -10,6 +11,7 @@ pub(crate) use services::ServiceTable;
 
 use crate::alerts::AlertTracker;
 use crate::changes::ChangeLog;
+use crate::connections::ConnectionWatch;
 use crate::directory::{
     UnattributedCounter, UnattributedReason, UnattributedSignals, WorkloadDirectory,
     described_resource,
@@ -50,6 +52,9 @@ pub struct Detector {
     stored: BTreeMap<ServiceId, LearnedServiceState>,
     alerts: AlertTracker,
     changes: ChangeLog,
+    connections: ConnectionWatch,
+    /// The ports of workloads to which a scraper has connected.
+    scraped_ports: BTreeSet<(ServiceId, u16)>,
     closed: Option<Timestamp>,
     active: Vec<Anomaly>,
     left_out: u64,
@@ -77,6 +82,8 @@ impl Detector {
             stored: BTreeMap::new(),
             alerts: AlertTracker::default(),
             changes: ChangeLog::default(),
+            connections: ConnectionWatch::default(),
+            scraped_ports: BTreeSet::new(),
             closed: None,
             active: Vec::new(),
             left_out: 0,
@@ -119,6 +126,7 @@ impl Detector {
             for (service, state) in self.services.iter_mut() {
                 state.observe_workload(readings(service), now);
             }
+            self.connections.observe_callees(readings, now);
         }
     }
 
@@ -170,9 +178,8 @@ impl Detector {
         }) {
             return;
         }
-        // Flows are used only for the service graph. Metrics already count the same calls.
-        if matches!(signal, Signal::Flow(_)) {
-            return;
+        if let Signal::Flow(flow) = signal {
+            return self.observe_flow(flow);
         }
         let resource = described_resource(signal);
         let Some(position) = self.attribute(signal, &resource) else {
@@ -219,6 +226,7 @@ impl Detector {
         self.active = found.into_iter().map(|f| self.resolve_peer(f)).collect();
         self.active
             .extend(self.alerts.anomalies(now, &self.services));
+        self.active.extend(self.connections.tick(now));
         self.active.clone()
     }
 

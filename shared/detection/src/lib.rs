@@ -15,6 +15,7 @@
 //! | `seasonal` | swings of load that recur at the same time of the day or week |
 //! | `suppress` | consecutive-breach persistence with hysteresis |
 //! | `outage` | calls that worked and now fail, before they have a baseline |
+//! | `connections` | TCP connections that worked and now all fail |
 //! | `forecast` | Theil–Sen line to a bound |
 //! | `isolation_forest`, `joint` | Isolation Forest (Liu, Ting, Zhou 2008) over a service's features |
 //! | `stream` | nearest-neighbour novelty of the levels, envelope and calendar residual of any series |
@@ -30,6 +31,7 @@ mod baseline;
 mod cadence;
 mod call_edges;
 mod changes;
+mod connections;
 mod correlate;
 mod counter;
 mod detector;

@@ -167,6 +167,36 @@ fn zero_replicas_explain_more_than_slow_calls() {
 }
 
 #[test]
+fn failed_connections_alone_show_a_scale_to_zero() {
+    let counts = "20 of 20 connections from search to port 80 of index failed in 40 s";
+    let scene = IncidentScene::new(120)
+        .with_symptom("search", Symptom::DependencyErrorsHigh, 90)
+        .edit_last_anomaly(|a| {
+            a.detector = picket_core::anomaly::DetectorKind::Direct;
+            (a.peer, a.object) = (Some(service_id("index")), Some("port 80".into()));
+            (a.series, a.value) = (counts.into(), 1.0);
+        })
+        .edit_readings("search", |r| r.request_rate = None)
+        .edit_readings("index", |r| {
+            (r.replicas_desired, r.replicas_before_zero, r.request_rate) = (Some(0), Some(2), None);
+        });
+    assert!(matches!(remedy(&scene), Some((Cause::ScaledToZero, _))));
+    let diagnosis = scene.diagnose();
+    let expected = "search cannot connect to index because index was scaled to zero";
+    assert!(
+        diagnosis.sentence.starts_with(expected),
+        "{}",
+        diagnosis.sentence
+    );
+    assert!(
+        diagnosis
+            .evidence
+            .iter()
+            .any(|one| one.text.contains(counts))
+    );
+}
+
+#[test]
 fn limit_is_raised_only_for_kills_of_current_pods() {
     let killed = |edit: fn(&mut WorkloadPods)| {
         let scene = IncidentScene::new(70).with_symptom("index", Symptom::OomKilled, 60);

@@ -71,6 +71,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
         view.add_api_evidence(&incident.service, &mut diagnosis);
+        view.add_failed_connections(&incident, &mut diagnosis);
         let joined = suspects.iter().flat_map(|service| {
             let findings = view.findings.of_workload(kind, service);
             let changes = view.changes_since(std::slice::from_ref(service), Timestamp(0));

@@ -50,6 +50,14 @@ impl ClusterView {
         add_facts(diagnosis, 'k', texts.into_iter().flatten().cloned());
     }
 
+    /// Adds the failed connections of the incident's services that are no symptom of it.
+    pub(crate) fn add_failed_connections(&self, incident: &Incident, diagnosis: &mut Diagnosis) {
+        let texts = self
+            .detector
+            .describe_failed_connections(&incident.services);
+        add_facts(diagnosis, 'n', texts);
+    }
+
     /// Returns the context of an incident at the time up to which the metrics are complete. Later
     /// events may be missing from the metrics.
     pub(crate) fn diagnosis_context(

@@ -9,6 +9,7 @@ mod failures;
 mod first_scan;
 mod foreign_changes;
 mod grading;
+mod isolated;
 mod names;
 mod objects;
 mod outbox;
@@ -26,6 +27,7 @@ use activity::ActivityPublisher;
 use containment::SuspectPod;
 use failures::{Observations, SuspectedFailures};
 use foreign_changes::ExternalChangeTracker;
+use isolated::IsolatedPods;
 use names::PublishedNames;
 use outbox::CONCURRENT_PUTS;
 use picket_core::action::Digest;
@@ -123,6 +125,7 @@ pub struct Observer<B, C, R> {
     /// Actions that the last round found in the ledger and that are not watched yet.
     pending_watches: Vec<LedgerEntry>,
     suspects: BTreeMap<EntryId, SuspectPod>,
+    isolated: IsolatedPods,
     fired_rules: FiredRules,
     grades: Vec<(EntryId, Outcome)>,
     foreign_changes: ExternalChangeTracker,
@@ -184,6 +187,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             pods_read_at: Timestamp::default(),
             pending_watches: Vec::new(),
             suspects: BTreeMap::new(),
+            isolated: IsolatedPods::default(),
             fired_rules: FiredRules::default(),
             grades: Vec::new(),
             foreign_changes: ExternalChangeTracker::default(),
@@ -276,6 +280,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let inspected = Box::pin(self.inspect_next_suspect(now)).await;
         self.send_grades(epoch).await?;
         inspected?;
+        Box::pin(self.isolated.step(&self.bus, &self.reader, now)).await?;
         // These come last, because no action may wait for them.
         if let Some(activity) = &mut self.activity {
             activity.step(&self.bus, &self.settings.cluster, now).await;
@@ -450,6 +455,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
         let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
         let activity = &mut self.activity;
+        let (suspects, isolated) = (&mut self.suspects, &mut self.isolated);
         let is_past = !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
         let mut backlog =
             is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
@@ -472,6 +478,10 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 }
                 detector.observe(signal);
                 edges.observe(signal, graph, detector);
+                if let Signal::Flow(flow) = signal {
+                    let ungraded = suspects.values_mut().filter_map(|one| one.check.watch.as_mut());
+                    isolated.observe(flow, ungraded, detector, now);
+                }
                 if let Some(activity) = activity {
                     activity.observe(signal, detector);
                 }

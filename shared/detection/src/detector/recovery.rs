@@ -58,6 +58,9 @@ impl Detector {
     ) -> bool {
         let mut anomalies = anomalies.into_iter();
         anomalies.all(|anomaly| {
+            if anomaly.is_about_connections() {
+                return !self.connections.lasts(anomaly);
+            }
             let state = self.services.get(&anomaly.service);
             !needs_evidence_of_recovery(anomaly)
                 || state.is_none_or(|state| state.has_recovered(anomaly, now, &self.settings))
@@ -67,7 +70,9 @@ impl Detector {
     /// Continues an anomaly of an incident that was open before a restart. Its series is judged
     /// against the level from before that incident, whatever this detector has learned.
     pub fn inherit_anomaly(&mut self, anomaly: &Anomaly) {
-        if needs_evidence_of_recovery(anomaly)
+        if anomaly.is_about_connections() {
+            self.connections.inherit(anomaly);
+        } else if needs_evidence_of_recovery(anomaly)
             && let Some(position) = self.find_or_add_service(&anomaly.service, anomaly.last_seen)
         {
             self.services.state_at(position).inherit_anomaly(anomaly);
@@ -97,8 +102,11 @@ impl Detector {
             if let Some(state) = self.services.get_mut(service) {
                 state.accept_levels(*at, now, &self.settings);
             }
-            self.active
-                .retain(|a| a.service != *service || a.detector != DetectorKind::Baseline);
+            self.connections.accept(service, *at);
+            self.active.retain(|a| {
+                let is_level = a.detector == DetectorKind::Baseline || a.is_about_connections();
+                a.service != *service || !is_level
+            });
             false
         });
     }

@@ -1,26 +1,38 @@
 //! Decides whether a quarantined pod is isolated. An API server accepts a NetworkPolicy even if
 //! nothing enforces it, so only a connection that worked before and fails now counts.
 
+use super::BreachWatch;
 use picket_core::outcome::{Containment, Outcome};
 use picket_core::pod_inspection::{PodInspection, Probe};
 use picket_core::ports::{PortError, PortResult};
+use picket_core::time::Timestamp;
 
 /// One silent probe may be a lost packet.
 const SILENT_PROBES_MIN: u32 = 2;
 /// How long a network plugin may take to enforce the policy.
 const ENFORCEMENT_MS_MAX: i64 = 30_000;
+/// How long the grade waits for a report of the pod's connections. Its node may have no probe.
+const REPORT_WAIT_MS_MAX: i64 = 40_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct IsolationCheck {
     /// The last inspection before the pod got the quarantine label.
     pub before: Option<PodInspection>,
+    /// Set while the pod is silent, if the cluster has reports of connections.
+    pub watch: Option<BreachWatch>,
     silent_in_a_row: u32,
 }
 
 impl IsolationCheck {
     /// Takes an inspection from `elapsed_ms` after the quarantine. Returns `None` if another one is
-    /// needed.
-    pub fn grade(&mut self, now: &PortResult<PodInspection>, elapsed_ms: i64) -> Option<Outcome> {
+    /// needed. `has_flows` says whether the cluster has reports of connections.
+    pub fn grade(
+        &mut self,
+        now: &PortResult<PodInspection>,
+        at: Timestamp,
+        elapsed_ms: i64,
+        has_flows: bool,
+    ) -> Option<Outcome> {
         let silent_in_a_row = std::mem::take(&mut self.silent_in_a_row) + 1;
         let not_verified = |why: &str| Some(Containment::NotVerified.because(why));
         let for_now = |why: &str| not_verified(why).filter(|_| elapsed_ms >= ENFORCEMENT_MS_MAX);
@@ -32,8 +44,23 @@ impl IsolationCheck {
         if let Some(why) = self.obstacle(now) {
             return not_verified(why);
         }
+        if let Some(breach) = self.watch.as_ref().and_then(|one| one.breach.as_ref()) {
+            return not_verified(&format!(
+                "the quarantine has failed: the pod {breach} after it took effect. Check the \
+                 network plugin's rules, or delete the pod"
+            ));
+        }
+        // The plugin may not enforce the policy yet, and the probe's own connection is no breach.
+        if now.probe != Probe::Silent {
+            self.watch = None;
+        } else if has_flows && self.watch.is_none() {
+            self.watch = Some(BreachWatch::new(now.location.clone(), at));
+        }
+        let awaits_report = self.watch.as_ref().is_some_and(|watch| {
+            !watch.has_whole_report && at.since_ms(watch.since) < REPORT_WAIT_MS_MAX
+        });
         match now.probe {
-            Probe::Silent if silent_in_a_row >= SILENT_PROBES_MIN => {
+            Probe::Silent if silent_in_a_row >= SILENT_PROBES_MIN && !awaits_report => {
                 Some(Containment::Isolated.because(
                     "a probe connected to the pod before and gets no answer now, and no \
                      NetworkPolicy admits its traffic. Open connections may survive",
@@ -97,13 +124,14 @@ mod tests {
         };
         let mut check = IsolationCheck {
             before: before.map(|probe| pod(probe, false)),
-            silent_in_a_row: 0,
+            ..IsolationCheck::default()
         };
         let mut probes = (0..100).step_by(3).zip(after.iter().cycle());
         let first = probes.find_map(|(at_s, probe)| {
             let mut now = pod(*probe, true);
             change(&mut now);
-            Some((at_s, check.grade(&Ok(now), at_s * 1000)?.describe()))
+            let grade = check.grade(&Ok(now), Timestamp(at_s * 1000), at_s * 1000, false)?;
+            Some((at_s, grade.describe()))
         });
         first.expect("the quarantine must get a grade")
     }
@@ -112,6 +140,50 @@ mod tests {
     fn pod_is_isolated_once_a_probe_that_connected_stays_silent() {
         let (at_s, why) = grade(Some(Connected), &[Connected, Silent, Silent], |_| {});
         assert!(at_s == 6 && why.starts_with("isolated: "), "{at_s} {why}");
+    }
+
+    #[test]
+    fn grade_waits_for_the_connections_after_the_policy_is_enforced() {
+        use crate::monitor::FlowNames;
+        use crate::monitor::breach::tests::{POD, location, opened};
+        use picket_core::signal::FlowSide;
+        // The policy is enforced from 12 s on, and the node reports every nine seconds.
+        let grade = |connects_until_s: i64, has_probe: bool| {
+            let pod = |probe| PodInspection {
+                location: location(),
+                is_running: true,
+                is_quarantined: true,
+                probe,
+                ..PodInspection::default()
+            };
+            let mut check = IsolationCheck {
+                before: Some(pod(Connected)),
+                ..IsolationCheck::default()
+            };
+            let first = (0..100).step_by(3).find_map(|at_s| {
+                let mut flow = opened(at_s, FlowSide::Client, POD, "203.0.113.7");
+                flow.tcp.take_if(|_| at_s - 9 >= connects_until_s);
+                if let Some(watch) = check.watch.as_mut().filter(|_| has_probe && at_s % 9 == 0) {
+                    watch.observe(&flow, flow.at, FlowNames::default);
+                }
+                let now = Ok(pod(if at_s < 12 { Connected } else { Silent }));
+                let grade = check.grade(&now, flow.at, at_s * 1000, true)?;
+                Some((at_s, grade.describe()))
+            });
+            first.expect("the quarantine must get a grade")
+        };
+        let failed = "not verified: the quarantine has failed: the pod opened a connection to \
+                      203.0.113.7:443";
+        for ((at_s, why), expected_s, expected) in [
+            (grade(12, true), 27, "isolated: "),
+            (grade(99, true), 27, failed),
+            (grade(99, false), 54, "isolated: "),
+        ] {
+            assert!(
+                at_s == expected_s && why.starts_with(expected),
+                "{at_s} {why}"
+            );
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! counts against the action only if the rest of the cluster has not deteriorated too. Each sample
 //! gives a yes or a no, and a sequential test decides when there are enough samples.
 
+pub(crate) mod breach;
 mod isolation;
 mod revert;
 mod rollout;
@@ -12,6 +13,7 @@ mod sequential;
 #[cfg(test)]
 mod tests;
 
+pub use breach::{BreachWatch, FlowNames};
 pub use isolation::IsolationCheck;
 pub use revert::ApiHealth;
 pub use sample::{HealthSample, ServiceHealth};

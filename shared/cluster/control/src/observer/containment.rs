@@ -2,6 +2,7 @@
 //! probes it before and afterwards.
 
 use super::evidence::redact_record;
+use super::isolated::IsolatedPod;
 use super::{Observer, mark_if_due, to_json_bytes};
 use crate::monitor::IsolationCheck;
 use picket_core::action::Remediation;
@@ -25,7 +26,7 @@ pub(super) struct SuspectPod {
     incident: IncidentId,
     service: ServiceId,
     name: String,
-    check: IsolationCheck,
+    pub check: IsolationCheck,
     attempts_left: u32,
     inspected_at: Option<Timestamp>,
     applied_at: Option<Timestamp>,
@@ -45,6 +46,14 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let is_ahead = matches!(entry.state, S::AwaitingApproval | S::Queued | S::Permitted);
         if !is_ahead && !matches!(entry.state, S::Approved | S::Claimed | S::Observing) {
             self.suspects.remove(&entry.id);
+            let result = entry.outcome.as_ref().and_then(Outcome::containment);
+            if result == Some(Containment::Isolated) && entry.child.is_none() {
+                let (incident, service) = (entry.proposal.incident.clone(), action.service.clone());
+                let pod = IsolatedPod::new(incident, service, pod.clone(), None);
+                self.isolated.add(&entry.id, pod);
+            } else {
+                self.isolated.lift(&entry.id);
+            }
             return;
         }
         let suspect = self.suspects.entry(entry.id.clone());
@@ -119,8 +128,16 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             Err(error) => tracing::warn!(entry = %id, %error, "failed to inspect a suspect pod"),
         }
         let elapsed_ms = suspect.applied_at.map(|at| now.since_ms(at));
-        match elapsed_ms.and_then(|ms| suspect.check.grade(&found, ms)) {
-            Some(outcome) => self.grades.push((id, outcome)),
+        let has_flows = self.isolated.has_probes(now);
+        match elapsed_ms.and_then(|ms| suspect.check.grade(&found, now, ms, has_flows)) {
+            Some(outcome) => {
+                if outcome.containment() == Some(Containment::Isolated) {
+                    let (incident, watch) = (suspect.incident, suspect.check.watch);
+                    let pod = IsolatedPod::new(incident, suspect.service, suspect.name, watch);
+                    self.isolated.add(&id, pod);
+                }
+                self.grades.push((id, outcome));
+            }
             None => drop(self.suspects.insert(id, suspect)),
         }
         published

@@ -357,7 +357,8 @@ fn current_service_health(
         p95_usual_s: latency.and_then(|l| l.1),
         error_ratio: errors.map(|e| e.0),
         error_ratio_usual: errors.and_then(|e| e.1),
-        reported: detector.last_request_report(service),
+        reported: (detector.last_request_report(service))
+            .or_else(|| detector.last_connection_report(service)),
     }
 }
 
