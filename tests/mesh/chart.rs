@@ -108,6 +108,7 @@ fn wrong_values_are_refused_with_advice() {
     }
     for (value, reason) in [
         ("--set=flows.namespace=tools", "another namespace"),
+        ("--set-json=flows.networkNamespaces=[]", "or flows.cgroups"),
         (NARROWED, "set flows.nodeCidrs"),
     ] {
         assert_fails(&mut template(&[FLOWS, value]), reason);
@@ -117,7 +118,7 @@ fn wrong_values_are_refused_with_advice() {
 #[test]
 fn probe_has_its_own_namespace_one_capability_and_no_key() {
     assert!(!pods(&render(&[])).contains_key("flows"));
-    let options = "--set=flows.nodeCidrs={10.0.0.0/16},flows.cgroups={/sys/fs/cgroup/kubepods},\
+    let options = "--set=flows.nodeCidrs={10.0.0.0/16},\
                    flows.gatewayUrl=https://gateway.example:4318";
     for role in [&[][..], JOINED] {
         let objects = render(&[role, &[FLOWS, NARROWED, options]].concat());
@@ -134,6 +135,7 @@ fn probe_has_its_own_namespace_one_capability_and_no_key() {
         let pods = pods(&objects);
         let (pod, container) = (pods["flows"], &pods["flows"]["containers"][0]);
         assert_eq!(pod["automountServiceAccountToken"], false);
+        assert!(pod["hostPID"].is_null());
         assert_eq!(
             container["securityContext"]["capabilities"],
             json!({"drop": ["ALL"], "add": ["SYS_ADMIN"]})
@@ -145,6 +147,11 @@ fn probe_has_its_own_namespace_one_capability_and_no_key() {
         // Without `--help`, it would load the probe into this machine's kernel.
         run_successfully(picket().args(texts(&container["args"])).arg("--help"));
     }
+    let objects = render(&[FLOWS, "--set=flows.cgroups={/sys/fs/cgroup/kubepods}"]);
+    let pod = pods(&objects)["flows"];
+    let added = &pod["containers"][0]["securityContext"]["capabilities"]["add"];
+    assert_eq!(texts(added), ["SYS_ADMIN", "SYS_PTRACE"]);
+    assert_eq!(pod["hostPID"], true);
 }
 
 /// A test of `picket-kubernetes` compares `rbac.yaml` with the requests that Picket sends.

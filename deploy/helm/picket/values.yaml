@@ -159,8 +159,9 @@ flows:
   namespace: ""
   # If false, the namespace must exist and admit privileged pods.
   createNamespace: true
-  # The filter in the kernel: the nodes' folders with the network namespaces of pods, and cgroups.
+  # The filter in the kernel admits what either list matches. These folders hold the network namespaces of pods.
   networkNamespaces: [/var/run/netns]
+  # Folders of cgroup v2. They give the probe hostPID and SYS_PTRACE.
   cgroups: []
   # By default, the gateway's Service without TLS.
   gatewayUrl: ""

@@ -1,8 +1,11 @@
 {{- /* The probe is in no row of the table of components: it has another namespace, and takes nothing from `pods`. */}}
 {{- if (.Values.flows).enabled }}
-{{- $own := .Values.flows }}
+{{- $own := deepCopy .Values.flows }}
 {{- if not $own.securityContext }}
 {{- fail "the values of flows are missing; upgrade with --reset-then-reuse-values instead of --reuse-values" }}
+{{- end }}
+{{- if not (or $own.networkNamespaces $own.cgroups) }}
+{{- fail "set flows.networkNamespaces or flows.cgroups, so that the probe finds the pods" }}
 {{- end }}
 {{- $full := include "picket.fullname" . }}
 {{- $namespace := include "picket.flowsNamespace" . }}
@@ -62,6 +65,11 @@ spec:
       # The probe tells the kubelet's connections from others by the network that it runs in.
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
+      {{- if $own.cgroups }}
+      # It finds the network namespaces of a cgroup through its processes.
+      hostPID: true
+      {{- with $own.securityContext.capabilities }}{{ $_ := set . "add" (append (.add | default list) "SYS_PTRACE" | uniq) }}{{ end }}
+      {{- end }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
