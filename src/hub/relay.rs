@@ -6,7 +6,7 @@ use crate::link::wire::{self, Call, Reply};
 use crate::roles::store::client::query_store;
 use picket_coordinator::pki::ClusterIdentity;
 use picket_core::action::Digest;
-use picket_core::config::NatsSettings;
+use picket_core::config::{NatsSettings, TelemetryPayload};
 use picket_core::ids::{ClusterName, Principal};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus as _, PortError, PortResult, Subscription, TopicValue};
@@ -69,7 +69,8 @@ impl Relay {
         let now = Instant::now();
         let telemetry = Budget::per_period(share(nats.telemetry_max_bytes), age, now);
         Self {
-            bus,
+            // A cluster's share is counted in compressed JSON, which is what its link carries.
+            bus: bus.with_telemetry_payload(TelemetryPayload::Json),
             telemetry: Mutex::new(telemetry),
             audit: Mutex::new(Budget::new(AUDIT_BYTES_PER_S, AUDIT_BURST_BYTES, now)),
             topic_bytes_max: usize::try_from(share(nats.topics_max_bytes)).unwrap_or(usize::MAX),

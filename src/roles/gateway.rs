@@ -109,7 +109,10 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     };
     let reporter = parts::report_on(part, bus.clone());
     let batches_max = wiring.config.gateway.buffer_batches_max;
-    let buffer = BusIngestor::new(Arc::new(bus.clone()), batches_max);
+    // Readers of JSON may subscribe by namespace, and a link to a hub is faster with many batches.
+    let merges = mesh.nats.telemetry_payload.is_binary() && !wiring.config.hub.is_joined();
+    let buffer =
+        BusIngestor::new(Arc::new(bus.clone()), batches_max).with_merged_namespaces(merges);
     let reported = Arc::new(ReportingIngestor {
         ingestor: LinkedIngestor { bus, buffer },
         reporter,

@@ -11,7 +11,7 @@ use async_nats::header::{NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, NATS_MESSAGE_ID};
 use async_nats::jetstream::context::{PublishError, PublishErrorKind};
 use async_nats::jetstream::{Context, Error as ServerError, ErrorCode};
 use picket_core::action::Digest;
-use picket_core::config::NatsSettings;
+use picket_core::config::{NatsSettings, TelemetryPayload};
 use picket_core::ports::{Bus, Delivery, PortError, PortResult, Subscription, TopicValue};
 use picket_core::signal::SignalBatch;
 use std::collections::HashMap;
@@ -38,6 +38,7 @@ pub struct JetStreamBus {
     telemetry: Arc<LazyStream>,
     topics: Arc<LazyStream>,
     cursors: Arc<Mutex<Cursors>>,
+    telemetry_payload: TelemetryPayload,
 }
 
 impl std::fmt::Debug for JetStreamBus {
@@ -86,7 +87,15 @@ impl JetStreamBus {
             telemetry: Arc::new(LazyStream::new(streams.telemetry_config())),
             topics: Arc::new(LazyStream::new(streams.topics_config())),
             cursors: Arc::default(),
+            telemetry_payload: settings.telemetry_payload,
         })
+    }
+
+    /// Publishes telemetry in this form, whatever the settings say.
+    #[must_use]
+    pub fn with_telemetry_payload(mut self, telemetry_payload: TelemetryPayload) -> Self {
+        self.telemetry_payload = telemetry_payload;
+        self
     }
 
     /// Returns the servers' URLs without credentials.
@@ -181,11 +190,11 @@ impl JetStreamBus {
 impl Bus for JetStreamBus {
     async fn publish(&self, batch: &SignalBatch, dedupe: &Digest) -> PortResult<()> {
         let subject = batch.subject();
-        let payload = payload::encode(batch)
+        let (encoding, payload) = payload::encode(batch, self.telemetry_payload)
             .map_err(|why| PortError::refused(format!("publishing to {subject}"), why))?;
         let mut headers = HeaderMap::new();
         headers.insert(NATS_MESSAGE_ID, dedupe.0.as_str());
-        headers.insert(payload::ENCODING_HEADER, payload::GZIP);
+        headers.insert(payload::ENCODING_HEADER, encoding);
         self.send(&self.telemetry, subject, headers, payload).await
     }
 

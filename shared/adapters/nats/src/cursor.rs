@@ -190,12 +190,12 @@ impl ConsumerCursor {
             {
                 continue;
             }
-            let gzip = message
+            let encoding = message
                 .headers
                 .as_ref()
                 .and_then(|headers| headers.get(payload::ENCODING_HEADER))
-                .is_some_and(|encoding| encoding.as_str() == payload::GZIP);
-            let batch = payload::decode(&message.payload, gzip).map(std::sync::Arc::new);
+                .map(|encoding| encoding.as_str());
+            let batch = payload::decode(&message.payload, encoding).map(std::sync::Arc::new);
             let reply = message
                 .reply
                 .as_ref()

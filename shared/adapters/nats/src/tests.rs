@@ -4,6 +4,7 @@ use super::server::{NatsChild, spawn};
 use super::{JetStreamBus, StreamSettings};
 use picket_adapters::conformance::{gauge_batch, gauge_value};
 use picket_core::action::Digest;
+use picket_core::config::{NatsSettings, TelemetryPayload};
 use picket_core::ports::{Bus, PortError, Subscription};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -191,6 +192,28 @@ async fn delivers_invalid_payload_as_error() {
     let pulled = bus.pull(&subscription("sre"), 9, 1_000).await.unwrap();
     assert!(pulled[0].batch.is_err());
     assert_eq!(gauge_value(&pulled[1]), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn setting_keeps_the_payload_of_earlier_releases() {
+    let (_dir, server) = start_server().await;
+    let settings = NatsSettings {
+        telemetry_payload: TelemetryPayload::Json,
+        ..NatsSettings::default()
+    };
+    let json = JetStreamBus::connect_with(&server.url(), &settings).await;
+    let (json, binary) = (json.unwrap(), connect(&server).await);
+    let context = async_nats::jetstream::new(binary.client());
+    for (n, bus, encoding) in [(1, &json, "gzip"), (2, &binary, "picket-1")] {
+        let batch = gauge_batch("east", n);
+        bus.publish(&batch, &dedupe_key(n)).await.unwrap();
+        let stream = context.get_stream("TELEMETRY").await.unwrap();
+        let stored = stream.get_raw_message(n.into()).await.unwrap();
+        let header = stored.headers.get("Content-Encoding").unwrap();
+        assert_eq!(header.as_str(), encoding);
+    }
+    let pulled = json.pull(&subscription("sre"), 9, 1_000).await.unwrap();
+    assert_eq!(pulled.iter().map(gauge_value).collect::<Vec<_>>(), [1, 2]);
 }
 
 /// Returns the space that one batch takes in the stream.
