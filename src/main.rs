@@ -1,5 +1,8 @@
 //! The `picket` binary.
 
+// The futures of the roles nest deeply.
+#![recursion_limit = "256"]
+
 use clap::{CommandFactory as _, Parser, Subcommand};
 use picket::commands::{
     account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, hold,
