@@ -433,7 +433,7 @@ fn set_generation(metadata: &mut serde_json::Map<String, Value>, kind: &str, gen
 /// The finaliser of `SplitMix64`. Unlike the standard library's hasher, it is stable across Rust
 /// versions.
 #[must_use]
-pub(crate) fn mix_bits(mut x: u64) -> u64 {
+pub fn mix_bits(mut x: u64) -> u64 {
     x = x.wrapping_add(0x9e37_79b9_7f4a_7c15);
     x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -5,6 +5,7 @@ mod detect;
 mod diagnosis;
 mod embed;
 mod graph;
+mod ingest;
 mod long_log;
 mod observer;
 mod policy;
@@ -24,6 +25,8 @@ pub enum BenchCommand {
     Embed(embed::EmbedOptions),
     /// Measure blast radius queries and updates of the service graph.
     Graph(graph::GraphOptions),
+    /// Measure the gateway, NATS and detection under load, beside Prometheus.
+    Ingest(ingest::IngestOptions),
     /// Measure an observer's memory, CPU time and output in a large cluster.
     Observer(observer::ObserverOptions),
     /// Measure decision latency, for the policy alone and with a local three-node coordinator.
@@ -44,6 +47,7 @@ pub async fn run(
         BenchCommand::Diagnosis(options) => diagnosis::run(options),
         BenchCommand::Embed(options) => embed::run(options),
         BenchCommand::Graph(options) => graph::run(options),
+        BenchCommand::Ingest(options) => ingest::run(options).await,
         BenchCommand::Observer(options) => observer::run(options).await,
         BenchCommand::Policy(options) => policy::run(options).await,
     }

@@ -16,6 +16,19 @@ use std::time::Duration;
 pub const TOKEN: &str = "reads";
 /// Number of Deployments in a namespace.
 pub const DEPLOYMENTS_PER_NAMESPACE: usize = 50;
+pub const NAMESPACE_PREFIX: &str = "team-";
+
+/// Creates the cluster at the time `at`.
+pub fn create(workloads: usize, pods: usize, at: Timestamp) -> anyhow::Result<SimCluster> {
+    let mut cluster = SimCluster::new("bench", 1, at, SimParameters::default());
+    for workload in 0..workloads {
+        create_workload(&mut cluster, workload, pods)?;
+        for object in surroundings::objects_around(workload, &namespace(workload)) {
+            cluster.store.create(object)?;
+        }
+    }
+    Ok(cluster)
+}
 
 /// Serves the cluster's API until the process is stopped. Prints a line when it is ready.
 pub async fn serve(
@@ -24,18 +37,7 @@ pub async fn serve(
     pods: usize,
     changing_percent: f64,
 ) -> anyhow::Result<()> {
-    let mut cluster = SimCluster::new(
-        "bench",
-        1,
-        Timestamp(1_767_600_000_000),
-        SimParameters::default(),
-    );
-    for workload in 0..workloads {
-        create_workload(&mut cluster, workload, pods)?;
-        for object in surroundings::objects_around(workload, &namespace(workload)) {
-            cluster.store.create(object)?;
-        }
-    }
+    let cluster = create(workloads, pods, Timestamp(1_767_600_000_000))?;
     let cluster = Arc::new(Mutex::new(cluster));
     let api = router(
         cluster.clone(),
@@ -83,16 +85,20 @@ pub async fn serve(
     }
 }
 
-fn namespace(workload: usize) -> String {
-    format!("team-{}", workload / DEPLOYMENTS_PER_NAMESPACE)
+pub fn namespace(workload: usize) -> String {
+    format!("{NAMESPACE_PREFIX}{}", workload / DEPLOYMENTS_PER_NAMESPACE)
 }
 
-fn pod_name(workload: usize, pod: usize) -> String {
+pub fn workload_name(workload: usize) -> String {
+    format!("service-{workload}")
+}
+
+pub fn pod_name(workload: usize, pod: usize) -> String {
     format!("service-{workload}-5d4f8c7b9-{pod}")
 }
 
 fn create_workload(cluster: &mut SimCluster, workload: usize, pods: usize) -> anyhow::Result<()> {
-    let (name, namespace) = (format!("service-{workload}"), namespace(workload));
+    let (name, namespace) = (workload_name(workload), namespace(workload));
     let set = format!("{name}-5d4f8c7b9");
     let labels = json!({"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": namespace, "pod-template-hash": "5d4f8c7b9"});
     let template = json!({"metadata": {"labels": labels}, "spec": pod_spec(&name)});

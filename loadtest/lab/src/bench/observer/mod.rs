@@ -1,7 +1,7 @@
 //! `picket bench observer`: measures the memory and CPU time of an observer in a large cluster, and
 //! how much it writes to the bus and to the coordinator's log.
 
-mod cluster;
+pub(super) mod cluster;
 mod metered;
 mod surroundings;
 

@@ -1,0 +1,51 @@
+//! Reads the CPU time, the memory and the log of a child process.
+
+use anyhow::Context as _;
+use nix::time::clock_getcpuclockid;
+use nix::unistd::Pid;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const LOG_LINES_SHOWN: usize = 10;
+
+pub struct Process {
+    pub name: String,
+    pub pid: u32,
+    pub log: PathBuf,
+}
+
+#[derive(Copy, Clone, Debug, Default, serde::Serialize)]
+pub struct Usage {
+    /// User and system time of all threads.
+    pub cpu_s: f64,
+    pub rss_mb: f64,
+}
+
+impl Process {
+    /// Returns what the process has used since its start. Fails if it has exited.
+    pub fn usage(&self) -> anyhow::Result<Usage> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid));
+        let status = status.unwrap_or_default();
+        // A process that has exited keeps its status, without this line, until it is waited for.
+        let rss = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        let rss = rss.with_context(|| format!("{} has exited", self.name))?;
+        let rss_kib: f64 = rss.trim().trim_end_matches(" kB").parse()?;
+        // The hundredths of a second in /proc are too coarse for an idle process.
+        let cpu = clock_getcpuclockid(Pid::from_raw(self.pid.try_into()?))?.now()?;
+        Ok(Usage {
+            cpu_s: Duration::from(cpu).as_secs_f64(),
+            rss_mb: rss_kib * 1024.0 / 1e6,
+        })
+    }
+
+    /// Returns the last lines of the log that `is_wanted` accepts, under a heading; empty if there
+    /// are none.
+    pub fn log_end(&self, is_wanted: impl Fn(&str) -> bool) -> String {
+        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
+        let lines: Vec<_> = log.lines().filter(|line| is_wanted(line)).collect();
+        match &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..] {
+            [] => String::new(),
+            last => format!("\n\n{}:\n{}", self.log.display(), last.join("\n")),
+        }
+    }
+}
