@@ -10,6 +10,7 @@ mod dashboard_files;
 mod demo;
 #[path = "../python/environment.rs"]
 mod environment;
+mod gateways;
 mod joining;
 mod kill_nine;
 mod login;

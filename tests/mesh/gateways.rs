@@ -1,0 +1,103 @@
+//! Tests two gateways on one bus, up to its capacity.
+
+use crate::run::{free_port, program_path};
+use picket::local_mesh::Supervisor;
+use picket::wiring::{CLOCK_VARIABLE, Wiring};
+use picket_adapters::clock::{RunClock, wall_clock};
+use picket_core::parts::{Part, PartReport};
+use picket_core::ports::{Bus as _, Subscription};
+use reqwest::StatusCode;
+use serde_json::{Value, json};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// Starts a gateway whose bus has the smallest telemetry stream. Returns its HTTP address.
+fn start_gateway(dir: &Path, nats_url: &str) -> (Supervisor, String) {
+    for folder in ["logs", "pids"] {
+        std::fs::create_dir_all(dir.join(folder)).unwrap();
+    }
+    let address = format!("127.0.0.1:{}", free_port());
+    std::fs::write(dir.join("token"), "secret").unwrap();
+    let config = json!({"mesh": {
+        "nats_url": nats_url,
+        "nats": {"telemetry_max_bytes": 16 << 20},
+        "otlp_grpc_listen": format!("127.0.0.1:{}", free_port()),
+        "otlp_http_listen": address,
+        "clusters": [{"name": "east", "ingest_token_file": dir.join("token")}],
+    }});
+    std::fs::write(dir.join("picket.yaml"), config.to_string()).unwrap();
+    let clock = (CLOCK_VARIABLE, RunClock::real().to_env_string());
+    let mut supervisor = Supervisor::with_program(program_path("picket"), dir, clock);
+    supervisor.start("gateway", &["gateway"]).unwrap();
+    (supervisor, address)
+}
+
+/// Returns a request with random lines of 4 kB.
+fn log_request(lines: usize) -> Value {
+    let record = |_| {
+        let line = hex::encode(rand::random::<[u8; 2_000]>());
+        json!({"timeUnixNano": format!("{}000000", wall_clock().0), "body": {"stringValue": line}})
+    };
+    let service = json!({"key": "service.name", "value": {"stringValue": "web"}});
+    let records: Vec<_> = (0..lines).map(record).collect();
+    json!({"resourceLogs": [{"resource": {"attributes": [service]}, "scopeLogs": [{"logRecords": records}]}]})
+}
+
+async fn eventually<T>(what: &str, attempt: impl AsyncFn() -> Option<T>) -> T {
+    let began = Instant::now();
+    let mut beat = tokio::time::interval(Duration::from_millis(100));
+    loop {
+        if let Some(found) = attempt().await {
+            return found;
+        }
+        assert!(
+            began.elapsed().as_secs() < 60,
+            "timed out waiting for {what}"
+        );
+        beat.tick().await;
+    }
+}
+
+#[tokio::test]
+async fn gateways_store_a_retry_once_and_report_a_full_bus() {
+    _ = rustls::crypto::ring::default_provider().install_default();
+    let folder = tempfile::tempdir().unwrap();
+    let nats = picket_nats::server::spawn(&folder.path().join("nats"), 0).unwrap();
+    let gateways = ["a", "b"].map(|name| start_gateway(&folder.path().join(name), &nats.url()));
+    let client = reqwest::Client::new();
+    let post = async |address: &str, request: &Value| {
+        let post = client.post(format!("http://{address}/v1/logs"));
+        post.bearer_auth("secret").json(request).send().await
+    };
+
+    let request = log_request(1);
+    for (_, address) in &gateways {
+        let answer = eventually("a gateway", async || post(address, &request).await.ok()).await;
+        assert_eq!(answer.status(), StatusCode::OK);
+    }
+    let wiring = Wiring::load(&folder.path().join("a/picket.yaml")).unwrap();
+    let bus = wiring.connect_bus().await.unwrap();
+    let all = Subscription {
+        durable: "test".to_owned(),
+        filter: "telemetry.east.>".to_owned(),
+    };
+    assert_eq!(bus.pull(&all, 10, 1_000).await.unwrap().len(), 1);
+
+    let mut last = None;
+    for (_, address) in gateways.iter().cycle().take(40) {
+        let answer = last.insert(post(address, &log_request(500)).await.unwrap());
+        if answer.status() != StatusCode::OK {
+            break;
+        }
+    }
+    let refusal = last.unwrap();
+    assert_eq!(refusal.status(), StatusCode::TOO_MANY_REQUESTS);
+    assert!(refusal.headers().contains_key("retry-after"));
+    let failure = eventually("the report from which the page learns it", async || {
+        let values = bus.latest(&Part::Gateway.topic(), 0).await.ok()?;
+        let report: PartReport = serde_json::from_slice(&values.last()?.value).ok()?;
+        report.failure
+    });
+    let why = failure.await.why;
+    assert!(why.contains("is full"), "{why}");
+}
