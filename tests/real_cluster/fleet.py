@@ -1,5 +1,6 @@
 """A hub and a joined cluster on new nodes, and the steps that the tests of the installation share."""
 
+import argparse
 import collections
 import contextlib
 import json
@@ -12,10 +13,13 @@ from collections.abc import Callable
 from pathlib import Path
 
 import images
+import verdict
 import workloads
 from link import Link
-from node import ENVIRONMENT, ERRORS, Failure, Node, describe, eventually
+from load import Load
+from node import ENVIRONMENT, ERRORS, HERE, Failure, Node, describe, eventually
 from release import READY_TIMEOUT_S, Release
+from scenarios import Api
 from session import Session
 from workloads import Json
 
@@ -88,8 +92,11 @@ class Writes:
 
 
 class Fleet:
-    def __init__(self, number: int, binary: Path, sdk: Path, folder: Path, cleanup: contextlib.ExitStack) -> None:
-        self.number, self.binary, self.sdk, self.folder, self.cleanup = number, binary, sdk, folder, cleanup
+    def __init__(
+        self, options: argparse.Namespace, binary: Path, sdk: Path, folder: Path, cleanup: contextlib.ExitStack
+    ) -> None:
+        self.options, self.binary, self.sdk, self.folder, self.cleanup = options, binary, sdk, folder, cleanup
+        self.number: int = options.number
         self.began_at = time.monotonic()
         self.problems: list[str] = []
         self.figures: dict[str, float] = {}
@@ -158,9 +165,21 @@ class Fleet:
     def wait_until_current(self, release: Release) -> None:
         eventually(lambda: self.admin.is_current(release.cluster), READY_TIMEOUT_S, f"the facts of {release.cluster}")
 
-    def grant_assist(self, release: Release) -> None:
+    def grant_assist(self, release: Release, agent: str = "sre") -> None:
         self.wait_until_current(release)
-        self.admin.picket("phase", "grant", release.cluster, "--agent", "sre", "--why", "a test on real pods")
+        self.admin.picket("phase", "grant", release.cluster, "--agent", agent, "--why", "a test on real pods")
+
+    def start_shop(self, release: Release) -> tuple[Load, verdict.Record]:
+        """Starts services that send their telemetry to the cluster's gateway, and their load."""
+        images.load_python(release.node.socket, workloads.IMAGE, HERE / "service.py", self.sdk)
+        objects = workloads.application("shop", Api(5), release.exporter_variables())
+        release.kubernetes.apply([workloads.namespace("shop"), *objects])
+        for name in ("front", "api"):
+            release.kubernetes.kubectl("--namespace=shop", "rollout", "status", f"deployment/{name}")
+        record = verdict.Record()
+        load = Load(release.service_address("shop", "front"), 2, record.requests)
+        self.cleanup.callback(setattr, load, "has_ended", True)
+        return load, record
 
     def entries(self, release: Release, namespace: str, *states: str) -> list[Json]:
         entries = self.admin.entries(f"{release.cluster}/{namespace}/")
@@ -206,7 +225,7 @@ class Fleet:
 
     def save(self) -> None:
         reads: dict[str, Callable[[], object]] = {
-            "ledger": self.admin.entries,
+            "ledger": self.admin.ledger,
             "incidents": lambda: self.admin.picket("incident", "ls"),
         }
         for name, read in reads.items() if self.admin.token else ():

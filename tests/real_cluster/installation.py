@@ -11,15 +11,15 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-import images
+import flows
 import outside
+import soak
 import verdict
 import workloads
 from fleet import SHORT_WAITS, WRITES, Fleet, is_applied
-from load import Load
-from node import ERRORS, HERE, Failure, describe, eventually, install_from_conda, run
+from node import ERRORS, Failure, describe, eventually, install_from_conda, run
 from release import CHART, HELM, NAME, READY_TIMEOUT_S, Release, in_network
-from scenarios import Api, Traffic
+from scenarios import Traffic
 from workloads import Json
 
 # The default policy lets nothing run until the observer has watched a cluster for five minutes.
@@ -31,19 +31,6 @@ IDLE_S = 180
 OUTAGE_S = 600
 ROUND_TRIP_S = 0.1
 MANY_WORKLOADS = 2000
-
-
-def start_shop(fleet: Fleet, release: Release) -> tuple[Load, verdict.Record]:
-    """Starts services that send their telemetry to the cluster's gateway, and their load."""
-    images.load_python(release.node.socket, workloads.IMAGE, HERE / "service.py", fleet.sdk)
-    objects = workloads.application("shop", Api(5), release.exporter_variables())
-    release.kubernetes.apply([workloads.namespace("shop"), *objects])
-    for name in ("front", "api"):
-        release.kubernetes.kubectl("--namespace=shop", "rollout", "status", f"deployment/{name}")
-    record = verdict.Record()
-    load = Load(release.service_address("shop", "front"), 2, record.requests)
-    fleet.cleanup.callback(setattr, load, "has_ended", True)
-    return load, record
 
 
 def install(fleet: Fleet) -> None:
@@ -64,7 +51,7 @@ def install(fleet: Fleet) -> None:
     before = hub.containers()
     fleet.join(joined)
     warm_at = time.monotonic() + WARM_UP_S
-    load, record = start_shop(fleet, joined)
+    load, record = fleet.start_shop(joined)
     fleet.grant_assist(joined)
     eventually(lambda: time.monotonic() > warm_at, WARM_UP_S, "the warm-up")
     load.change(Traffic(query="data_mib=130"))
@@ -233,7 +220,7 @@ def outage(fleet: Fleet) -> None:
     fleet.install_hub(endpoint | SHORT_WAITS)
     fleet.join(joined)
     fleet.grant_assist(joined)
-    start_shop(fleet, joined)
+    fleet.start_shop(joined)
     joined.kubernetes.apply(workloads.short_of_memory("fault"))
     request = fleet.wait_for_request(joined, "fault")
 
@@ -302,12 +289,14 @@ TESTS: dict[str, Callable[[Fleet], None]] = {
     "restore": restore,
     "outage": outage,
     "slow-link": slow_link,
+    "flows": flows.flows,
+    "soak": soak.soak,
 }
 
 
 def run_test(name: str, options: argparse.Namespace, binary: Path, sdk: Path) -> Json:
     with contextlib.ExitStack() as cleanup:
-        fleet = Fleet(options.number, binary, sdk, options.output / name, cleanup)
+        fleet = Fleet(options, binary, sdk, options.output / name, cleanup)
         try:
             TESTS[name](fleet)
         except ERRORS as error:

@@ -213,6 +213,18 @@ class Node:
             if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET) != 0:
                 raise Failure(f"cannot enter the network of {self.name}: {os.strerror(ctypes.get_errno())}")
 
+    def outer_process(self) -> str:
+        """Returns the id of the process that has made the node's mounts, and lasts as long as they do."""
+        supervisor = json.loads((self.folder / "owned.json").read_text())["supervisor"]
+        for process in Path(f"/proc/{supervisor}/task/{supervisor}/children").read_text().split():
+            if Path(f"/proc/{process}/comm").read_text() == "unshare\n":
+                return process
+        raise Failure(f"cluster {self.number} does not run")
+
+    def inside(self, path: Path) -> Path:
+        """Returns where this process finds what the node has at a path."""
+        return Path(f"/proc/{self.outer_process()}/root{path}")
+
     def up(self) -> None:
         self.check()
         if not self.is_running():

@@ -39,6 +39,8 @@ def is_ready(pod: Json) -> bool:
 class Release:
     def __init__(self, node: Node, cluster: str, folder: Path) -> None:
         self.node, self.cluster, self.folder, self.kubernetes = node, cluster, folder, Kubernetes(node)
+        # If set, each new volume is a tmpfs of this size.
+        self.volume_mb = 0
 
     def kubectl(self, *arguments: str) -> str:
         return self.kubernetes.kubectl("--namespace", NAME, *arguments)
@@ -64,18 +66,19 @@ class Release:
 
     def pods(self, component: str = "") -> list[Json]:
         """Returns the pods that do not belong to a Job."""
-        selector = "!job-name" + (f",app.kubernetes.io/component={component}" if component else "")
-        return self.get("pods", "--selector", selector)
+        selector = "!job-name" + (f",app.kubernetes.io/component%3D{component}" if component else "")
+        return list(self.kubernetes.get(f"/api/v1/namespaces/{NAME}/pods?labelSelector={selector}")["items"])
 
     def containers(self) -> set[str]:
         return {one.get("containerID") for pod in self.pods() for one in pod["status"].get("containerStatuses", [])}
 
-    def wait_until_ready(self) -> None:
+    def wait_until_ready(self, timeout_s: float = READY_TIMEOUT_S) -> None:
         def is_rolled_out() -> bool:
-            owners = self.get("deployments,statefulsets")
+            paths = (f"/apis/apps/v1/namespaces/{NAME}/{kind}" for kind in ("deployments", "statefulsets"))
+            owners = [owner for path in paths for owner in self.kubernetes.get(path)["items"]]
             return bool(owners) and all(map(workloads.is_rolled_out, owners)) and all(map(is_ready, self.pods()))
 
-        eventually(is_rolled_out, READY_TIMEOUT_S, f"Picket's pods in {self.cluster} to be ready (pods.txt)")
+        eventually(is_rolled_out, timeout_s, f"Picket's pods in {self.cluster} to be ready (pods.txt)")
 
     def lose_volume(self, pod: str) -> None:
         self.kubectl("delete", "persistentvolumeclaim", f"data-{pod}", "--wait=false")
@@ -126,13 +129,20 @@ class Release:
         pods = {pod["podRef"]["name"]: pod for pod in summary["pods"] if pod["podRef"]["namespace"] == NAME}
         return {name: pods[name] for name in names}
 
+    def volume_of(self, claim: Json) -> Path:
+        return self.node.folder / "volumes" / str(claim["metadata"]["uid"])
+
     def provide_volumes(self, has_ended: threading.Event) -> None:
         """Gives each claim an empty folder, as a provisioner would."""
         while not has_ended.wait(1):
             with contextlib.suppress(*ERRORS):
                 for claim in self.kubernetes.get(f"/api/v1/namespaces/{NAME}/persistentvolumeclaims")["items"]:
                     if not claim["spec"].get("volumeName"):
-                        folder = self.node.folder / "volumes" / claim["metadata"]["uid"]
+                        folder = self.volume_of(claim)
+                        if self.volume_mb and not folder.exists():
+                            # Only the node has this mount, so it ends with the node.
+                            mount = ["mount", "--mkdir", "--types=tmpfs", f"--options=size={self.volume_mb}m", "tmpfs"]
+                            run(["nsenter", "--mount", f"--target={self.node.outer_process()}", *mount, str(folder)])
                         folder.mkdir(parents=True, exist_ok=True)
                         self.kubernetes.apply([workloads.local_volume(claim, str(folder), self.node.name)])
 

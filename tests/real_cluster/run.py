@@ -146,6 +146,10 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     parser.add_argument("--stagger", type=float, metavar="SECONDS", help="time between two faults")
     parser.add_argument("--hour", type=float, default=3600, metavar="SECONDS", help=f"length of `{ordinary.NAME}`")
     parser.add_argument(
+        "--soak-minutes", type=int, choices=range(1, 31), default=30, metavar="1..30", help="length of `soak`"
+    )
+    parser.add_argument("--seed", type=int, default=1, help="chooses the faults of `soak`, and their order")
+    parser.add_argument(
         "--faults", type=Path, metavar="FILE", help="Python file whose FAULTS replace those of faults.py"
     )
     parser.add_argument("--check", action="store_true", help="only check the arguments and the machine")

@@ -79,10 +79,12 @@ class Session:
         """Returns whether the coordinator would act on the facts that it has."""
         return bool(self.get("cli/v1/status")["facts_age_ms"].get(cluster, float("inf")) < 10_000)
 
+    def ledger(self) -> list[Json]:
+        return list(self.get("cli/v1/entries?settled_max=10000"))
+
     def entries(self, prefix: str = "") -> list[Json]:
         """Returns the SRE agent's actions on the workloads whose identifier begins so."""
-        entries = self.get("cli/v1/entries?settled_max=10000")
-        own = (entry for entry in entries if entry["proposal"]["agent"] == "sre")
+        own = (entry for entry in self.ledger() if entry["proposal"]["agent"] == "sre")
         return [entry for entry in own if entry["work"]["action"]["service"].startswith(prefix)]
 
     def incidents(self, prefix: str) -> list[Json]:
