@@ -118,7 +118,11 @@ impl ServiceHealth {
                 before * 100.0
             ));
         }
+        // A request that fails often ends sooner than one that is served.
+        let failed_more = (self.error_ratio.zip(before.error_ratio))
+            .is_some_and(|(now, before)| before > now + HARMFUL_ERROR_RATIO_INCREASE);
         if let (Some(now), Some(before)) = (self.p95_s, before.p95_s.or(self.p95_usual_s))
+            && !failed_more
             && now > before * HARMFUL_LATENCY_FACTOR + NEGLIGIBLE_LATENCY_CHANGE_S
         {
             return Some(format!(

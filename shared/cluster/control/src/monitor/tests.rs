@@ -101,6 +101,20 @@ fn three_worse_samples_mean_regression() {
 }
 
 #[test]
+fn served_requests_may_take_longer_than_failed_ones() {
+    let grade = |errors_before| {
+        let served = [15, 20, 25].map(|at| sample_of_target(health(at, 0.09, 0.0, &[])));
+        let watch = WatchedAction {
+            before: sample_of_target(health(0, 0.008, errors_before, &[])),
+            ..watched_rollback(served.into())
+        };
+        grade_of(&watch, 25)
+    };
+    assert_eq!(grade(0.34), Some("recovered"));
+    assert_eq!(grade(0.0), Some("regressed"));
+}
+
+#[test]
 fn transient_harm_is_not_undone() {
     let worse = |at| health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]);
     let samples = vec![
