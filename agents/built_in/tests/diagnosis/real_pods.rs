@@ -270,3 +270,18 @@ fn release_that_no_request_reaches_is_rolled_back_without_asking_a_model() {
     let model = MockModel::new("main", |_| Ok(String::new()));
     assert_eq!(diagnose_with_models(&scene, &[&model]), scene.diagnose());
 }
+
+#[test]
+fn release_is_not_blamed_for_blocked_calls_before_the_observer_has_looked() {
+    let blocked = |now| {
+        IncidentScene::new(now)
+            .with_symptom("search", Symptom::ErrorRateHigh, 60)
+            .with_symptom("search", Symptom::DependencyErrorsHigh, 60)
+            .edit_last_anomaly(|a| (a.peer, a.value) = (Some(service_id("index")), 1.0))
+            .with_rollout("index", 20)
+            .edit_readings("index", |r| r.receding = PeakRatios::default())
+    };
+    let waits = |now| (blocked(now).diagnose().sentence).contains("calls do not reach index");
+    assert!(is_waiting(&blocked(130)) && waits(130));
+    assert!(!waits(140));
+}

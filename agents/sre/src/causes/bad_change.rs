@@ -45,6 +45,12 @@ fn best_suspect(readings: &Readings) -> Option<(&SuspectedFailure, &Suspect)> {
     Some((failure, failure.suspects.first()?))
 }
 
+/// Returns the callee, if nearly all calls to it fail.
+pub(super) fn unreached_callee(anomaly: &Anomaly) -> Option<&ServiceId> {
+    let fail = anomaly.symptom == Symptom::DependencyErrorsHigh;
+    (anomaly.peer.as_ref()).filter(|_| fail && anomaly.value >= UNREACHED_SHARE_MIN)
+}
+
 /// Returns the best suspect, unless it is a scaling or a release that another cause explains.
 fn explaining_change<'a>(
     signs: &DiagnosticSignEvaluator<'a>,
@@ -57,11 +63,7 @@ fn explaining_change<'a>(
             S::ErrorRateHigh | S::LatencyHigh | S::CrashLoop | S::OomKilled | S::Restarts
         )
     });
-    let does_not_arrive = |a: &Anomaly| {
-        a.symptom == S::DependencyErrorsHigh
-            && a.peer.as_ref() == Some(signs.service)
-            && a.value >= UNREACHED_SHARE_MIN
-    };
+    let does_not_arrive = |a: &Anomaly| unreached_callee(a) == Some(signs.service);
     let is_stuck = failure.problem.iter().any(|problem| !problem.has_ended)
         || signs.incident.anomalies.iter().any(does_not_arrive);
     // The limit before the release is known to be enough. A step up from the new one is a guess.

@@ -1,5 +1,6 @@
 //! A new revision made errors or latency worse.
 
+use super::bad_change::unreached_callee;
 use picket_agent_runtime::causes::DiagnosticSign::{
     CalleeUnhealthy, CallersComplain, CpuThrottled, Degraded, FirstToShow, RolloutJustBefore,
     RolloutRecent, SpreadUnrelated, TrafficAbove,
@@ -20,6 +21,8 @@ use picket_core::severity::{Severity, has_impact};
 
 /// New pods may be slow or fail for this long while they warm up, however late they start.
 const WARM_UP_MS: i64 = 30_000;
+/// How long a busy observer may take to find the change that blocks calls.
+const SUSPECTS_WAIT_MS: i64 = 60_000;
 
 pub(super) const CAUSE: CauseProfile = CauseProfile {
     clause: |name| format!("the new revision of {name} is bad"),
@@ -60,6 +63,7 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     size: |target| rollback_remediation(target.readings?),
     left_to_person: manual_rollback_reason,
     waits: &[
+        reason_to_wait_for_suspects,
         reason_to_wait_for_recent_rollout,
         reason_to_wait_for_recovery,
         reason_to_wait_for_warm_up,
@@ -87,6 +91,22 @@ pub(super) fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
     let healthy = readings.circumstances.history.rollback_target();
     let to_revision = healthy.or_else(previous)?;
     Some(Remediation::Rollback { to_revision })
+}
+
+/// A Service or a NetworkPolicy stops calls more often than a release does, and only the observer
+/// knows their changes.
+fn reason_to_wait_for_suspects(inputs: WaitInputs<'_>) -> Option<String> {
+    let (incident, context) = (inputs.incident, inputs.context);
+    let has_symptom = |service: &ServiceId| {
+        (incident.anomalies.iter()).any(|a| &a.service == service && has_impact(a.symptom))
+    };
+    let mut callees = incident.anomalies.iter().filter_map(unreached_callee);
+    let callee = callees.find(|callee| !has_symptom(callee))?;
+    let has_suspects = context.readings.values().any(|one| one.failure.is_some());
+    (!has_suspects && context.now.since_ms(incident.opened_at) < SUSPECTS_WAIT_MS).then(|| {
+        let name = &callee.name;
+        format!("calls do not reach {name}, and Picket looks for a change that blocks them")
+    })
 }
 
 fn reason_to_wait_for_warm_up(inputs: WaitInputs<'_>) -> Option<String> {
