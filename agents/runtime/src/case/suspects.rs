@@ -27,7 +27,7 @@ pub(crate) struct Suspicion {
 impl IncidentCase {
     /// Records the observer's current suspects. Returns true if the incident's record changes.
     pub(crate) fn record_suspects(&mut self, suspects: Vec<Suspect>, now: Timestamp) -> bool {
-        if suspects.is_empty() {
+        if suspects.is_empty() || self.follow_proven_cause(&suspects, now) {
             self.suspicion.dropped_at.get_or_insert(now);
             return false;
         }
@@ -42,6 +42,15 @@ impl IncidentCase {
             (self.suspicion.is_page_due, self.paged, self.is_posted) = (true, false, false);
         }
         true
+    }
+
+    /// Returns true if these suspects only fit the symptoms that a certain one has left behind.
+    fn follow_proven_cause(&self, suspects: &[Suspect], now: Timestamp) -> bool {
+        let (known, dropped_at) = (&self.suspicion.suspects, self.suspicion.dropped_at);
+        let is_other = |one: &Suspect| known.iter().all(|old| old.change != one.change);
+        known.iter().any(|one| one.is_certain)
+            && suspects.iter().all(|one| !one.is_certain && is_other(one))
+            && dropped_at.is_none_or(|at| now.since_ms(at) < RECOVERY_WAIT_MS)
     }
 
     /// Returns true for a while after the change that explained the incident was taken back.

@@ -332,6 +332,23 @@ async fn hands_over_a_command_and_blames_no_rollout_while_the_pods_recover() {
 }
 
 #[tokio::test]
+async fn uncertain_change_does_not_replace_a_proven_one_while_the_pods_recover() {
+    let recorder = Recorder::default();
+    let mut mesh = Mesh::new(&recorder);
+    let [proven, other] =
+        [("ResourceQuota", true), ("LimitRange", false)].map(|(kind, is)| Suspect {
+            way_back: WayBack::Command(format!("kubectl delete {kind} api")),
+            ..edit_of(kind, &["spec"], is)
+        });
+    mesh.run_until(90, &crashing(vec![proven.clone()])).await;
+    let later = crashing(vec![other.clone()]);
+    for (second, expected) in [(260, proven), (300, other)] {
+        let record = mesh.run_until(second, &later).await.unwrap();
+        assert_eq!(record.suspects, [expected]);
+    }
+}
+
+#[tokio::test]
 async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_while() {
     use picket_core::diagnosis::{Abstention, Verdict};
     let recorder = Recorder::default();
