@@ -84,7 +84,9 @@ class Record:
         elif self.resolved_since is None:
             self.resolved_since = now
         elif now - self.resolved_since >= FAILING_FOR_S and self.resolved_while_failing_at is None:
-            if self.requests and self.good_share(now - FAILING_FOR_S, now) < FAILING_BELOW_SHARE:
+            last = (now - FAILING_FOR_S, now)
+            # The load of a decided fault has ended.
+            if self.between(*last) and self.good_share(*last) < FAILING_BELOW_SHARE:
                 self.resolved_while_failing_at = now
 
 
