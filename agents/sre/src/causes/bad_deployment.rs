@@ -98,7 +98,8 @@ pub(super) fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
 fn reason_to_wait_for_suspects(inputs: WaitInputs<'_>) -> Option<String> {
     let (incident, context) = (inputs.incident, inputs.context);
     let has_symptom = |service: &ServiceId| {
-        (incident.anomalies.iter()).any(|a| &a.service == service && has_impact(a.symptom))
+        let mut own = incident.anomalies.iter().filter(|a| &a.service == service);
+        own.any(|a| has_impact(a.symptom) || a.symptom == Symptom::ErrorLogsHigh)
     };
     let mut callees = incident.anomalies.iter().filter_map(unreached_callee);
     let callee = callees.find(|callee| !has_symptom(callee))?;
