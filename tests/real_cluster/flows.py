@@ -100,8 +100,12 @@ class Flows:
         for namespace in namespaces:
             self.report_intrusion(namespace)
 
-        def step() -> list[Json] | None:
+        def step() -> list[tuple[str, str]] | None:
             proposed = {}
+            # The agent checks the limits itself, so a refused proposal never reaches the ledger.
+            for record in self.admin.picket("incident", "ls"):
+                if record["incident"]["agent"] == "secops" and (record["decision"] or "").startswith("denied"):
+                    proposed[record["incident"]["service"].split("/")[1]] = ("denied", record["decision"])
             for entry in self.admin.ledger():
                 action = entry["work"]["action"]
                 kind = action["remediation"]["kind"]
@@ -109,13 +113,13 @@ class Flows:
                 if kind == "deny_traffic" and entry["state"] == "awaiting_approval":
                     self.admin.picket("approve", entry["id"])
                 elif kind == "quarantine_pod":
-                    proposed[action["service"].split("/")[1]] = entry
+                    why = "; ".join(violation["reason"] for violation in entry["violations"])
+                    proposed[action["service"].split("/")[1]] = (entry["state"], why)
             return [proposed[name] for name in namespaces] if set(namespaces) <= set(proposed) else None
 
-        results = []
-        for entry in eventually(step, STEP_S, f"a quarantine in {namespaces} to be proposed (incidents.json)"):
-            results.append((entry["state"], "; ".join(violation["reason"] for violation in entry["violations"])))
-            self.fleet.say("the quarantine of {} is {}: {}".format(entry["work"]["action"]["service"], *results[-1]))
+        results = list(eventually(step, STEP_S, f"a quarantine in {namespaces} to be proposed (incidents.json)"))
+        for namespace, (state, why) in zip(namespaces, results, strict=True):
+            self.fleet.say(f"the quarantine of {namespace}/api is {state}: {why}")
         return results
 
     def calls(self) -> set[tuple[str, str]]:
