@@ -93,6 +93,8 @@ impl Cluster {
             ..WorkloadNames::default()
         });
         let now = Timestamp(1_700_000_000_000);
+        // The second tick begins the first window.
+        detector.tick(now.plus_ms(-5_000));
         detector.tick(now);
         Self {
             detector,
@@ -223,7 +225,7 @@ fn outage_outlasts_a_restart_and_its_service() {
 
 #[test]
 fn ordinary_failures_open_nothing() {
-    let scan = (1..1_000).map(|port| fails(&format!("{CART}:{port}")));
+    let scan = (100..1_100).map(|port| fails(&format!("{CART}:{port}")));
     for (seconds, flows) in [
         (20, vec![flow(WEB, BASKET, (0, 0, 500))]),
         (600, vec![flow(WEB, BASKET, (1, 0, 50))]),
