@@ -67,6 +67,7 @@ impl Holders {
         if holders.len() >= HOLDERS_PER_ADDRESS_MAX {
             holders.remove(0);
         }
+        holders.reserve_exact(1);
         holders.push(holder);
     }
 

@@ -1,7 +1,7 @@
 //! An index from one kind of name to the workloads that have it.
 
 use picket_core::ids::ServiceId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Maximum number of workloads per name. Two prove that a name is ambiguous. More are kept in case
 /// some are removed.
@@ -41,7 +41,8 @@ impl<'a> NameLookup<'a> {
 /// Workloads by name.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WorkloadNameIndex {
-    owners: BTreeMap<String, BTreeSet<ServiceId>>,
+    /// Nearly every name has one owner, for which a set would take a kilobyte.
+    owners: BTreeMap<String, Vec<ServiceId>>,
 }
 
 impl WorkloadNameIndex {
@@ -50,14 +51,15 @@ impl WorkloadNameIndex {
             return;
         }
         let owners = self.owners.entry(name.to_owned()).or_default();
-        if owners.len() < WORKLOADS_PER_NAME_MAX {
-            owners.insert(owner.clone());
+        if owners.len() < WORKLOADS_PER_NAME_MAX && !owners.contains(owner) {
+            owners.reserve_exact(1);
+            owners.push(owner.clone());
         }
     }
 
     pub(super) fn remove(&mut self, name: &str, owner: &ServiceId) {
         if let Some(owners) = self.owners.get_mut(name) {
-            owners.remove(owner);
+            owners.retain(|known| known != owner);
             if owners.is_empty() {
                 self.owners.remove(name);
             }
