@@ -319,6 +319,8 @@ impl ClusterMirror {
             .values()
             .flat_map(|namespace| reader.compute_service_states(namespace, &guards, reserved))
             .collect();
+        // The states of a large cluster take megabytes, which a growing list would copy and double.
+        found.reserve_exact(self.services.values().map(Vec::len).sum());
         for (name, namespace) in self
             .namespaces
             .iter()
