@@ -20,6 +20,8 @@ const DELAY_MAX: Duration = Duration::from_secs(15);
 const DELAY_PHASE_S: u32 = 5;
 /// The agents update their counter at the end of a step, a little after they have acknowledged.
 const COUNTER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The roles publish their first findings, and stay awake for a while after the last news.
+const IDLE_SETTLING: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Copy, Clone, Debug)]
@@ -65,7 +67,7 @@ async fn measure_during(
 }
 
 pub async fn measure_idle(mesh: &Mesh, phases: Phases) -> anyhow::Result<Measurement> {
-    sleep(Duration::from_secs(phases.warm_up_s.into())).await;
+    sleep(Duration::from_secs(phases.warm_up_s.into()).max(IDLE_SETTLING)).await;
     let wait = async {
         sleep(Duration::from_secs(phases.measured_s.into())).await;
         Ok(0)

@@ -80,8 +80,8 @@ pub struct IngestOptions {
     /// Duration of each measurement. Those of OTLP take half as long.
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(2..=3_600))]
     seconds: u32,
-    /// Number of coordinator nodes, 1 or 3.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=3))]
+    /// Number of coordinator nodes, 1 or 3. The chart's default is 1.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]
     coordinators: u8,
     /// Replace the results in this Markdown page, and write the plot to `../images` beside it.
     #[arg(long, value_name = "PAGE")]
