@@ -122,8 +122,8 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
     let gateway = serve(config, Arc::clone(&reported)).await?;
     if wiring.config.observability.ebpf_probe_depth == Some(ProbeDepth::NetworkFlow) {
         tracing::info!(
-            "observability.ebpf_probe_depth: Picket has no eBPF probe; send the network flows of \
-             OBI or Beyla to this gateway"
+            "observability.ebpf_probe_depth starts no probe; run `picket flows` on each node \
+             (flows.enabled in the chart), or send the flows of OBI or Beyla to this gateway"
         );
     }
     crate::metrics_endpoint::set_ready(true);

@@ -83,16 +83,15 @@ async fn gateways_store_a_retry_once_and_report_a_full_bus() {
     };
     assert_eq!(bus.pull(&all, 10, 1_000).await.unwrap().len(), 1);
 
-    let mut last = None;
-    for (_, address) in gateways.iter().cycle().take(40) {
-        let answer = last.insert(post(address, &log_request(500)).await.unwrap());
-        if answer.status() != StatusCode::OK {
-            break;
-        }
+    for (_, address) in &gateways {
+        let refusal = eventually("a full bus", async || {
+            let answer = post(address, &log_request(500)).await.unwrap();
+            (answer.status() != StatusCode::OK).then_some(answer)
+        });
+        let refusal = refusal.await;
+        assert_eq!(refusal.status(), StatusCode::TOO_MANY_REQUESTS);
+        assert!(refusal.headers().contains_key("retry-after"));
     }
-    let refusal = last.unwrap();
-    assert_eq!(refusal.status(), StatusCode::TOO_MANY_REQUESTS);
-    assert!(refusal.headers().contains_key("retry-after"));
     let failure = eventually("the report from which the page learns it", async || {
         let values = bus.latest(&Part::Gateway.topic(), 0).await.ok()?;
         let report: PartReport = serde_json::from_slice(&values.last()?.value).ok()?;
