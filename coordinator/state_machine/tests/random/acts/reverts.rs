@@ -30,9 +30,15 @@ impl CheckedWorld {
     }
 
     /// A revert is claimed only while it is on offer. Without approval, the policy must allow that,
-    /// no model may have named the cause, and it must open no node port.
+    /// and it must open no node port. A model's proposal gets no permit without approval.
     pub(super) fn check_reverts(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
         for was in before.values().filter(|was| was.parent.is_none()) {
+            let is_unapproved = was.state == EntryState::Permitted && was.approved_by.is_none();
+            assert!(
+                !(is_unapproved && was.proposal.model.is_some()),
+                "{} is a model's, and has a permit without approval",
+                was.id
+            );
             let is = self.w.state.entry(&was.id);
             let is_claimed = is.is_some_and(|is| is.state == EntryState::Claimed);
             let action = was.work.action();
@@ -47,8 +53,7 @@ impl CheckedWorld {
                 was.id
             );
             let opens_port = serde_json::to_string(revert).unwrap().contains("NodePort");
-            let is_trusted =
-                self.w.state.policy().revert_without_approval && was.proposal.model.is_none();
+            let is_trusted = self.w.state.policy().revert_without_approval;
             assert!(
                 was.approved_by.is_some() || (is_trusted && !opens_port),
                 "{} was claimed without approval",
