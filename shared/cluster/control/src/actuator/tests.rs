@@ -120,7 +120,7 @@ struct FakeLedger {
     restore_epoch: u64,
     backup_revision: u64,
     uploaded: Vec<JournaledAct>,
-    last_wait_ms: u64,
+    longest_wait_ms: u64,
 }
 
 struct FakeEntry {
@@ -444,7 +444,7 @@ impl Coordinator for FakePorts {
 
     async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
         let mut ledger = self.ledger.lock().unwrap();
-        ledger.last_wait_ms = wait_ms;
+        ledger.longest_wait_ms = ledger.longest_wait_ms.max(wait_ms);
         let changes = ledger
             .changes
             .iter()

@@ -29,8 +29,7 @@ async fn waits_long_only_with_nothing_to_do() {
     let mut actuator = world.actuator().with_idle_wait(5_000);
     let mut wait_of_step = async || {
         _ = world.step(&mut actuator).await;
-        actuator.take_stop_report();
-        world.ledger.lock().unwrap().last_wait_ms
+        std::mem::take(&mut world.ledger.lock().unwrap().longest_wait_ms)
     };
     world.ledger.lock().unwrap().stop.set = true;
     assert_eq!(wait_of_step().await, 0);
