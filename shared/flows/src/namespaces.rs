@@ -30,7 +30,7 @@ pub struct Found {
 }
 
 impl Found {
-    fn of(files: Vec<PathBuf>) -> Result<Self, Error> {
+    pub fn of(files: Vec<PathBuf>) -> Result<Self, Error> {
         let device = own_namespace()?.dev();
         let mut found = Self::default();
         for path in files {
@@ -79,8 +79,8 @@ impl Filter {
         self.cgroups.iter().map(id_of).collect()
     }
 
-    /// Returns the namespaces that the filter names.
-    pub(crate) fn named(&self) -> Result<Found, Error> {
+    /// Returns the files that the filter names, and those in its folders.
+    pub(crate) fn files(&self) -> Result<Vec<PathBuf>, Error> {
         let mut files = Vec::new();
         for path in &self.namespaces {
             match entries(path) {
@@ -91,7 +91,7 @@ impl Filter {
                 Err(error) => return Err(Error::at(path, error)),
             }
         }
-        Found::of(files)
+        Ok(files)
     }
 
     /// Returns the namespaces of the processes in the cgroups, or all for an empty filter.

@@ -1,7 +1,7 @@
 //! The running probe: keeps the kernel's filter up to date, and collects what it has counted.
 
 use crate::layout::{Flow, Setting, Sweep, Totals};
-use crate::namespaces::{self, Filter, OWN_NAMESPACE};
+use crate::namespaces::{self, Filter, Found, OWN_NAMESPACE};
 use crate::{Error, Program};
 use nix::errno::Errno;
 use nix::sched::{CloneFlags, setns};
@@ -26,6 +26,8 @@ pub struct Probe {
     filter: Filter,
     /// The namespaces in the kernel's filter. While a file is open, no new namespace gets its inode.
     held: BTreeMap<u64, File>,
+    /// The filter's files at the last look, if each of them was a namespace.
+    settled: Option<Vec<PathBuf>>,
     dropped: u64,
 }
 
@@ -48,6 +50,7 @@ impl Probe {
             program,
             filter,
             held: BTreeMap::new(),
+            settled: None,
             dropped: 0,
         };
         probe.follow_filter(Sweep::SkipHistory)?;
@@ -67,6 +70,11 @@ impl Probe {
     /// # Errors
     /// Returns an error if a folder cannot be read, or the kernel refuses.
     pub fn watch(&mut self) -> Result<(), Error> {
+        // Each pod's file has a new name. Looking at every file would be the probe's largest cost,
+        // so a name that is used again waits for the next report.
+        if self.settled == Some(self.filter.files()?) {
+            return Ok(());
+        }
         self.follow_filter(Sweep::KeepHistory).map(drop)
     }
 
@@ -93,7 +101,9 @@ impl Probe {
     /// Returns the files that are no namespace.
     fn follow_filter(&mut self, kind: Sweep) -> Result<Vec<PathBuf>, Error> {
         let failed = Error::failed("change the filter of network namespaces");
-        let mut found = self.filter.named()?;
+        let files = self.filter.files()?;
+        let mut found = Found::of(files.clone())?;
+        self.settled = (found.namespaces.len() == files.len()).then_some(files);
         let is_gone = |inode: &u64, _: &mut File| !found.namespaces.contains_key(inode);
         for (inode, _held_until_removed) in self.held.extract_if(.., is_gone) {
             self.program.namespaces.remove(&inode).map_err(&failed)?;

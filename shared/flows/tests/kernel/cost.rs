@@ -27,14 +27,19 @@ fn takes_under_three_percent_of_a_core() {
     // Unlike the sysctl, this ends when the file is closed.
     let _statistics = aya::sys::enable_stats(aya::sys::Stats::RunTime).unwrap();
     let mut probe = node.probe(&[folder.path().to_owned()]);
-    let listener = pods[1].listen("0.0.0.0:80");
+    // One port would leave the client without free ports of its own.
+    let listeners = Vec::from_iter((80..90).map(|port| {
+        let listener = pods[1].listen(&format!("0.0.0.0:{port}"));
+        (format!("10.0.0.2:{port}"), listener)
+    }));
     let connections = CONNECTIONS_PER_S * REPORTS * REPORT_INTERVAL.as_secs() as u32;
     let (start, cpu_before) = (Instant::now(), cpu_time(ClockId::CLOCK_PROCESS_CPUTIME_ID));
     let pace = |due| std::thread::sleep((start + due).saturating_duration_since(Instant::now()));
     let load = || {
         for number in 0..connections {
             pace(Duration::from_secs(1) * number / CONNECTIONS_PER_S);
-            let mut connection = Connection::open("10.0.0.2:80", &listener);
+            let (address, listener) = &listeners[number as usize % listeners.len()];
+            let mut connection = Connection::open(address, listener);
             connection.exchange(100, 1000).close();
         }
         cpu_time(ClockId::CLOCK_THREAD_CPUTIME_ID)
