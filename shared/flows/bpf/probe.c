@@ -69,7 +69,9 @@ struct flow { __u32 client[4], server[4]; __u16 port, side; };
 static const __u32 RTT_BOUNDS_US[RTT_BOUNDS] = {
     100, 500, 1000, 5000, 10000, 25000, 50000, 100000, 250000, 1000000};
 
-struct totals { __u64 opened, failed, open, sent, received, rtt_sum_us, rtt[RTT_BOUNDS + 1]; };
+struct totals {
+    __u64 opened, closed, failed, open, sent, received, rtt_sum_us, rtt[RTT_BOUNDS + 1];
+};
 
 enum status { UNKNOWN, IGNORED, TRACKED };
 
@@ -265,16 +267,17 @@ INLINE void track(struct sock *sk, struct tcp_sock *tcp, enum side side, int is_
 
 // Adds what the connection has done since the last call.
 INLINE void report(struct sock *sk, struct tcp_sock *tcp, struct connection *connection,
-                   int is_open) {
+                   int is_open, int is_closed) {
     __u64 sent = payload_sent(tcp), received = payload_received(sk, tcp);
     sent = sent > connection->sent ? sent - connection->sent : 0;
     received = received > connection->received ? received - connection->received : 0;
     // The kernel's estimate is as old as the last bytes, so an idle connection gives no sample.
     int has_rtt = sent || received || connection->needs_rtt;
-    struct totals *totals = is_open || has_rtt ? totals_of(&connection->flow) : 0;
+    struct totals *totals = is_open || is_closed || has_rtt ? totals_of(&connection->flow) : 0;
     if (!totals)
         return;
     ADD(totals->open, is_open);
+    ADD(totals->closed, is_closed);
     ADD(totals->sent, sent);
     ADD(totals->received, received);
     connection->sent += sent;
@@ -326,7 +329,7 @@ int on_state(__u64 *arguments) {
     enum status status = connection ? connection->status : UNKNOWN;
     if (to == CLOSE) {
         if (connection && status == TRACKED)
-            report(sk, tcp, connection, 0);
+            report(sk, tcp, connection, 0, 1);
         if (status == UNKNOWN && from == SYN_SENT && passes_filter(sk))
             count_failure(sk);
         // A socket can connect again.
@@ -379,6 +382,6 @@ int sweep(struct bpf_iter__tcp *context) {
         connection = sk_storage_get(&connections, sk, 0, 0);
     }
     if (kind == REPORT && connection && connection->status == TRACKED)
-        report(sk, tcp, connection, state == ESTABLISHED);
+        report(sk, tcp, connection, state == ESTABLISHED, 0);
     return 0;
 }

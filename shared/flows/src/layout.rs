@@ -30,7 +30,7 @@ pub const RTT_BOUNDS_US: [u32; 10] = [
 const RTT_BUCKETS: usize = RTT_BOUNDS_US.len() + 1;
 
 pub type RawFlow = [u8; 36];
-pub type RawTotals = [u64; 6 + RTT_BUCKETS];
+pub type RawTotals = [u64; 7 + RTT_BUCKETS];
 
 /// The end of a connection at which it was seen.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +52,7 @@ pub struct Flow {
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     pub opened: u64,
+    pub closed: u64,
     /// Attempts whose handshake never completed.
     pub failed: u64,
     /// The connections that were open at the end of the interval.
@@ -70,6 +71,7 @@ pub fn decode(flow: &RawFlow, totals: RawTotals) -> (Flow, Totals) {
     let number = |at: usize| u16::from_ne_bytes([flow[at], flow[at + 1]]);
     let [
         opened,
+        closed,
         failed,
         open,
         sent,
@@ -89,6 +91,7 @@ pub fn decode(flow: &RawFlow, totals: RawTotals) -> (Flow, Totals) {
     };
     let totals = Totals {
         opened,
+        closed,
         failed,
         open,
         request_bytes,

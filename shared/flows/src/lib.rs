@@ -11,6 +11,7 @@ mod otlp;
 mod probe;
 mod program;
 mod reporting;
+mod turns;
 
 pub use gateway::Gateway;
 pub use layout::{Flow, Side, Totals};

@@ -2,6 +2,7 @@
 
 use crate::layout::{Flow, Setting, Sweep, Totals};
 use crate::namespaces::{self, Filter, Found, OWN_NAMESPACE};
+use crate::turns::Turns;
 use crate::{Error, Program};
 use nix::errno::Errno;
 use nix::sched::{CloneFlags, setns};
@@ -28,6 +29,7 @@ pub struct Probe {
     held: BTreeMap<u64, File>,
     /// The filter's files at the last look, if each of them was a namespace.
     settled: Option<Vec<PathBuf>>,
+    turns: Turns,
     dropped: u64,
 }
 
@@ -51,6 +53,7 @@ impl Probe {
             filter,
             held: BTreeMap::new(),
             settled: None,
+            turns: Turns::default(),
             dropped: 0,
         };
         probe.follow_filter(Sweep::SkipHistory)?;
@@ -60,7 +63,7 @@ impl Probe {
                 return Err(Error::at(path, "not a network namespace"));
             }
         }
-        probe.sweep_all(Sweep::SkipHistory)?;
+        probe.sweep(Sweep::SkipHistory)?;
         Ok(probe)
     }
 
@@ -84,8 +87,9 @@ impl Probe {
     /// Returns the errors of [`Self::watch`].
     pub fn collect(&mut self) -> Result<Report, Error> {
         let other_files = self.follow_filter(Sweep::KeepHistory)?;
-        self.sweep_all(Sweep::Report)?;
-        let flows = self.program.end_interval()?;
+        self.sweep(Sweep::Report)?;
+        let mut flows = self.program.end_interval()?;
+        self.turns.complete(&mut flows);
         let before = std::mem::replace(&mut self.dropped, self.program.dropped()?);
         Ok(Report {
             flows,
@@ -133,9 +137,13 @@ impl Probe {
         Ok(found.others)
     }
 
-    fn sweep_all(&mut self, kind: Sweep) -> Result<(), Error> {
+    /// Visits all namespaces, or for a report those whose turn it is.
+    fn sweep(&mut self, kind: Sweep) -> Result<(), Error> {
         let mut implied = self.filter.implied()?.namespaces;
         implied.retain(|inode, _| !self.held.contains_key(inode));
+        self.turns.begin_report(self.held.len() + implied.len());
+        let is_due = |inode: u64| !matches!(kind, Sweep::Report) || self.turns.is_due(inode);
+        implied.retain(|&inode, _| is_due(inode));
         on_own_thread(|| {
             let mut visit = |file: &File| {
                 if enter(file)? {
@@ -143,7 +151,8 @@ impl Probe {
                 }
                 Ok(())
             };
-            self.held.values().try_for_each(&mut visit)?;
+            let mut held = self.held.iter().filter(|(inode, _)| is_due(**inode));
+            held.try_for_each(|(_, file)| visit(file))?;
             implied
                 .iter()
                 .filter_map(|(&inode, path)| namespaces::open(inode, path))

@@ -6,8 +6,8 @@ use picket_flows::{REPORT_INTERVAL, WATCH_INTERVAL};
 use std::time::{Duration, Instant};
 
 const CONNECTIONS_PER_S: u32 = 1_000;
-const REPORTS: u32 = 3;
-/// Kubernetes allows a node 110 pods by default. Each costs a sweep per report.
+const REPORTS: u32 = 4;
+/// Kubernetes allows a node 110 pods by default. Each costs a sweep in these reports.
 const PODS: usize = 110;
 
 fn cpu_time(clock: ClockId) -> Duration {
@@ -15,7 +15,7 @@ fn cpu_time(clock: ClockId) -> Duration {
 }
 
 #[test]
-#[ignore = "a measurement of 30 seconds, which needs a process of its own"]
+#[ignore = "a measurement of 40 seconds, which needs a process of its own"]
 fn takes_under_three_percent_of_a_core() {
     let node = Node::new();
     let mut pods = vec![node.pod(1), node.pod(2)];
@@ -32,6 +32,8 @@ fn takes_under_three_percent_of_a_core() {
         let listener = pods[1].listen(&format!("0.0.0.0:{port}"));
         (format!("10.0.0.2:{port}"), listener)
     }));
+    let lasting = pods[1].listen("0.0.0.0:5432");
+    let _lasting = pods[0].run(|| Connection::open("10.0.0.2:5432", &lasting));
     let connections = CONNECTIONS_PER_S * REPORTS * REPORT_INTERVAL.as_secs() as u32;
     let (start, cpu_before) = (Instant::now(), cpu_time(ClockId::CLOCK_PROCESS_CPUTIME_ID));
     let pace = |due| std::thread::sleep((start + due).saturating_duration_since(Instant::now()));
@@ -47,7 +49,11 @@ fn takes_under_three_percent_of_a_core() {
     let mut opened = 0;
     let mut collect = |probe: &mut picket_flows::Probe| {
         let flows = probe.collect().unwrap().flows;
-        opened += flows.values().map(|totals| totals.opened).sum::<u64>();
+        let (lasting, short): (Vec<_>, Vec<_>) =
+            flows.iter().partition(|(flow, _)| flow.port == 5432);
+        let open = Vec::from_iter(lasting.iter().map(|(_, totals)| totals.open));
+        assert_eq!(open, [1, 1], "each report has it, whoever's turn it is");
+        opened += short.iter().map(|(_, totals)| totals.opened).sum::<u64>();
     };
     let cpu_of_load = std::thread::scope(|scope| {
         let load = scope.spawn(|| pods[0].run(load));
