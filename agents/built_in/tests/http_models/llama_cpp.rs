@@ -12,6 +12,9 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 const DEADLINE_S: u32 = 300;
+/// On some processors, the model repeats one sentence until it is cut off. These options penalise
+/// long repeats, and the full stop that does not end a string (token 30).
+const AGAINST_LOOPS: &str = "--dry-multiplier 0.8 --dry-allowed-length 8 --logit-bias 30-4";
 
 struct LlamaServer {
     process: Child,
@@ -31,6 +34,7 @@ impl LlamaServer {
             "--host 127.0.0.1 --port 0 --offline --threads 1 --parallel 1 --ctx-size 8192 --temp 0";
         let process = Command::new(folder.join("bin/llama-server"))
             .args(options.split(' '))
+            .args(AGAINST_LOOPS.split(' '))
             .arg("--model")
             .arg(folder.join("smollm2-135m-instruct.gguf"))
             .args(["--chat-template", include_str!("tools.jinja")])
