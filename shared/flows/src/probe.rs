@@ -73,8 +73,8 @@ impl Probe {
     /// # Errors
     /// Returns an error if a folder cannot be read, or the kernel refuses.
     pub fn watch(&mut self) -> Result<(), Error> {
-        // Each pod's file has a new name. Looking at every file would be the probe's largest cost,
-        // so a name that is used again waits for the next report.
+        // Each pod's file has a new name. Looking at every file four times a second is costly, so
+        // a name that is used again waits for the next report.
         if self.settled == Some(self.filter.files()?) {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! What the probe counts, and what it leaves out.
 
 use crate::collect;
-use crate::network::{Connection, Node};
+use crate::network::{Connection, Host, Node};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -55,6 +55,26 @@ fn reports_each_byte_of_a_long_connection_once() {
     connection.exchange(3, 4).close();
     expect("request=3 response=4");
     assert_eq!(collect(&mut probe), [""; 0]);
+}
+
+#[test]
+fn counts_open_connections_in_every_report_of_a_node_that_takes_turns() {
+    let node = Node::new();
+    let mut pods = vec![node.pod(1), node.pod(2)];
+    pods.resize_with(30, Host::new);
+    let mut probe = node.probe(&Vec::from_iter(pods.iter().map(Host::path)));
+    let listener = pods[1].listen("10.0.0.2:80");
+    let mut open = Vec::from_iter((0..2).map(|_| pods[0].connect("10.0.0.2:80", &listener)));
+    let mut counts = || {
+        let flows = probe.collect().unwrap().flows;
+        Vec::from_iter(flows.values().map(|totals| totals.open))
+    };
+    assert_eq!([counts(), counts()], [[2, 2]; 2]);
+    // Each side misses its turn in one of these two reports, and has only the event to go by.
+    for left in [1, 0] {
+        open.pop().unwrap().close();
+        assert_eq!(counts(), [left, left]);
+    }
 }
 
 #[test]
