@@ -234,6 +234,13 @@ mod tests {
     }
 
     #[test]
+    fn committed_page_has_no_paths_of_the_machine_that_built_it() {
+        let module = format!("dashboard/page/dist/{WASM_FILE_STEM}_bg.wasm");
+        let module = fs::read(workspace().join(module)).unwrap();
+        assert!(!String::from_utf8_lossy(&module).contains("/registry/src/"));
+    }
+
+    #[test]
     fn committed_page_is_built_from_the_current_sources() {
         let root = workspace();
         let built_from =

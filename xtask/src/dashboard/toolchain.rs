@@ -255,7 +255,8 @@ fn debian_cargo(root: &Path) -> Command {
 /// Returns the compiler flags that remove local paths from the WebAssembly module, whose panic
 /// messages contain source paths.
 fn remap_local_paths(toolchain: Option<&Path>) -> String {
-    let cargo_home = PathBuf::from(std::env::var_os("CARGO_HOME").unwrap_or_default());
+    let usual = || std::env::home_dir().unwrap_or_default().join(".cargo");
+    let cargo_home = std::env::var_os("CARGO_HOME").map_or_else(usual, PathBuf::from);
     let registries = fs::read_dir(cargo_home.join("registry/src"))
         .into_iter()
         .flatten()
