@@ -3,7 +3,6 @@
 import argparse
 import contextlib
 import json
-import runpy
 import time
 from pathlib import Path
 
@@ -14,7 +13,6 @@ import workloads
 from change_trial import FaultTrial, OrdinaryTrial
 from edits import TAINT, Namespace
 from enforcer import Enforcer
-from faults import FAULTS, Fault
 from mesh import Mesh
 from node import ERRORS, Node, describe, require_programs, wait_until
 from report import print_rows, seconds
@@ -42,10 +40,6 @@ LISTS = {
 }
 CLUSTER_KINDS = "validatingwebhookconfigurations,mutatingwebhookconfigurations,clusterroles,clusterrolebindings"
 SAVED_KINDS = "namespaces,nodes,deployments,services,endpointslices,configmaps,ingresses,networkpolicies,hpa,quota"
-
-
-def faults_in(file: Path | None) -> tuple[Fault, ...]:
-    return tuple(runpy.run_path(str(file))["FAULTS"]) if file else FAULTS
 
 
 class Run:

@@ -57,20 +57,44 @@ def load_program(socket: Path, name: str, program: Path) -> None:
         load(socket, name, Path(layer.name), [f"/bin/{program.name}"])
 
 
-def load_busybox(socket: Path) -> None:
-    """Loads `busybox:local`, and `pause:local`, which holds the namespaces of each pod."""
+def add_link(archive: tarfile.TarFile, name: str, target: str) -> None:
+    link = tarfile.TarInfo(f"bin/{name}")
+    link.type, link.linkname = tarfile.SYMTYPE, target
+    archive.addfile(link)
+
+
+def add_busybox(archive: tarfile.TarFile) -> None:
     applets = subprocess.check_output(["/bin/busybox", "--list"], text=True, timeout=60).split()
+    for file in {Path("/bin/busybox"), *libraries_of([Path("/bin/busybox")])}:
+        archive.add(file)
+    scratch = tarfile.TarInfo("tmp")
+    scratch.type, scratch.mode = tarfile.DIRTYPE, 0o1777
+    archive.addfile(scratch)
+    for applet in set(applets) - {"busybox"}:
+        add_link(archive, applet, "busybox")
+
+
+def load_with_shell(socket: Path, name: str, programs: Sequence[Path], data: Sequence[Path] = ()) -> None:
+    """Loads an image with busybox, the user `nobody`, and programs and their data at the paths that they have here."""
     with tempfile.NamedTemporaryFile(dir=socket.parent) as layer:
         with tarfile.open(layer.name, "w", dereference=True) as archive:
-            for file in {Path("/bin/busybox"), *libraries_of([Path("/bin/busybox")])}:
+            add_busybox(archive)
+            for file in (*programs, *libraries_of(programs), *data):
                 archive.add(file)
-            scratch = tarfile.TarInfo("tmp")
-            scratch.type, scratch.mode = tarfile.DIRTYPE, 0o1777
-            archive.addfile(scratch)
-            for applet in set(applets) - {"busybox"}:
-                link = tarfile.TarInfo(f"bin/{applet}")
-                link.type, link.linkname = tarfile.SYMTYPE, "busybox"
-                archive.addfile(link)
+            for program in programs:
+                add_link(archive, program.name, str(program))
+            for path, line in (("passwd", b"nobody:x:65534:65534::/tmp:/bin/sh\n"), ("group", b"nobody:x:65534:\n")):
+                member = tarfile.TarInfo(f"etc/{path}")
+                member.size = len(line)
+                archive.addfile(member, io.BytesIO(line))
+        load(socket, name, Path(layer.name))
+
+
+def load_busybox(socket: Path) -> None:
+    """Loads `busybox:local`, and `pause:local`, which holds the namespaces of each pod."""
+    with tempfile.NamedTemporaryFile(dir=socket.parent) as layer:
+        with tarfile.open(layer.name, "w", dereference=True) as archive:
+            add_busybox(archive)
         load(socket, "busybox:local", Path(layer.name))
         load(socket, "pause:local", Path(layer.name), ["/bin/sleep", "2147483647"])
 

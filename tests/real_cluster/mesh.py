@@ -5,6 +5,7 @@ import json
 import os
 import queue
 import secrets
+import shutil
 import ssl
 import subprocess
 import threading
@@ -68,7 +69,7 @@ class Mesh:
         }
 
     def spawn(self, name: str, *command: str | Path) -> None:
-        with (self.folder / f"{name}.log").open("w") as log:
+        with (self.folder / f"{name}.log").open("a") as log:
             self.processes[name] = subprocess.Popen(
                 [*ENDS_WITH_PARENT, *command],
                 cwd=self.folder,
@@ -89,15 +90,16 @@ class Mesh:
     def write(self, name: str, value: Json) -> None:
         (self.folder / name).write_text(json.dumps(value, indent=2))
 
-    def start_prometheus(self) -> None:
+    def start_prometheus(self, jobs: Sequence[Json] = ()) -> None:
+        labels = {"node": self.node.name, "metrics_path": "/metrics/cadvisor"}
         cadvisor = {
             "job_name": "kubelet",
             "scheme": "https",
             "metrics_path": "/metrics/cadvisor",
             "tls_config": {"ca_file": f"{self.node.folder}/ca.crt"},
-            "static_configs": [{"targets": [f"{self.node.address}:10250"]}],
+            "static_configs": [{"targets": [f"{self.node.address}:10250"], "labels": labels}],
         }
-        self.write("prometheus.yml", {"global": {"scrape_interval": "30s"}, "scrape_configs": [cadvisor]})
+        self.write("prometheus.yml", {"global": {"scrape_interval": "30s"}, "scrape_configs": [cadvisor, *jobs]})
         options = ["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus"]
         self.spawn("prometheus", "prometheus", *options, f"--web.listen-address={PROMETHEUS}")
 
@@ -152,13 +154,28 @@ class Mesh:
     def start(self) -> None:
         wait_until(self.prometheus_has_containers, START_TIMEOUT_S, "Prometheus to scrape the containers twice")
         self.spawn("nats", "nats-server", "--config", "nats.conf")
+        self.start_roles()
+        for _ in ("Assist", "Autonomous"):
+            self.picket("phase", "promote", "sre")
+        wait_until(lambda: self.succeeds("doctor"), START_TIMEOUT_S, "`picket doctor` to pass (doctor.log)")
+
+    def start_roles(self) -> None:
         self.spawn("coordinator", self.binary, "coordinator", "--id", "1")
         wait_until(lambda: self.succeeds("top", "--json"), START_TIMEOUT_S, "the coordinator and the bus")
         for role in ROLES:
             self.spawn(role.split()[0], self.binary, *role.split())
+
+    def restart(self, program: Path) -> None:
+        """Runs another program in Picket's place, with the same bus and data. A demoted agent is promoted again."""
+        for name in self.processes.keys() - {"prometheus", "nats"}:
+            process = self.processes.pop(name)
+            process.kill()
+            process.wait()
+        self.binary.unlink()
+        shutil.copy(program, self.binary)
+        self.start_roles()
         for _ in ("Assist", "Autonomous"):
-            self.picket("phase", "promote", "sre")
-        wait_until(lambda: self.succeeds("doctor"), START_TIMEOUT_S, "`picket doctor` to pass (doctor.log)")
+            self.succeeds("phase", "promote", "sre")
 
     def change_policy(self, changes: Json, limits: Json) -> None:
         policy = json.loads(self.picket("policy", "show", "--json"))

@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import json
 import os
+import runpy
 import shutil
 import signal
 import sys
@@ -13,10 +14,14 @@ from pathlib import Path
 import changes
 import images
 import installation
+import night
+import night_cluster
+import night_faults
 import ordinary
 import rightsizing
 import secops
 import workloads
+from faults import FAULTS, Fault
 from mesh import START_TIMEOUT_S, Mesh
 from node import (
     CACHE,
@@ -136,9 +141,9 @@ class Run:
 
 def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     names = [*installation.TESTS, rightsizing.NAME, *secops.TESTS, changes.NAME, ordinary.NAME]
-    names += [scenario.name for scenario in SCENARIOS]
+    names += [scenario.name for scenario in SCENARIOS] + [night.NAME, *night.VARIANTS]
     parser = argparse.ArgumentParser(description=__doc__)
-    choices = f"{', '.join(names)}, or single faults of `{changes.NAME}`"
+    choices = f"{', '.join(names)}, or single faults of `{changes.NAME}` and `{night.NAME}`"
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"tests to run (default: all): {choices}")
     add_number_option(parser)
     parser.add_argument("--output", type=Path, help="new folder for logs and results (default: one in the cache)")
@@ -150,15 +155,23 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
     )
     parser.add_argument("--seed", type=int, default=1, help="chooses the faults of `soak`, and their order")
     parser.add_argument(
-        "--faults", type=Path, metavar="FILE", help="Python file whose FAULTS replace those of faults.py"
+        "--faults", type=Path, metavar="FILE", help="Python file whose FAULTS replace those of `changes` or `night`"
     )
     parser.add_argument("--check", action="store_true", help="only check the arguments and the machine")
     parser.add_argument("--pause", action="store_true", help="keep a failed installation running until Ctrl-C")
+    parser.add_argument("--keep", action="store_true", help="keep `night` running afterwards, to repeat its faults")
     parser.add_argument("--needs-image", action="store_true", help="only exit with 0 if a test needs PICKET_IMAGE")
     options = parser.parse_intermixed_args()
-    faults = {fault.name: fault for fault in changes.faults_in(options.faults)}
-    for name in set(options.names) - {*names, *faults}:
-        parser.error(f"there is no test {name}; choose from {', '.join([*names, *faults])}")
+    given = runpy.run_path(str(options.faults))["FAULTS"] if options.faults else (*FAULTS, *night_faults.FAULTS)
+    faults = {fault.name: fault for fault in given if isinstance(fault, Fault)}
+    nightly = {fault.name: fault for fault in given if isinstance(fault, night_faults.Fault)}
+    for name in set(options.names) - {*names, *faults, *nightly}:
+        parser.error(f"there is no test {name}; choose from {', '.join([*names, *faults, *nightly])}")
+    options.night_faults = [nightly[name] for name in nightly if name in options.names] or list(nightly.values())
+    variants = [name for name in night.VARIANTS if {name, night.NAME} & set(options.names or names)]
+    if variants and options.names and not nightly:
+        parser.error(f"{options.faults} has no fault of `{night.NAME}`")
+    options.nights = (variants or night.VARIANTS) if nightly and (variants or nightly.keys() & options.names) else []
     options.chosen_faults = [faults[name] for name in faults if {name, changes.NAME} & set(options.names or names)]
     options.ordinary = ordinary.NAME in (options.names or names)
     options.output = (options.output or CACHE / "runs" / time.strftime(f"%Y%m%d-%H%M%S-{options.number}")).resolve()
@@ -195,7 +208,8 @@ def main() -> bool:
         copy = Path(shutil.copy(binary, options.output / "picket"))
         cleanup.callback(copy.unlink)
         has_passed = not options.installations or installation.run_tests(options, copy, sdk)
-        if not (scenarios or options.rightsizing or options.secops or options.chosen_faults or options.ordinary):
+        has_changes = options.chosen_faults or options.ordinary
+        if not (scenarios or options.rightsizing or options.secops or has_changes or options.nights):
             return has_passed
         was_running = node.is_running()
         if not was_running:
@@ -210,7 +224,11 @@ def main() -> bool:
             has_passed = rightsizing.run_test(node, copy, options.output) and has_passed
         if options.secops:
             has_passed = secops.run_tests(options.secops, node, copy, options.output) and has_passed
-        if options.chosen_faults or options.ordinary:
+        if options.nights:
+            night_cluster.load_images(node, sdk)
+        for variant in options.nights:
+            has_passed = night.Run(variant, node, copy, options).run() and has_passed
+        if has_changes:
             changed = changes.Run(node, copy, options)
             has_passed = changed.run() and has_passed
             if was_running or scenarios:
