@@ -142,7 +142,14 @@ DNS = Workload("coredns", program="coredns", namespace="kube-system", cpu_reques
 # Five services in three namespaces, and the Redis that they share.
 SHOPS = (
     *(
-        Workload(name, ("sessions.platform",), requests_per_s=1, namespace=namespace, metrics=metrics)
+        Workload(
+            name,
+            ("sessions.platform",),
+            variables={"CPU_S": 0.005},
+            requests_per_s=1,
+            namespace=namespace,
+            metrics=metrics,
+        )
         for namespace, name, metrics in (
             ("shop", "cart", "histogram"),
             ("shop", "checkout", "spring"),
@@ -271,12 +278,12 @@ FAULTS = (
     ),
     Fault(
         "cpu-hog",
-        (Workload("reports", namespace="batch", metrics="none", cpu_request="900m", cpu_limit=None), *SHOPS),
-        (Break("reports", "burn"),),
-        "reports",
+        (Workload("transcoder", namespace="batch", metrics="none", cpu_request="900m", cpu_limit=None), *SHOPS),
+        (Break("transcoder", "burn"),),
+        "transcoder",
         None,
-        ("reports", "picket-node"),
-        cure=(Replace("reports"),),
+        ("transcoder", "picket-node"),
+        cure=(Replace("transcoder"),),
         limit_s=180,
         is_shared=True,
     ),
