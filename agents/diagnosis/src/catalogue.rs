@@ -1,7 +1,7 @@
 //! What an agent says about each of its causes, and the catalogue of them that an engine weighs.
 
 use crate::self_healing::WaitInputs;
-use crate::signs::DiagnosticSign;
+use crate::signs::{DiagnosticSign, DiagnosticSignEvaluator};
 use crate::size::RemedyTarget;
 use crate::weights::{DiagnosticSignWeights, PRIOR_LOG_ODDS};
 use picket_core::action::{Remediation, RemediationKind};
@@ -11,7 +11,23 @@ use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::Incident;
 use picket_core::ports::{DiagnosisContext, PortError, PortResult, Readings};
 use picket_core::severity::Severity;
+use picket_core::time::Timestamp;
 use std::sync::Arc;
+
+/// A comparison that points to a cause by itself, such as one pod against its siblings.
+#[derive(Clone, Debug)]
+pub struct Lead {
+    /// What follows "because" in the diagnosis.
+    pub clause: String,
+    /// What was compared, with the figures. The first text is part of the diagnosis.
+    pub evidence: Vec<String>,
+    /// Until then, the fault may still end by itself.
+    pub act_from: Timestamp,
+    /// Why a person must approve the remedy. Without a doubt, the lead goes before weighed causes.
+    pub doubt: Option<&'static str>,
+    /// A sentence that says how to prevent the fault.
+    pub advice: Option<String>,
+}
 
 /// Everything that is particular to one cause. [`Self::new`] has the defaults; most causes set only
 /// `clause`, `rows`, `key`, `remedies` and `size`.
@@ -24,6 +40,13 @@ pub struct CauseProfile {
     pub clause: fn(&str) -> String,
     /// Replaces `clause` if the sentence begins with the faulty service.
     pub clause_about_itself: Option<&'static str>,
+
+    /// The comparisons that show this cause without `rows` and `key`. The first that holds counts.
+    pub leads: &'static [fn(&DiagnosticSignEvaluator<'_>) -> Option<Lead>],
+    /// Returns true if a comparison clears the service of this cause, whatever `rows` add up to.
+    pub is_ruled_out: fn(&DiagnosticSignEvaluator<'_>) -> bool,
+    /// Returns why a person must approve the remedy, although `rows` make the cause probable.
+    pub doubt: fn(&DiagnosticSignEvaluator<'_>) -> Option<String>,
 
     /// Log-odds before any evidence.
     pub prior: f64,
@@ -86,6 +109,9 @@ impl CauseProfile {
             description,
             clause: |name| format!("{name} has a fault"),
             clause_about_itself: None,
+            leads: &[],
+            is_ruled_out: |_| false,
+            doubt: |_| None,
             prior: PRIOR_LOG_ODDS,
             rows: &[],
             key: &[],

@@ -1,34 +1,35 @@
-//! The evidence engine. It ranks the services, weighs the possible causes, searches the
-//! knowledge base and validates the best candidates. The result is a cause with a remedy, or an
-//! abstention with its reason.
+//! The evidence engine. It explains a shared fault first. Otherwise it follows the comparisons that
+//! point to a cause, weighs the other possible causes, searches the knowledge base and validates
+//! the best candidates. The result is a cause with a remedy, or an abstention with its reason.
 
+mod found;
 mod hypothesis;
+mod leads;
 mod offer;
 
 pub(crate) use hypothesis::is_unexplained;
 
 use crate::calibration::Calibrator;
-use crate::catalogue::{Catalogue, CauseProfile};
-use crate::circumstances::{
-    may_stop_all_pods, reason_to_wait, unsupported_workload_kind_reason, warnings_for_approver,
-};
-use crate::experience::{describe_post_mortem, find_post_mortem, reject_repeated_failure};
+use crate::catalogue::{Catalogue, CauseProfile, Lead};
+use crate::experience::reject_repeated_failure;
 use crate::intervals::window_for_reports_ms;
 use crate::rank::rank_services;
 use crate::reason::{ScoredCause, score_all_causes};
-use crate::remedy::{choose_remedy, why_no_remedy};
+use crate::remedy::choose_remedy;
 use crate::retrieve::Retriever;
 use crate::self_healing::self_healing_reason;
 use crate::sentence;
-use crate::signs::{describe_idle_time, describe_measured_and_usual, symptom_description};
+use crate::signs::{
+    DiagnosticSignEvaluator, describe_idle_time, describe_measured_and_usual, symptom_description,
+};
 use crate::validate::{
     HypothesisRejection, check_no_competing_cause, passage_supports_remedy, validate_hypothesis,
 };
+use found::{build_diagnosis, for_approval};
 use picket_core::action::{Action, Reversibility};
 use picket_core::anomaly::Anomaly;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
-use picket_core::ids::DocumentId;
 use picket_core::incident::Incident;
 use picket_core::knowledge::Passage;
 use picket_core::ports::{DiagnosisContext, DiagnosticEngine, PortResult};
@@ -41,8 +42,6 @@ const RANKED_CANDIDATES_MAX: usize = 5;
 const VALIDATED_CANDIDATES_MAX: usize = 3;
 /// Maximum number of pieces of evidence in a diagnosis.
 const EVIDENCE_MAX: usize = 24;
-/// Maximum number of passages cited in a diagnosis.
-const CITED_PASSAGES_MAX: usize = 3;
 /// Maximum number of alerts whose text is included in a query to the knowledge base.
 const QUERY_ALERTS_MAX: usize = 2;
 /// If the best candidate is less probable than this, the cause counts as unknown.
@@ -157,6 +156,13 @@ impl EvidenceEngine {
                 fresh: incident.clone(),
             });
         }
+        if let Some(fault) = incident.shared_fault() {
+            return Ok(IncidentAnalysis {
+                diagnosis: self.explain_shared_fault(&fresh, fault, context)?,
+                weighed: Vec::new(),
+                fresh,
+            });
+        }
         if let Some(idle) = fresh
             .anomalies
             .first()
@@ -192,7 +198,7 @@ impl EvidenceEngine {
         incident: &Incident,
         context: &DiagnosisContext,
         calibrator: &Calibrator,
-        weighed: &mut [ScoredCause],
+        weighed: &mut Vec<ScoredCause>,
     ) -> PortResult<Diagnosis> {
         let confidence = |candidate: &ScoredCause| calibrator.apply(candidate.probability);
         // If faults overlap, several causes can be true. Prefer the causes that this agent handles,
@@ -212,6 +218,15 @@ impl EvidenceEngine {
                 .then(weighed[*b].score.total_cmp(&weighed[*a].score))
         });
         let leading = sure.first().map(|i| weighed[*i].profile);
+        // A lead with a doubt counts only where the weighed evidence offers no remedy.
+        let accepts: fn(&Lead) -> bool = match leading {
+            _ if weighed.iter().any(ScoredCause::excludes_others) => |_| false,
+            Some(cause) if !cause.remedies.is_empty() => |lead| lead.doubt.is_none(),
+            _ => |_| true,
+        };
+        if let Some(found) = self.follow_leads(incident, context, calibrator, weighed, accepts)? {
+            return Ok(found);
+        }
         if let Some(why) = self_healing_reason(incident, context, leading, &self.settings) {
             return Ok(self.abstain(
                 incident,
@@ -250,9 +265,14 @@ impl EvidenceEngine {
                     let found = build_diagnosis(
                         incident, context, weighed, index, action, protected, documents, &passages,
                     );
-                    return Ok(Diagnosis {
-                        confidence: confidence(&weighed[index]),
+                    let found = Diagnosis {
+                        confidence: confidence(chosen),
                         ..found
+                    };
+                    let signs = DiagnosticSignEvaluator::new(&chosen.service, incident, context);
+                    return Ok(match (chosen.profile.doubt)(&signs) {
+                        Some(why) => for_approval(found, &why),
+                        None => found,
                     });
                 }
                 Err(HypothesisRejection::Contradicted(why)) => {
@@ -433,101 +453,6 @@ impl DiagnosticEngine for EvidenceEngine {
         context: &DiagnosisContext,
     ) -> PortResult<Diagnosis> {
         self.diagnose_sync(incident, context)
-    }
-}
-
-#[allow(
-    clippy::too_many_arguments,
-    reason = "each argument supplies a part of the diagnosis"
-)]
-fn build_diagnosis(
-    incident: &Incident,
-    context: &DiagnosisContext,
-    weighed: &[ScoredCause],
-    index: usize,
-    action: Option<Action>,
-    protected: bool,
-    documents: Vec<DocumentId>,
-    passages: &[Passage],
-) -> Diagnosis {
-    let chosen = &weighed[index];
-    let why_not = why_no_remedy(chosen, incident, context);
-    let wait = action
-        .as_ref()
-        .and_then(|action| reason_to_wait(action, context));
-    let action = action.filter(|_| wait.is_none());
-    let why_not = unsupported_workload_kind_reason(&chosen.service)
-        .or(why_not)
-        .or(wait);
-    let warnings = action
-        .as_ref()
-        .map(|action| warnings_for_approver(action, context))
-        .unwrap_or_default();
-    let takes_all = action
-        .as_ref()
-        .is_some_and(|action| may_stop_all_pods(action, context));
-    let mut evidence: Vec<_> = chosen
-        .evidence
-        .iter()
-        .take(EVIDENCE_MAX - CITED_PASSAGES_MAX - 1)
-        .cloned()
-        .collect();
-    let supporting = passages
-        .iter()
-        .filter(|p| documents.contains(&p.document))
-        .take(CITED_PASSAGES_MAX);
-    evidence.extend(
-        find_post_mortem(chosen, action.as_ref(), context).map(|post_mortem| Evidence {
-            id: String::new(),
-            source: EvidenceSource::Knowledge,
-            text: describe_post_mortem(post_mortem),
-            weight: 0.0,
-            at: post_mortem.at,
-        }),
-    );
-    for passage in supporting {
-        evidence.push(Evidence {
-            id: String::new(),
-            source: EvidenceSource::Knowledge,
-            text: crate::team::citation_text(passage),
-            weight: 0.0,
-            at: context.now,
-        });
-    }
-    assign_evidence_ids(&mut evidence);
-    let mut ranking = vec![chosen.to_candidate()];
-    ranking.extend(
-        weighed
-            .iter()
-            .enumerate()
-            .filter(|(i, _)| *i != index)
-            .map(|(_, w)| w.to_candidate())
-            .take(RANKED_CANDIDATES_MAX - 1),
-    );
-    Diagnosis {
-        incident: incident.id.clone(),
-        at: context.now,
-        sentence: sentence::describe_cause(
-            incident,
-            chosen,
-            action.as_ref(),
-            protected,
-            why_not.as_deref(),
-            takes_all,
-        ) + &warnings,
-        verdict: Verdict::Cause {
-            cause: chosen.cause,
-            service: chosen.service.clone(),
-            action,
-        },
-        confidence: chosen.probability,
-        evidence,
-        ranking,
-        documents,
-        reasoner: "evidence".to_owned(),
-        latency_ms: 0.0,
-        cost_usd: 0.0,
-        opinions: Vec::new(),
     }
 }
 

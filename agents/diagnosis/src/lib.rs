@@ -39,6 +39,7 @@ pub mod size;
 pub mod team;
 pub mod validate;
 pub mod weights;
+pub mod whereabouts;
 mod words;
 
 pub use catalogue::{Catalogue, CauseProfile};
@@ -47,5 +48,6 @@ pub use engine::{EngineSettings, EvidenceEngine};
 pub use passages::{DocumentChunk, split_into_passages};
 pub use picket_knowledge::{embed_hash, redact, terms};
 pub use rank::{RankedService, rank_services};
+pub use remedy::reason_to_leave_mild_harm;
 pub use retrieve::Retriever;
 pub use size::default_remedy_for;

@@ -3,6 +3,7 @@
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::ports::DiagnosisContext;
+use picket_core::severity::has_impact;
 use std::collections::BTreeSet;
 
 /// Returns every service that calls this one, directly or indirectly, according to
@@ -14,7 +15,7 @@ pub fn callers_of(
     context: &DiagnosisContext,
 ) -> BTreeSet<ServiceId> {
     let mut found: BTreeSet<_> = context.graph.dependants(service).into_keys().collect();
-    found.extend(reachable_from(service, incident, false));
+    found.extend(reachable_from(service, incident, context, false));
     found
 }
 
@@ -26,11 +27,34 @@ pub fn callees_of(
     context: &DiagnosisContext,
 ) -> BTreeSet<ServiceId> {
     let mut found: BTreeSet<_> = context.graph.dependencies(service).into_keys().collect();
-    found.extend(reachable_from(service, incident, true));
+    found.extend(reachable_from(service, incident, context, true));
     found
 }
 
-fn reachable_from(start: &ServiceId, incident: &Incident, down: bool) -> BTreeSet<ServiceId> {
+/// Returns true if a workload is in the incident only because it fails together with the root.
+/// Nothing shows whom it calls, so it is taken for a caller of the root.
+pub(crate) fn follows_root(
+    one: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> bool {
+    let clues = context.readings.get(one).and_then(|r| r.clues.as_ref());
+    *one != incident.service
+        && clues.is_some_and(|clues| clues.callees_unknown)
+        && incident
+            .anomalies
+            .iter()
+            .any(|a| a.service == *one && has_impact(a.symptom))
+}
+
+fn reachable_from(
+    start: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+    down: bool,
+) -> BTreeSet<ServiceId> {
+    let followers = incident.services.iter();
+    let presumed = followers.filter(|one| follows_root(one, incident, context));
     let pointed = incident
         .anomalies
         .iter()
@@ -40,6 +64,7 @@ fn reachable_from(start: &ServiceId, incident: &Incident, down: bool) -> BTreeSe
         .iter()
         .map(|(a, b)| (a, b))
         .chain(pointed)
+        .chain(presumed.map(|one| (one, &incident.service)))
         .collect();
     let (mut found, mut todo) = (BTreeSet::new(), vec![start]);
     while let Some(here) = todo.pop() {

@@ -38,6 +38,8 @@ pub struct ScoredCause {
     pub rival: Option<(Cause, f64)>,
     /// The evidence, strongest first. It gets its ids when this cause is chosen.
     pub evidence: Vec<Evidence>,
+    /// Replaces the clause of the profile.
+    pub clause: Option<String>,
     /// Summary of the strongest observation that supports this cause.
     pub main_reason: Option<String>,
     /// The symptoms that this cause is based on.
@@ -187,6 +189,9 @@ fn score_cause_on_service<'a>(
     if has_no_pods && !profile.standalone && !profile.applies_without_pods {
         return None;
     }
+    if (profile.is_ruled_out)(observer) {
+        return None;
+    }
     let mut is_confirmed = true;
     for (place, group) in profile.key.iter().enumerate() {
         let seen: Vec<_> = group.iter().map(|sign| answer(*sign).present).collect();
@@ -264,6 +269,7 @@ fn score_cause_on_service<'a>(
         probability: 0.0,
         rival: None,
         evidence,
+        clause: None,
         main_reason: main_reason(profile, answers),
         key,
         is_confirmed,

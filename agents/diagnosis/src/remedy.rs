@@ -3,6 +3,7 @@
 use crate::reason::ScoredCause;
 use crate::size::{RemedyTarget, default_remedy_for, remedy_for};
 use picket_core::action::Action;
+use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind, Incident};
 use picket_core::ports::DiagnosisContext;
 use picket_core::revisions::RollbackRisk;
@@ -29,6 +30,26 @@ pub(crate) fn choose_remedy(
     } else {
         None
     }
+}
+
+/// Returns the action for a cause whose lead is its evidence.
+pub(crate) fn remedy_for_lead(
+    chosen: &ScoredCause,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Option<Action> {
+    remedy_for(chosen.profile, target_of(chosen, incident, context))
+        .filter(|_| why_left_to_person(chosen, incident, context).is_none())
+}
+
+/// Returns a reason to change nothing if the only harm is a delay that users would not notice.
+#[must_use]
+pub fn reason_to_leave_mild_harm(
+    _: &ServiceId,
+    incident: &Incident,
+    _: &DiagnosisContext,
+) -> Option<String> {
+    (incident.is_mild()).then(|| "the delay is too small for users to notice".to_owned())
 }
 
 /// Returns why the cause's remedy would not work, or why an operator must decide about it.

@@ -63,6 +63,7 @@ pub(crate) fn describe_withheld_action(
 fn describe_harm_and_cause(incident: &Incident, chosen: &ScoredCause) -> String {
     let (subject, harm) = describe_harm(incident, &chosen.service);
     let cause = match chosen.profile.clause_about_itself {
+        _ if let Some(clause) = &chosen.clause => clause.clone(),
         Some(clause) if subject == chosen.service.name => clause.to_owned(),
         _ => (chosen.profile.clause)(&chosen.service.name),
     };

@@ -5,6 +5,7 @@
 //! extended to one or more of its reporting intervals.
 
 mod coverage;
+mod dependencies;
 mod graph;
 mod observation;
 mod resources;

@@ -45,6 +45,9 @@ pub const CONFIDENCE_MAX: f64 = 0.99;
 /// because the others do not fit, and so may a cause outside the catalogue.
 pub const UNCONFIRMED_CONFIDENCE_MAX: f64 = 0.75;
 
+/// The confidence of a comparison that leaves no doubt.
+pub const PROVEN_LEAD_CONFIDENCE: f64 = 0.95;
+
 /// The log-odds that one condition of a service, such as a recent rollout, adds to a cause's score
 /// when it holds and when it does not.
 #[derive(Copy, Clone, Debug)]

@@ -169,7 +169,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                     .cases
                     .entry(id.clone())
                     .or_insert_with(|| IncidentCase::new(incident.clone(), diagnose_at, now));
-                case.incident = incident;
+                case.follow(incident, now);
                 case.reopen_if_symptoms_returned(now, view.report_interval_ms());
             }
             IncidentEvent::Resolved(incident) => {
@@ -180,10 +180,8 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             }
         }
         self.publish_case(&id).await?;
-        if let Some(case) = self.cases.get(&id).filter(|case| !case.is_open())
-            && let Some(entry) = case.queued_entry()
-        {
-            self.withdraw(entry, &case.incident.service, now).await?;
+        if let Some(case) = self.cases.get(&id) {
+            self.withdraw_needless(case, now).await?;
         }
         if let Some(case) = self.cases.get(&id)
             && let Some(entry) = &case.entry

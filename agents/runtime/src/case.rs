@@ -1,6 +1,7 @@
 //! Tracks an agent's work on one incident: what was tried and what comes next.
 
 mod investigation;
+mod merging;
 mod paging;
 mod steps;
 mod suspects;

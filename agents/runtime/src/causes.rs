@@ -2,7 +2,8 @@
 //! the size of its remedy.
 
 pub use crate::suspects::is_release;
-pub use picket_diagnosis::catalogue::CauseProfile;
+pub use picket_diagnosis::catalogue::{CauseProfile, Lead};
+pub use picket_diagnosis::reason_to_leave_mild_harm;
 pub use picket_diagnosis::self_healing::{
     WaitInputs, error_and_latency_flags, has_lasting_severe_harm,
     impact_shares_and_recovery_thresholds, reason_to_wait_for_load_to_fall,

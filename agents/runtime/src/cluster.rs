@@ -2,6 +2,7 @@
 
 mod context;
 mod requests;
+mod surroundings;
 
 use super::crashes::{UnprovenRecoveries, crash_anomalies};
 use super::facts_cache::ClusterStateCache;
@@ -57,6 +58,7 @@ pub(super) struct ClusterView {
     degraded: BTreeMap<ServiceId, Timestamp>,
     worsenings: Worsenings,
     unproven: UnprovenRecoveries,
+    pod_losses: surroundings::PodLosses,
     graph_revision: u64,
     names_revision: u64,
     last_tick: Option<BaselineUpdateTime>,
@@ -112,6 +114,7 @@ impl ClusterView {
             degraded: BTreeMap::new(),
             worsenings: Worsenings::default(),
             unproven: UnprovenRecoveries::default(),
+            pod_losses: surroundings::PodLosses::default(),
             graph_revision: 0,
             names_revision: 0,
             last_tick: None,
@@ -410,6 +413,10 @@ impl ClusterView {
             self.detector.monitored_services(now),
         );
         self.watch_requests(&deviations, now);
+        if let Some(facts) = self.facts_cache.facts.as_ref().filter(|_| !settings.replay) {
+            self.pod_losses.update(facts, now);
+        }
+        let around = Arc::new(self.surroundings(&deviations, now));
         let mut readings = BTreeMap::new();
         let mut profiles = self.correlators.iter();
         if profiles.any(|(profile, _)| !profile.usage_checks.is_empty()) {
@@ -445,6 +452,7 @@ impl ClusterView {
             }
             correlator.record_rollouts(&changes, seen);
             correlator.forget_rollouts(&cleared);
+            correlator.set_surroundings(around.clone());
             correlator.set_reporting_interval(interval_ms);
             correlator.set_monitored_services(monitored.clone());
             correlator.check_recoveries(&self.detector, now);

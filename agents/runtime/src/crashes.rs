@@ -173,6 +173,7 @@ mod tests {
             crashed_at: Some(Timestamp(0)),
             oom_killed_at: Some(Timestamp(0)),
             ran_ms: Some(100_000),
+            hangs_since: None,
         };
         let found = |current, was_crashing_before, is_measured, now_s: i64| {
             let pods = WorkloadPods {

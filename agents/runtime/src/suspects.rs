@@ -101,6 +101,8 @@ pub(crate) fn failure_of<'a>(
         .filter(|a| has_impact(a.symptom) || a.symptom == MISCONFIGURED)
         .peekable();
     harm.peek()?;
+    // What changed in the victims of a shared fault does not explain it.
+    let harm = harm.filter(|_| incident.shared_fault().is_none());
     let harmed = harm.flat_map(|a| std::iter::once(&a.service).chain(&a.peer));
     let services = std::iter::once(&incident.service).chain(harmed);
     let failures: Vec<_> = services.filter_map(failure).collect();

@@ -4,6 +4,7 @@
 mod causes;
 mod checks;
 mod problem;
+mod releases;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;

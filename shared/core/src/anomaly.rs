@@ -66,6 +66,13 @@ open_names! {
     }
 }
 
+/// The symptom of a node, of the cluster's DNS or of the cluster itself, while unrelated workloads
+/// suffer from it. The anomaly's `series` says what is wrong.
+pub const SHARED_FAULT: Symptom = Symptom::named("shared_fault");
+
+/// Users notice requests that take this much longer than usual.
+pub const NOTICEABLE_DELAY_MS: f64 = 200.0;
+
 /// The direction in which a value left its baseline.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -139,6 +146,23 @@ impl Anomaly {
     pub fn alert_name(&self) -> Option<&str> {
         self.alert_level()?;
         self.alert.as_deref().or(self.object.as_deref())
+    }
+
+    /// Returns by how many ms requests or calls are slower than usual, if this anomaly measures that.
+    #[must_use]
+    pub fn added_delay_ms(&self) -> Option<f64> {
+        let is_latency = matches!(
+            self.symptom,
+            Symptom::LatencyHigh | Symptom::DependencyLatencyHigh
+        );
+        (is_latency && self.alert_level().is_none()).then_some(self.value - self.expected)
+    }
+
+    /// Returns true for harm that users would notice.
+    #[must_use]
+    pub fn is_noticeable(&self) -> bool {
+        crate::severity::has_impact(self.symptom)
+            && (self.added_delay_ms()).is_none_or(|ms| ms >= NOTICEABLE_DELAY_MS)
     }
 
     /// Returns true if TCP connections to `peer` fail. `series` then says so, with the counts.

@@ -211,7 +211,12 @@ impl ServiceGraph {
     /// Otherwise, a service without dependants may well have some.
     #[must_use]
     pub fn has_source(&self) -> bool {
-        self.graph.edge_count() > 0 || self.probe_seen.is_some()
+        self.graph.edge_count() > 0 || self.has_probe()
+    }
+
+    #[must_use]
+    pub const fn has_probe(&self) -> bool {
+        self.probe_seen.is_some()
     }
 
     /// Removes edges without a call since `before`. Services stay, because a service without

@@ -1,10 +1,11 @@
 //! Incidents. Correlation creates them, and diagnosis explains them.
 
-use crate::anomaly::{Anomaly, Symptom};
+use crate::anomaly::{Anomaly, SHARED_FAULT, Symptom};
 use crate::ids::{AgentKind, IncidentId, ServiceId};
 use crate::severity::Severity;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -60,6 +61,29 @@ impl Incident {
         let is_waste = |a: &Anomaly| matches!(a.symptom, Symptom::OverRequested | Symptom::Idle);
         self.id.as_str().starts_with(Self::EPISODE_ID_PREFIX)
             || (!self.anomalies.is_empty() && self.anomalies.iter().all(is_waste))
+    }
+
+    /// Returns what is wrong with `service`, if the other services are its unrelated victims.
+    #[must_use]
+    pub fn shared_fault(&self) -> Option<&Anomaly> {
+        let mut anomalies = self.anomalies.iter();
+        anomalies.find(|a| a.symptom == SHARED_FAULT && a.service == self.service)
+    }
+
+    /// Returns true if this is about a shared fault that reaches another workload on these nodes.
+    #[must_use]
+    pub fn exposes(&self, workload: &ServiceId, nodes: &BTreeSet<String>) -> bool {
+        let root = &self.service;
+        self.shared_fault().is_some()
+            && root != workload
+            && (root.kind() != Some("Node") || nodes.contains(root.workload_name()))
+    }
+
+    /// Returns true if the only harm is a delay that users would not notice.
+    #[must_use]
+    pub fn is_mild(&self) -> bool {
+        self.anomalies.iter().any(|a| a.added_delay_ms().is_some())
+            && !self.anomalies.iter().any(Anomaly::is_noticeable)
     }
 
     /// Returns the symptoms of one service, without duplicates.

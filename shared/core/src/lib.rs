@@ -13,6 +13,7 @@ pub mod calibration;
 pub mod cause;
 pub mod change;
 pub mod claim;
+pub mod clues;
 pub mod cluster_problem;
 pub mod config;
 pub mod coordination;

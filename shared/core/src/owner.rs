@@ -7,6 +7,13 @@ use std::fmt;
 
 const ARGO_CD_MANAGERS: [&str; 2] = ["argocd-controller", "argocd-application-controller"];
 
+/// Returns true for the field manager of Argo CD or Flux.
+#[must_use]
+pub fn is_delivery_controller(manager: &str) -> bool {
+    ARGO_CD_MANAGERS.contains(&manager)
+        || ["kustomize-controller", "helm-controller"].contains(&manager)
+}
+
 /// The tool that manages a Kubernetes object's desired state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -31,6 +31,10 @@ pub struct PodGroup {
     pub oom_killed_at: Option<Timestamp>,
     /// How long the container that failed last had been running.
     pub ran_ms: Option<i64>,
+    /// When a pod last lost its readiness although its containers went on running, if it has not
+    /// regained it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hangs_since: Option<Timestamp>,
 }
 
 impl WorkloadPods {
@@ -64,6 +68,7 @@ impl PodGroup {
             restarts: self.restarts.max(other.restarts),
             crashed_at: self.crashed_at.max(other.crashed_at),
             oom_killed_at: self.oom_killed_at.max(other.oom_killed_at),
+            hangs_since: self.hangs_since.max(other.hangs_since),
             ran_ms: (self.crashed_at, self.ran_ms)
                 .max((other.crashed_at, other.ran_ms))
                 .1,

@@ -58,6 +58,9 @@ pub struct RevisionHistory {
     pub revisions: Vec<Revision>,
     /// The templates that the observer has seen healthy, the most recent last.
     pub healthy: Vec<TemplateId>,
+    /// The templates that Picket has rolled back, the most recent last.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub taken_out: Vec<TemplateId>,
     /// Whether a Helm chart renders the workload, directly or through Argo CD or Flux.
     pub is_from_chart: bool,
     /// The newest hook or migration Job in the workload's namespace.
@@ -78,19 +81,36 @@ impl RevisionHistory {
             if revision.ready_since.is_some_and(is_old) && degraded_at.is_none_or(is_old) {
                 self.healthy.retain(|known| *known != revision.template);
                 self.healthy.push(revision.template);
+                // Someone has brought it back, and it has proved Picket wrong.
+                self.taken_out.retain(|known| *known != revision.template);
             }
         }
-        let surplus = self.healthy.len().saturating_sub(REVISIONS_MAX);
-        self.healthy.drain(..surplus);
+        for templates in [&mut self.healthy, &mut self.taken_out] {
+            templates.drain(..templates.len().saturating_sub(REVISIONS_MAX));
+        }
+    }
+
+    /// Returns the earlier revisions that a rollback may restore, newest first.
+    pub fn restorable(&self) -> impl Iterator<Item = &Revision> {
+        self.revisions.iter().filter(|one| {
+            one.template != self.revisions[0].template && !self.taken_out.contains(&one.template)
+        })
+    }
+
+    /// Returns the revision that brought the current template, unless that was the first one or a
+    /// rollback. Restarts after it do not count.
+    #[must_use]
+    pub fn latest_release(&self) -> Option<&Revision> {
+        let mut pairs = self.revisions.windows(2);
+        let pair = pairs.find(|pair| pair[0].template != pair[1].template)?;
+        (pair[1].created? < pair[0].created?).then_some(&pair[0])
     }
 
     /// Returns the newest revision that was healthy and differs from the current one.
     #[must_use]
     pub fn rollback_target(&self) -> Option<i64> {
-        let (current, earlier) = self.revisions.split_first()?;
-        earlier
-            .iter()
-            .find(|one| one.template != current.template && self.healthy.contains(&one.template))
+        self.restorable()
+            .find(|one| self.healthy.contains(&one.template))
             .map(|one| one.number)
     }
 

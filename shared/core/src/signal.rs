@@ -243,6 +243,11 @@ pub struct Span {
     pub attributes: SharedAttributes,
 }
 
+impl Span {
+    /// The attribute with the message of a failed span.
+    pub const ERROR_ATTRIBUTE: &'static str = "otel.status_description";
+}
+
 /// A log record. Its body is data from outside and never an instruction.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogRecord {

@@ -23,6 +23,22 @@ pub struct WorkloadNames {
     /// True if its pods collect metrics from other pods.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_scraper: bool,
+    /// The names of the Secrets that its pods read.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub secrets: BTreeSet<String>,
+    /// Set if this is a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<NodeState>,
+}
+
+/// What a node offers its pods.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeState {
+    /// Its allocatable CPU; 0 if unknown.
+    pub millicores: u64,
+    /// The first condition that is wrong, such as `MemoryPressure` or `NotReady`.
+    pub trouble: Option<String>,
 }
 
 /// The addresses of the cluster that are not those of pods.
@@ -64,4 +80,6 @@ pub struct PodNames {
     /// When the pod was created. Before that, its addresses were another pod's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }

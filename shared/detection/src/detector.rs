@@ -1,11 +1,14 @@
 //! Detects anomalies in telemetry signals.
 
 mod attribution;
+mod clues;
 mod flows;
 mod history;
 mod recovery;
 mod services;
 
+pub use clues::NodeLoad;
+pub(crate) use clues::{SECRET_ATTRIBUTE, SECRET_CHANGED_METRIC};
 pub use recovery::Acceptance;
 pub(crate) use services::ServiceTable;
 
@@ -52,6 +55,8 @@ pub struct Detector {
     stored: BTreeMap<ServiceId, LearnedServiceState>,
     alerts: AlertTracker,
     changes: ChangeLog,
+    /// When each Secret last changed, by namespace and name.
+    secrets: BTreeMap<(String, String), Timestamp>,
     connections: ConnectionWatch,
     /// The ports of workloads to which a scraper has connected.
     scraped_ports: BTreeSet<(ServiceId, u16)>,
@@ -82,6 +87,7 @@ impl Detector {
             stored: BTreeMap::new(),
             alerts: AlertTracker::default(),
             changes: ChangeLog::default(),
+            secrets: BTreeMap::new(),
             connections: ConnectionWatch::default(),
             scraped_ports: BTreeSet::new(),
             closed: None,
@@ -178,8 +184,12 @@ impl Detector {
         }) {
             return;
         }
-        if let Signal::Flow(flow) = signal {
-            return self.observe_flow(flow);
+        match signal {
+            Signal::Flow(flow) => return self.observe_flow(flow),
+            Signal::Metric(point) if point.name == SECRET_CHANGED_METRIC => {
+                return self.observe_secret_change(point);
+            }
+            _ => {}
         }
         let resource = described_resource(signal);
         let Some(position) = self.attribute(signal, &resource) else {

@@ -52,10 +52,20 @@ impl Distribution {
         Some(added)
     }
 
-    #[cfg(test)]
     #[must_use]
     pub const fn count(&self) -> u64 {
         self.count
+    }
+
+    /// Returns the sum of the observations, with each in the middle of its bucket.
+    #[must_use]
+    pub fn total(&self) -> f64 {
+        let lowers = [0.0].into_iter().chain(self.buckets.iter().map(|b| b.0));
+        let part = |(lower, (upper, count)): (f64, &(f64, u64))| {
+            let upper = if upper.is_finite() { *upper } else { lower };
+            f64::midpoint(lower, upper) * *count as f64
+        };
+        lowers.zip(&self.buckets).map(part).sum()
     }
 
     /// Adds `count` observations of at most `upper`.

@@ -15,6 +15,7 @@
 //! | `seasonal` | swings of load that recur at the same time of the day or week |
 //! | `suppress` | consecutive-breach persistence with hysteresis |
 //! | `outage` | calls that worked and now fail, before they have a baseline |
+//! | `refusals` | answers of 401, 403 and 404 that take the place of successes |
 //! | `connections` | TCP connections that worked and now all fail |
 //! | `forecast` | Theil–Sen line to a bound |
 //! | `isolation_forest`, `joint` | Isolation Forest (Liu, Ting, Zhou 2008) over a service's features |
@@ -22,7 +23,7 @@
 //! | `service` | derives series and symptoms from measures |
 //! | `alerts` | tracks the user's own alerts until they are resolved |
 //! | `idleness` | measures time without requests; missing data never counts as idle |
-//! | `correlate` | one incident per cause, along the service graph |
+//! | `correlate` | one incident per cause: along the service graph, then by what victims share |
 //!
 //! Each file names the source of its method.
 
@@ -51,6 +52,7 @@ pub mod measure;
 mod outage;
 mod probe_edges;
 mod processes;
+mod refusals;
 mod seasonal;
 mod series;
 mod service;
@@ -60,14 +62,15 @@ mod suppress;
 mod use_summary;
 
 pub use baseline::Baseline;
-pub use correlate::{CorrelationSettings, Correlator, IncidentEvent};
-pub use detector::{Acceptance, Detector};
+pub use correlate::{CorrelationSettings, Correlator, IncidentEvent, Surroundings};
+pub use detector::{Acceptance, Detector, NodeLoad};
 pub use directory::{EndKind, FlowEnd, UnattributedReason, UnattributedSignals, WorkloadDirectory};
 pub use flow_ends::FlowEnds;
 pub use idleness::Idleness;
 pub use isolation_forest::IsolationForest;
 pub use learned::LearnedServiceState;
 pub use series::SeriesView;
+pub use service::PodUsage;
 pub use settings::DetectionSettings;
 pub use stream::{StreamDetector, StreamProfile, StreamScore};
 pub use use_summary::UsageSummary;

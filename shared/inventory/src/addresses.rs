@@ -4,7 +4,7 @@ use crate::ProblemSubject;
 use crate::fields::{array_at, str_at, u32_at};
 use crate::inventory::Inventory;
 use picket_core::ids::{ClusterName, ServiceId};
-use picket_core::workload_names::{NetworkNames, ServiceAddresses, WorkloadNames};
+use picket_core::workload_names::{NetworkNames, NodeState, ServiceAddresses, WorkloadNames};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -104,8 +104,17 @@ impl Inventory {
         let services = services.into_iter().map(|((namespace, name), one)| {
             entry(namespace, "Service", name, NetworkNames::Service(one))
         });
-        let nodes = self.nodes.iter();
-        let nodes = nodes.map(|((_, name), one)| entry("_", "Node", name, one.addresses.clone()));
+        let nodes = self.nodes.iter().map(|((_, name), one)| {
+            let pressure = one.pressures.first().map(|(name, _)| *name);
+            let trouble = (one.ready.holds != Some(true)).then_some("NotReady");
+            WorkloadNames {
+                node: Some(NodeState {
+                    millicores: one.allocatable_millicores,
+                    trouble: trouble.or(pressure).map(str::to_owned),
+                }),
+                ..entry("_", "Node", name, one.addresses.clone())
+            }
+        });
         services.chain(nodes).collect()
     }
 }

@@ -76,6 +76,7 @@ impl Inventory {
             }
             let workload = self.workload_of(namespace, pod);
             let known = names.entry(workload).or_default();
+            known.secrets.extend(pod.config.secrets.iter().cloned());
             let containers = pod
                 .containers
                 .iter()
@@ -89,6 +90,7 @@ impl Inventory {
                     ips: pod.ips.clone(),
                     containers,
                     created: Some(pod.created),
+                    node: Some(pod.node.clone()).filter(|node| !node.is_empty()),
                 },
             );
             known.is_scraper |= is_scraper(pod);
@@ -100,6 +102,14 @@ impl Inventory {
                     .flatten()
                     .map(|service| (*service).to_owned()),
             );
+        }
+        for (kind, controllers) in self.controllers() {
+            let reading = controllers.iter();
+            for (key, one) in reading.filter(|(_, one)| !one.config.secrets.is_empty()) {
+                if let Some(known) = names.get_mut(&ProblemSubject::new(kind.as_str(), key)) {
+                    known.secrets.extend(one.config.secrets.iter().cloned());
+                }
+            }
         }
         let named = |(workload, names): (ProblemSubject, WorkloadNames)| WorkloadNames {
             workload: workload.to_service_id(cluster),

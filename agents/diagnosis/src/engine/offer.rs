@@ -33,6 +33,7 @@ impl EvidenceEngine {
     ) -> PortResult<Option<Diagnosis>> {
         let is_worth_trying = |best: &&ScoredCause| {
             best.profile.has_cheap_remedy
+                && !incident.is_mild()
                 && calibrator.apply(best.probability) >= KNOWN_CAUSE_PROBABILITY_MIN
                 && best.evidence.iter().all(|e| e.weight > -MODERATE_WEIGHT)
                 && !is_protected(best, context)

@@ -370,7 +370,8 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
                     | Abstention::TooEarly { .. }
             }
         );
-        let is_known = analysis.weighed.iter().any(ScoredCause::excludes_others);
+        let is_known = analysis.weighed.iter().any(ScoredCause::excludes_others)
+            || analysis.fresh.shared_fault().is_some();
         if self.panel.models.is_empty() || settled || is_known {
             return Ok(analysis.diagnosis);
         }

@@ -17,7 +17,19 @@ impl DiagnosticSignEvaluator<'_> {
         let memory = has(|r| r.memory_working_set_max_bytes.is_some());
         let cpu = has(|r| r.cpu_utilization.is_some());
         let pods = has(|r| r.pods.is_some() || r.replicas_desired.is_some());
+        // Detection gives pods time to start, so it may not report what the API shows already.
+        let listed = self.readings.and_then(|r| r.pods).unwrap_or_default();
         let (is_known, what) = match sign {
+            D::Shows(S::ReplicasUnavailable) if listed.ready() < listed.desired => {
+                (false, "the pods")
+            }
+            D::Shows(S::Restarts | S::CrashLoop) | D::Degraded
+                if listed.ready() == 0
+                    && listed.desired > 0
+                    && listed.current.crashed_at.is_some() =>
+            {
+                (false, "the pods")
+            }
             D::Degraded => (requests || calls(), "the requests"),
             D::MeasuresRequests | D::Shows(S::LatencyHigh | S::ErrorRateHigh) => {
                 (requests, "the requests")

@@ -4,6 +4,7 @@ use super::{
     DiagnosticSignEvaluator, Observation, RECENT_ROLLOUT_AGE_MAX_MS,
     is_independent_of_request_metrics, is_local_symptom, latest_change_before,
 };
+use crate::reach::follows_root;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::ServiceId;
@@ -48,6 +49,17 @@ impl<'a> DiagnosticSignEvaluator<'a> {
 
     pub(super) fn observe_slow_or_failing_inbound_calls(&self) -> Observation {
         let name = &self.service.name;
+        let is_of_follower = |a: &&Anomaly| {
+            a.is_noticeable() && follows_root(&a.service, self.incident, self.context)
+        };
+        let follower = self.incident.anomalies.iter().find(is_of_follower);
+        if let Some(harm) = follower.filter(|_| *self.service == self.incident.service) {
+            let text = format!(
+                "{}, which may call {name}, fails with it",
+                harm.service.name
+            );
+            return self.observation_from_anomaly(harm, text);
+        }
         self.observation_from_optional_anomaly(
             self.caller_anomaly(false),
             &format!("services that call {name} see slow or failing calls"),
@@ -72,7 +84,8 @@ impl<'a> DiagnosticSignEvaluator<'a> {
         let callee = self
             .callees
             .iter()
-            .find(|callee| is_unhealthy(callee, self.incident));
+            .find(|callee| is_unhealthy(callee, self.incident))
+            .or_else(|| self.dependency_outage());
         match (own, callee) {
             (Some(a), _) => self.observation_from_anomaly(
                 a,
@@ -84,6 +97,9 @@ impl<'a> DiagnosticSignEvaluator<'a> {
                 EvidenceSource::Graph,
                 None,
             ),
+            (None, None) if self.clues().is_some_and(|clues| clues.callees_unknown) => {
+                self.observation_without_data("the calls")
+            }
             (None, None) => self.build_observation(
                 false,
                 format!("nothing that {name} calls is unhealthy"),
@@ -138,7 +154,7 @@ impl<'a> DiagnosticSignEvaluator<'a> {
                 "{} degraded at the same time and neither call {name} nor are called by it",
                 names.join(", ")
             ),
-            format!("no group of unrelated services degraded together with {name}"),
+            format!("Picket found no cause that {name} shares with unrelated services"),
         )
     }
 

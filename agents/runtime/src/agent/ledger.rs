@@ -145,15 +145,27 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .await
     }
 
-    /// Withdraws a repair that has not started, because its incident has ended.
-    pub(super) async fn withdraw(
+    /// Withdraws a repair that has not started, if its incident has ended or has another cause.
+    pub(super) async fn withdraw_needless(
         &self,
-        entry: &EntryId,
-        service: &ServiceId,
+        case: &IncidentCase,
         now: Timestamp,
     ) -> PortResult<()> {
-        self.update_entry(entry, withdrawal(entry, service), now)
-            .await
+        let Some(entry) = &case.entry else {
+            return Ok(());
+        };
+        let command = match case.reason_to_withdraw() {
+            Some(why) => Command::Withdraw {
+                entry: entry.clone(),
+                actuator_epoch: 0,
+                why,
+            },
+            None if !case.is_open() && case.queued_entry().is_some() => {
+                withdrawal(entry, &case.incident.service)
+            }
+            None => return Ok(()),
+        };
+        self.update_entry(entry, command, now).await
     }
 
     pub(super) async fn update_entry(

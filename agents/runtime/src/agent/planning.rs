@@ -14,6 +14,7 @@ use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
+use picket_diagnosis::whereabouts::describe_whereabouts;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
@@ -94,6 +95,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 "{} A person must decide, because {why}.",
                 diagnosis.sentence
             );
+        }
+        let api_evidence = |service: &ServiceId| Some(&view.readings(service)?.api_evidence);
+        if let Some(hints) = describe_whereabouts(&incident, &diagnosis, &context, api_evidence) {
+            diagnosis.sentence = format!("{} {hints}", diagnosis.sentence);
         }
         let needs_approval = doubt.is_some() || plan.is_some_and(|p| p.needs_approval);
         Ok(Some((diagnosis, needs_approval)))

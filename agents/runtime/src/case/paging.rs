@@ -3,7 +3,7 @@
 use super::{CaseStage, IncidentCase, Wait};
 use crate::suspects::MISCONFIGURED;
 use picket_core::alert::Level;
-use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::ledger::EntryState;
 use picket_core::pages::ProblemPage;
 use picket_core::time::Timestamp;
@@ -67,12 +67,14 @@ impl IncidentCase {
             a.alert_level().is_some()
                 || matches!(a.symptom, Symptom::CrashLoop | Symptom::ReplicasUnavailable)
         };
-        (!self.names_cause() || self.update.is_some())
-            && !self.incident.anomalies.iter().any(is_plain)
+        // The page should name a shared cause, and the load of a node takes two reports to show.
+        self.incident.shared_fault().is_some()
+            || ((!self.names_cause() || self.update.is_some())
+                && !self.incident.anomalies.iter().any(is_plain))
     }
 
-    /// Returns whether the symptoms are only hints without a known fault. They do not justify a
-    /// page.
+    /// Returns whether the symptoms are only hints without a known fault, or a delay that users
+    /// would not notice. They do not justify a page.
     fn has_only_informational_symptoms(&self) -> bool {
         let is_hint = |a: &Anomaly| match a.alert_level() {
             Some(level) => level == Level::Info,
@@ -80,7 +82,18 @@ impl IncidentCase {
             None if a.symptom == Symptom::Restarts => a.value <= 1.0,
             None => a.symptom == Symptom::MetricUnusual || a.symptom == MISCONFIGURED,
         };
-        self.incident.anomalies.iter().all(is_hint) && !self.incident.anomalies.is_empty()
+        let is_warning = |a: &Anomaly| {
+            !is_hint(a)
+                && (a.alert_level().is_some()
+                    || a.detector == DetectorKind::Forecast
+                    || matches!(
+                        a.symptom,
+                        Symptom::FailedScheduling | Symptom::NodeUnavailable
+                    ))
+        };
+        let anomalies = &self.incident.anomalies;
+        (anomalies.iter().all(is_hint) && !anomalies.is_empty())
+            || (self.incident.is_mild() && !anomalies.iter().any(is_warning))
     }
 
     fn summary(&self) -> String {

@@ -90,6 +90,7 @@ impl ClusterView {
             let mut readings =
                 merge_telemetry_and_api_readings(&self.detector, &self.facts_cache, &service, now);
             readings.degraded_since = self.degraded_since(&service);
+            readings.clues = Some(Box::new(self.clues(&service, now)));
             readings.advice = self.findings.advice.get(&service).cloned();
             readings.metrics_interval_ms = Some(interval_ms);
             // The limit in telemetry may be that of a pod from before a change or its undo.
@@ -149,6 +150,7 @@ fn merge_telemetry_and_api_readings(
         revision: known.revision.or(seen.revision),
         autoscaler: known.autoscaler.clone(),
         circumstances: known.circumstances.clone(),
+        last_writes: known.last_writes.clone(),
         // Telemetry contains the container that reported last, which does not identify the main one
         // among several.
         container: known.container.clone().or_else(|| {

@@ -111,10 +111,8 @@ fn way_back(target: RemedyTarget<'_>) -> Option<Remediation> {
     }
     // If another release followed, the previous revision has the harmful change too.
     let before = best.change.at.plus_ms(-REVISION_SKEW_MS);
-    let revisions = &readings.circumstances.history.revisions;
-    let earlier = revisions.iter().skip(1).find(|revision| {
-        revision.template != revisions[0].template && revision.created.is_some_and(|at| at < before)
-    });
+    let mut revisions = readings.circumstances.history.restorable();
+    let earlier = revisions.find(|revision| revision.created.is_some_and(|at| at < before));
     let to_earlier = earlier.map(|revision| Remediation::Rollback {
         to_revision: revision.number,
     });

@@ -1,15 +1,18 @@
 //! A new revision made errors or latency worse.
 
 use super::bad_change::unreached_callee;
+use crate::releases::{
+    late_failure, observe_revisions, reason_to_doubt_release, served_until_dependency_failed,
+};
 use picket_agent_runtime::causes::DiagnosticSign::{
-    CalleeUnhealthy, CallersComplain, CpuThrottled, Degraded, FirstToShow, RolloutJustBefore,
+    CalleeUnhealthy, CallersComplain, CpuThrottled, Degraded, FirstToShow, Own, RolloutJustBefore,
     RolloutRecent, SpreadUnrelated, TrafficAbove,
 };
 use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT, WaitInputs,
     ZERO_WEIGHT, error_and_latency_flags, has_lasting_severe_harm,
     impact_shares_and_recovery_thresholds, reason_to_wait_for_recent_rollout,
-    reason_to_wait_for_recovery, sign_weights, symptom_weights,
+    reason_to_leave_mild_harm, reason_to_wait_for_recovery, sign_weights, symptom_weights,
 };
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
@@ -26,6 +29,9 @@ const SUSPECTS_WAIT_MS: i64 = 60_000;
 
 pub(super) const CAUSE: CauseProfile = CauseProfile {
     clause: |name| format!("the new revision of {name} is bad"),
+    leads: &[late_failure],
+    is_ruled_out: served_until_dependency_failed,
+    doubt: reason_to_doubt_release,
     rows: &[
         // A bad deployment requires a rollout. A rollout that ran well for several minutes is only
         // weak evidence, because the other conditions here (failing requests, no other explanation)
@@ -36,6 +42,7 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
         symptom_weights(Symptom::ErrorRateHigh, MODERATE_WEIGHT, -WEAK_WEIGHT),
         symptom_weights(Symptom::LatencyHigh, WEAK_WEIGHT, ZERO_WEIGHT),
         sign_weights(CallersComplain, WEAK_WEIGHT, ZERO_WEIGHT),
+        sign_weights(Own(observe_revisions), STRONG_WEIGHT, -STRONG_WEIGHT),
         // The release lowered the CPU limit, or needs more CPU.
         sign_weights(CpuThrottled, MODERATE_WEIGHT, ZERO_WEIGHT),
         // Pods of a bad deployment run; if they do not start, it is a crash loop.
@@ -82,14 +89,17 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
 };
 
 /// Returns a rollback to the newest healthy revision. If none is recorded, the target is the
-/// previous revision, and the rollback needs approval.
+/// newest one that Picket has not rolled back before, and the rollback needs approval.
 pub(super) fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
+    let history = &readings.circumstances.history;
     let previous = || {
+        if !history.taken_out.is_empty() {
+            return history.restorable().next().map(|one| one.number);
+        }
         let (now, before) = readings.revision?;
         (before > 0 && before != now).then_some(before)
     };
-    let healthy = readings.circumstances.history.rollback_target();
-    let to_revision = healthy.or_else(previous)?;
+    let to_revision = history.rollback_target().or_else(previous)?;
     Some(Remediation::Rollback { to_revision })
 }
 
@@ -130,6 +140,9 @@ fn manual_rollback_reason(
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> Option<String> {
+    if let Some(why) = reason_to_leave_mild_harm(service, incident, context) {
+        return Some(why);
+    }
     // A pod that crashes may never live to report its requests.
     let pods = context.readings.get(service).and_then(|r| r.pods);
     let has_crashed = pods.is_some_and(|pods| pods.current.crashed_at.is_some());

@@ -30,6 +30,7 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
         Symptom::CpuHigh,
     ],
     standalone: false,
+    doubt: crate::releases::reason_to_doubt_release,
     remedies: &[RemediationKind::Rollback],
     size: |target| super::bad_deployment::rollback_remediation(target.readings?),
     waits: &[reason_to_wait_for_recent_rollout],

@@ -1,20 +1,38 @@
-//! A process is stuck (deadlock, exhausted pool) while load is as usual.
+//! Processes hold a state that only a restart clears: a deadlock, an exhausted pool, an old
+//! password.
 
 use picket_agent_runtime::causes::DiagnosticSign::{
     CalleeUnhealthy, CpuModest, Degraded, FirstToShow, OneNodeOnly, RequestsWait, RolloutRecent,
     Shows, SpreadUnrelated, TrafficAbove,
 };
 use picket_agent_runtime::causes::{
-    CONFUSABLE_PRIOR_LOG_ODDS, CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT,
-    WEAK_WEIGHT, ZERO_WEIGHT, sign_weights, symptom_weights,
+    CONFUSABLE_PRIOR_LOG_ODDS, CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, Lead,
+    MODERATE_WEIGHT, RemedyTarget, STRONG_WEIGHT, WEAK_WEIGHT, ZERO_WEIGHT, reason_to_leave_mild_harm,
+    sign_weights, symptom_weights,
 };
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
+use picket_core::clues::{Difference, ErrorKind};
+use picket_core::incident::Incident;
+
+/// Harm must last this long before a restart, because a process may get over a short stall.
+const HARM_BEFORE_RESTART_MS: i64 = 45_000;
+/// A dependency gets longer, because its callers notice its recovery only when they try again.
+const HARM_BEFORE_RESTART_OF_DEPENDENCY_MS: i64 = 75_000;
+/// Calls that fail after this long have waited for an answer.
+const WAITING_CALL_MS: f64 = 1_000.0;
+/// Without a failed authentication, a Secret explains only failures that begin this soon after it
+/// changed. Its exporter may report the change later than the failures.
+const AFTER_SECRET_MS: std::ops::RangeInclusive<i64> = -60_000..=15 * 60_000;
+/// A process below this many cores waits more than it computes.
+const WAITING_CORES_MAX: f64 = 0.5;
 
 pub(super) const CAUSE: CauseProfile = CauseProfile {
     clause: |name| format!("the processes of {name} are stuck"),
     prior: CONFUSABLE_PRIOR_LOG_ODDS,
+    leads: &[odd_pod, old_secret, pods_hang, dependency_hangs],
+    is_ruled_out: lies_elsewhere,
     rows: &[
         symptom_weights(Symptom::LatencyHigh, MODERATE_WEIGHT, -MODERATE_WEIGHT),
         symptom_weights(Symptom::ErrorRateHigh, WEAK_WEIGHT, ZERO_WEIGHT),
@@ -42,6 +60,8 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     standalone: false,
     remedies: &[RemediationKind::RolloutRestart],
     has_cheap_remedy: true,
+    has_enough_evidence: is_seen_waiting,
+    left_to_person: reason_to_leave_mild_harm,
     size: |_| Some(Remediation::RolloutRestart),
     phrases: &[
         "deadlock",
@@ -53,3 +73,122 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     phrase_rank: 7,
     ..CauseProfile::new(Cause::StuckProcess, "a stuck process")
 };
+
+fn lies_elsewhere(signs: &DiagnosticSignEvaluator<'_>) -> bool {
+    let contrast = signs.clues().and_then(|clues| clues.contrast());
+    let is_of_node_or_release = contrast
+        .is_some_and(|one| matches!(one.by, Difference::Node(_) | Difference::NewRevision));
+    is_of_node_or_release || signs.follows_neighbour() || signs.dependency_outage().is_some()
+}
+
+/// Slow requests alone fit any cause. Something must show that the processes wait.
+fn is_seen_waiting(target: RemedyTarget<'_>, incident: &Incident) -> bool {
+    let symptoms = incident.symptoms_of(target.service);
+    let cores = (target.readings).and_then(|r| r.clues.as_ref()?.cpu_cores);
+    symptoms.contains(&Symptom::ConnectionsSaturated)
+        || symptoms.contains(&Symptom::CpuLow)
+        || target.readings.is_some_and(|r| r.cpu_utilization.is_some())
+        || cores.is_some_and(|cores| cores < WAITING_CORES_MAX)
+}
+
+/// Returns true if the pods run as they were started: no crash, shortage or rollout explains them.
+fn is_undisturbed(signs: &DiagnosticSignEvaluator<'_>) -> bool {
+    use Symptom as S;
+    let pods = signs.readings.and_then(|r| r.pods);
+    pods.is_none_or(|pods| !pods.is_rolling_out && pods.current.total > 0)
+        && !signs.anomalies_of(signs.service).any(|a| {
+            matches!(
+                a.symptom,
+                S::Restarts | S::CrashLoop | S::OomKilled | S::MemoryHigh | S::CpuHigh | S::TrafficHigh
+            )
+        })
+}
+
+fn odd_pod(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
+    let clues = signs.clues()?;
+    let contrast = (clues.contrast()).filter(|one| one.by == Difference::Pods && is_undisturbed(signs))?;
+    let name = &signs.service.name;
+    let clause = match contrast.bad_pods.len() {
+        1 => format!("one pod of {name} does badly while its siblings are well"),
+        count => format!("{count} pods of {name} do badly while their siblings are well"),
+    };
+    let is_proven = contrast.bad.failing_share() >= 0.5
+        && !clues.is_amid_shared_fault
+        && signs.dependency_outage().is_none();
+    Some(Lead {
+        clause,
+        evidence: vec![contrast.to_string()],
+        act_from: signs.readings?.degraded_since?.plus_ms(HARM_BEFORE_RESTART_MS),
+        doubt: (!is_proven).then_some("the pod's node or connections may be at fault instead"),
+        advice: None,
+    })
+}
+
+fn old_secret(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
+    let (clues, name) = (signs.clues()?, &signs.service.name);
+    let (secret, changed) = clues.changed_secret.as_ref()?;
+    let mut own = signs.anomalies_of(signs.service);
+    let since = own.find(|a| a.symptom == Symptom::ErrorRateHigh)?.onset;
+    let is_refused = clues.has_error(ErrorKind::Authentication, signs.context.now);
+    // If its errors are known and none is about credentials, they have another cause.
+    let is_in_time = AFTER_SECRET_MS.contains(&since.since_ms(*changed))
+        && clues.current_errors(signs.context.now).next().is_none();
+    if !(is_refused || is_in_time) || clues.is_well(clues.recent()) {
+        return None;
+    }
+    let mut evidence = vec![format!("Secret {secret:.80} changed after the pods of {name} started")];
+    evidence.extend(is_refused.then(|| format!("{name} reports failed authentication")));
+    Some(Lead {
+        clause: format!("{name} probably still uses old credentials"),
+        evidence,
+        act_from: since.plus_ms(HARM_BEFORE_RESTART_MS),
+        doubt: Some("Picket does not read Secrets, so it cannot tell whether the new value works"),
+        advice: None,
+    })
+}
+
+fn pods_hang(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
+    let (pods, name) = (signs.readings?.pods?.current, &signs.service.name);
+    let since = pods.hangs_since?;
+    if !is_undisturbed(signs) || signs.follows_neighbour() || signs.dependency_outage().is_some() {
+        return None;
+    }
+    Some(Lead {
+        clause: format!("pods of {name} hang"),
+        evidence: vec![format!(
+            "{} of {} pods were ready, still run, and now fail their readiness probe",
+            pods.total - pods.ready,
+            pods.total
+        )],
+        act_from: since.plus_ms(HARM_BEFORE_RESTART_MS),
+        doubt: Some("a readiness probe can also fail for a dependency that Picket does not see"),
+        advice: Some("Add a liveness probe, so that the kubelet restarts a pod that hangs.".into()),
+    })
+}
+
+fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
+    let (now, name) = (signs.context.now, &signs.service.name);
+    // A callee that reports its requests as they are is alive, and the weighed evidence decides.
+    let answers = signs.clues().is_some_and(|own| own.recent().all >= 1.0);
+    if answers || signs.readings?.pods?.ready() == 0 || !is_undisturbed(signs) {
+        return None;
+    }
+    let mut complaints = signs.incident.anomalies.iter();
+    complaints.find_map(|complaint| {
+        let caller = signs.context.readings.get(&complaint.service)?.clues.as_deref()?;
+        let calls = *caller.calls.get(complaint.peer.as_ref().filter(|p| *p == signs.service)?)?;
+        let waits = calls.mean_ms() >= WAITING_CALL_MS || caller.has_error(ErrorKind::Timeout, now);
+        let is_callers_fault = caller.has_error(ErrorKind::Lookup, now)
+            || caller.has_error(ErrorKind::Authentication, now);
+        (calls.show_outage() && waits && !is_callers_fault).then(|| Lead {
+            clause: format!("{name} does not answer"),
+            evidence: vec![
+                format!("calls from {} wait for it: {calls}", complaint.service.name),
+                format!("the pods of {name} are ready and have not crashed"),
+            ],
+            act_from: complaint.onset.plus_ms(HARM_BEFORE_RESTART_OF_DEPENDENCY_MS),
+            doubt: Some("only its callers show the fault, so it may be in the network instead"),
+            advice: None,
+        })
+    })
+}

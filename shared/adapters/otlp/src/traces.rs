@@ -1,6 +1,6 @@
 //! Converts spans to signals.
 
-use super::attributes::{hex_text, sanitize, signal_attributes};
+use super::attributes::{hex_text, sanitize, signal_attributes, value_as_text};
 use super::batches::{Rejected, SignalBatcher};
 use super::points::timestamp_from_nanos;
 use super::resource::convert_resource;
@@ -15,6 +15,7 @@ use picket_core::signal::{
 use picket_core::time::Timestamp;
 
 const NAME_BYTES_MAX: usize = 255;
+const MESSAGE_BYTES_MAX: usize = 400;
 const PEER_SERVICE: &str = "peer.service";
 
 /// Converts finished spans, and moves the callee's name from the attributes to `peer_service`.
@@ -60,7 +61,10 @@ fn normalise_span(
     if start > end {
         return Err("ends_before_start");
     }
-    let mut attributes = signal_attributes(&sent.attributes, &[]);
+    let failure = (sent.status.as_ref()).filter(|status| status.code == StatusCode::Error as i32);
+    let message = failure.and_then(|status| error_message(&status.message, sent));
+    let message = message.map(|text| (Span::ERROR_ATTRIBUTE, text));
+    let mut attributes = signal_attributes(&sent.attributes, message.as_slice());
     let peer_service = attributes.value(PEER_SERVICE).map(str::to_owned);
     if peer_service.is_some() {
         let others = attributes.pairs().filter(|(key, _)| *key != PEER_SERVICE);
@@ -81,13 +85,23 @@ fn normalise_span(
         kind: convert_span_kind(sent.kind),
         start,
         end,
-        error: sent
-            .status
-            .as_ref()
-            .is_some_and(|status| status.code == StatusCode::Error as i32),
+        error: failure.is_some(),
         peer_service,
         attributes,
     })
+}
+
+/// Returns the message of the status, or else the type and the message of the last exception.
+fn error_message(of_status: &str, sent: &OtlpSpan) -> Option<String> {
+    if !of_status.is_empty() {
+        return Some(sanitize(of_status, MESSAGE_BYTES_MAX));
+    }
+    let exception = sent.events.iter().rfind(|one| one.name == "exception")?;
+    let parts = ["exception.type", "exception.message"].map(|key| {
+        let pair = exception.attributes.iter().find(|pair| pair.key == key);
+        value_as_text(pair.and_then(|p| p.value.as_ref()), MESSAGE_BYTES_MAX)
+    });
+    Some(sanitize(&parts.join(": "), MESSAGE_BYTES_MAX))
 }
 
 fn convert_span_kind(sent: i32) -> SpanKind {

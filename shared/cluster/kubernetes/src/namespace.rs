@@ -63,6 +63,7 @@ impl PodSummary {
         let group = PodGroup {
             total: 1,
             ready: u32::from(ready.is_some()),
+            hangs_since: hangs_since(object),
             ..crashes(object)
         };
         Self {
@@ -91,6 +92,22 @@ impl PodSummary {
             (_, hash) => hash == Some(name),
         }
     }
+}
+
+/// Returns when a pod lost its readiness, if all its containers had been running for a while then.
+fn hangs_since(pod: &Value) -> Option<Timestamp> {
+    const RUNNING_BEFORE_MS: i64 = 10_000;
+    let mut conditions = pod["status"]["conditions"].as_array()?.iter();
+    let ready = conditions.find(|c| c["type"] == "Ready" && c["status"] == "False")?;
+    let lost = Timestamp::parse(text_at(ready, "/lastTransitionTime")?)?;
+    let containers = pod["status"]["containerStatuses"].as_array()?;
+    let ran_before = |container: &Value| {
+        let started = text_at(container, "/state/running/startedAt").and_then(Timestamp::parse);
+        started.is_some_and(|started| lost.since_ms(started) > RUNNING_BEFORE_MS)
+    };
+    // A lost node or a readiness gate leaves the containers ready.
+    let fails_probe = containers.iter().any(|one| one["ready"] == false);
+    (fails_probe && containers.iter().all(ran_before)).then_some(lost)
 }
 
 /// Returns the restarts and the last failures of a pod's containers.

@@ -74,6 +74,9 @@ pub struct Readings {
     /// The next step that the agent has planned, or why there is none. It adds this for a diagnosis.
     #[serde(skip)]
     pub planned: Option<Result<crate::action::Remediation, String>>,
+    /// What comparisons of its pods and calls need. The agent adds it for a diagnosis.
+    #[serde(skip)]
+    pub clues: Option<Box<crate::clues::Clues>>,
     /// When a node last evicted one of the workload's pods for lack of resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evicted_at: Option<Timestamp>,

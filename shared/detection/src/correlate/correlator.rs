@@ -1,12 +1,15 @@
 //! Opens, updates, merges, reopens and resolves incidents.
 
 mod ending;
+mod merging;
 mod tracked;
 
 use super::blame::RootCauseFinder;
-use super::nodes::{assign_node_roots, is_node};
+use super::causes::{CommonCauses, Round};
+use super::failure::Surroundings;
+use super::nodes::assign_node_roots;
 use super::symptoms::{AnomalyRole, anomaly_role, is_about_peer, is_outage};
-use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::anomaly::{Anomaly, SHARED_FAULT, Symptom};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
@@ -14,6 +17,7 @@ use picket_core::incident::{ChangeEvent, ChangeKind, Incident, IncidentStatus};
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use tracked::{TrackedIncident, anomaly_key, incident_fingerprint, root_symptom};
 
 /// A cause may be detected this much later than its effect, because detection evaluates windows.
@@ -116,6 +120,8 @@ pub struct Correlator {
     changes: BTreeMap<ServiceId, Timestamp>,
     /// Services that report the requests that they serve.
     monitored: BTreeSet<ServiceId>,
+    around: Arc<Surroundings>,
+    common: CommonCauses,
     suppressed: u64,
 }
 
@@ -133,6 +139,8 @@ impl Correlator {
             waiting: BTreeMap::new(),
             changes: BTreeMap::new(),
             monitored: BTreeSet::new(),
+            around: Arc::default(),
+            common: CommonCauses::default(),
             suppressed: 0,
         }
     }
@@ -166,6 +174,11 @@ impl Correlator {
     /// of its callers alone.
     pub fn set_monitored_services(&mut self, services: BTreeSet<ServiceId>) {
         self.monitored = services;
+    }
+
+    /// Sets what the search for a shared cause may use.
+    pub fn set_surroundings(&mut self, around: Arc<Surroundings>) {
+        self.around = around;
     }
 
     /// Records rollouts. A service with a recent rollout may be a cause even if its callee also
@@ -212,6 +225,7 @@ impl Correlator {
             .changes
             .iter()
             .filter(|(_, at)| seen.since_ms(**at) <= self.settings.dedup_window_ms)
+            .filter(|(s, at)| !self.around.has(s, |c| c.good_start_since(**at).is_some()))
             .map(|(s, _)| s.clone())
             .collect();
         let monitored = std::mem::take(&mut self.monitored);
@@ -222,17 +236,31 @@ impl Correlator {
             &monitored,
             graph,
             self.settings.group_hops,
-            later_ms,
+            later_ms.clone(),
         );
         let mut roots = blame.root_cause_by_service();
         assign_node_roots(&anomalies, &mut roots);
+        let round = Round {
+            anomalies: &anomalies,
+            around: &self.around,
+            graph,
+            cluster: &self.cluster,
+            monitored: monitored.len(),
+            later_ms: &later_ms,
+            seen,
+        };
+        let shared = self.common.assign(round, &mut roots).into_iter();
+        let mut groups: BTreeMap<GroupKey, Vec<Anomaly>> = shared
+            .map(|a| ((a.service.clone(), None), vec![a]))
+            .collect();
         let mut events = Vec::new();
         self.update_roots(&mut roots, &anomalies, now, &mut events);
+        self.release_former_victims(&roots);
 
-        let mut groups: BTreeMap<GroupKey, Vec<Anomaly>> = BTreeMap::new();
         for anomaly in &anomalies {
             let root = roots.get(&anomaly.service).filter(|root| {
                 anomaly_role(anomaly) == AnomalyRole::Fault
+                    && !self.common.is_root(root)
                     && (!blame.has_own_fault(root)
                         || self.outlasts_its_cause(anomaly, &roots, seen))
             });
@@ -347,81 +375,6 @@ impl Correlator {
         open.last_active = now;
         open.add_anomalies(vec![anomaly.clone()]);
         true
-    }
-
-    /// If the cause of an open incident turns out to be further down the call graph, makes that
-    /// service the incident's root, or merges the incident into that service's incident.
-    fn update_roots(
-        &mut self,
-        roots: &mut BTreeMap<ServiceId, ServiceId>,
-        anomalies: &[Anomaly],
-        now: Timestamp,
-        events: &mut Vec<IncidentEvent>,
-    ) {
-        let mut i = 0;
-        while i < self.open.len() {
-            let open = &self.open[i];
-            let service = open.incident.service.clone();
-            let deeper = (open.subject.is_none())
-                .then(|| roots.get(&service).filter(|r| **r != service).cloned())
-                .flatten();
-            let Some(deeper) = deeper else {
-                i += 1;
-                continue;
-            };
-            // A fault that began well after the incident is not its cause and gets a separate
-            // incident.
-            let about = |a: &&Anomaly| a.service == deeper || a.peer.as_ref() == Some(&deeper);
-            let began = anomalies
-                .iter()
-                .filter(|a| anomaly_role(a) == AnomalyRole::Fault)
-                .filter(about)
-                .map(|a| a.onset)
-                .min();
-            // The alert for a failed node may fire later than the alerts for its workloads.
-            let is_node = is_node(&deeper);
-            if !is_node
-                && began.is_some_and(|began| began.since_ms(open.incident.onset) > self.later_ms)
-            {
-                i += 1;
-                continue;
-            }
-            let young =
-                is_node || now.since_ms(open.incident.opened_at) <= self.settings.dedup_window_ms;
-            if !young {
-                // An incident older than the deduplication window keeps its root cause service and
-                // its anomalies.
-                for root in roots
-                    .iter_mut()
-                    .filter(|(from, _)| **from == service)
-                    .map(|(_, root)| root)
-                {
-                    root.clone_from(&service);
-                }
-                i += 1;
-                continue;
-            }
-            if let Some(target) = self
-                .open
-                .iter()
-                .position(|o| o.subject.is_none() && o.incident.service == deeper)
-            {
-                let mut merged = self.open.remove(i);
-                let target = if target > i { target - 1 } else { target };
-                let into = &mut self.open[target];
-                into.incident.severity =
-                    into.incident.severity.more_severe(merged.incident.severity);
-                into.members.append(&mut merged.members);
-                merged.incident.status = IncidentStatus::Resolved;
-                merged.incident.merged_into = Some(into.incident.id.clone());
-                merged.incident.updated_at = now;
-                events.push(IncidentEvent::Resolved(merged.incident));
-            } else {
-                // `open_or_update_incident` reports the update.
-                self.open[i].incident.service = deeper;
-                i += 1;
-            }
-        }
     }
 
     #[expect(
@@ -568,7 +521,10 @@ impl Correlator {
                     Some((distance(&place.0, shows, &anomaly.service)?, place))
                 });
             if let Some((_, place)) = near.min() {
-                joined.push((place.clone(), anomaly.clone()));
+                // The incident of a shared cause needs its room for the victims.
+                if groups[place][0].symptom != SHARED_FAULT || place.0 == anomaly.service {
+                    joined.push((place.clone(), anomaly.clone()));
+                }
                 continue;
             }
             let open = self

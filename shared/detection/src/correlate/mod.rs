@@ -4,14 +4,20 @@
 //! graphs, such as M. Kim, R. Sumbaly, S. Shah, "Root cause detection in a service-oriented
 //! architecture", SIGMETRICS 2013): every service that shows symptoms is followed along its
 //! dependencies to the last one that explains it, and all paths that end at the same service form
-//! one incident.
+//! one incident. Failures that are left without an explanation are then searched for a cause that
+//! they share.
 
 mod blame;
+mod causes;
 mod correlator;
+mod failure;
+mod neighbours;
 mod nodes;
+mod shared;
 mod symptoms;
 
 pub use correlator::{CorrelationSettings, Correlator, IncidentEvent};
+pub use failure::Surroundings;
 pub(crate) use symptoms::needs_evidence_of_recovery;
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use learned::LearnedNames;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::Resource;
 use picket_core::time::Timestamp;
-use picket_core::workload_names::WorkloadNames;
+use picket_core::workload_names::{NodeState, WorkloadNames};
 use std::collections::BTreeMap;
 
 const WORKLOADS_MAX: usize = 50_000;
@@ -43,6 +43,7 @@ pub struct WorkloadDirectory {
     aliases: WorkloadNameIndex,
     learned: LearnedNames,
     book: AddressBook,
+    nodes: BTreeMap<String, NodeState>,
 }
 
 impl WorkloadDirectory {
@@ -50,6 +51,16 @@ impl WorkloadDirectory {
     pub fn update(&mut self, mut names: WorkloadNames) {
         let workload = names.workload.clone();
         self.book.update_network(&workload, names.network.take());
+        if workload.kind() == Some("Node") {
+            let name = workload.workload_name();
+            self.nodes.remove(name);
+            let state = names
+                .node
+                .take()
+                .filter(|_| self.nodes.len() < WORKLOADS_MAX);
+            self.nodes
+                .extend(state.map(|state| (name.to_owned(), state)));
+        }
         if let Some(before) = self.known.remove(&workload) {
             self.book.release_pods(&before);
             self.update_indexes(&before, WorkloadNameIndex::remove);
@@ -76,6 +87,22 @@ impl WorkloadDirectory {
 
     pub(crate) const fn address_book(&self) -> &AddressBook {
         &self.book
+    }
+
+    pub(crate) fn names(&self, workload: &ServiceId) -> Option<&WorkloadNames> {
+        self.known.get(workload)
+    }
+
+    pub(crate) fn in_namespace_of(&self, one: &ServiceId) -> impl Iterator<Item = &WorkloadNames> {
+        let later = self
+            .known
+            .range(ServiceId::new(one.cluster.clone(), &one.namespace, "")..);
+        let within = later.take_while(|(other, _)| other.namespace == one.namespace);
+        within.map(|(_, names)| names)
+    }
+
+    pub(crate) const fn nodes(&self) -> &BTreeMap<String, NodeState> {
+        &self.nodes
     }
 
     pub(crate) fn is_scraper(&self, workload: &ServiceId) -> bool {

@@ -3,7 +3,9 @@
 
 use super::expiring_map::ExpiringMap;
 use super::sample::Sample;
+use crate::detector::{SECRET_ATTRIBUTE, SECRET_CHANGED_METRIC};
 use crate::directory::OTHER_OBJECT_KIND_ATTRIBUTE;
+use crate::keys::key_of;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, Resource};
 use picket_core::time::Timestamp;
@@ -33,6 +35,8 @@ pub(super) enum ObjectSeriesKind {
     /// Capacity or available space of a volume, which is identified by its claim. The field is the
     /// metric name.
     Volume(&'static str),
+    /// The version of a Secret. Only its changes are passed on.
+    SecretVersion,
     /// Name of the node at an exporter's address.
     NodeName,
     /// Capacity or available space of a node's disk. The field is the metric name.
@@ -68,6 +72,8 @@ pub(super) struct ObjectMetricConverter {
     /// Node names by the address of the node's exporter.
     nodes: ExpiringMap<String, String>,
     objectives: ExpiringMap<u64, PyrraObjectiveValues>,
+    /// The versions of Secrets, by a hash of namespace and name.
+    secrets: ExpiringMap<u64, Option<f64>>,
 }
 
 impl ObjectMetricConverter {
@@ -75,6 +81,7 @@ impl ObjectMetricConverter {
         self.volume_users.remove_older_than(oldest);
         self.nodes.remove_older_than(oldest);
         self.objectives.remove_older_than(oldest);
+        self.secrets.remove_older_than(oldest);
     }
 
     pub fn convert(
@@ -112,6 +119,7 @@ impl ObjectMetricConverter {
                 }
             }
             ObjectSeriesKind::Volume(name) => self.convert_volume(sample, name, points),
+            ObjectSeriesKind::SecretVersion => points.extend(self.convert_secret(sample)),
             ObjectSeriesKind::NodeName => {
                 if let (Some(instance), Some(node)) =
                     (sample.label("instance"), sample.label("nodename"))
@@ -188,6 +196,19 @@ impl ObjectMetricConverter {
             );
             points.push(point);
         }
+    }
+
+    fn convert_secret(&mut self, sample: &Sample<'_>) -> Option<MetricPoint> {
+        let (namespace, name) = (sample.object_label("namespace")?, sample.label("secret")?);
+        let known = self.secrets.touch(key_of((namespace, name)), sample.at)?;
+        // Replicas of the exporter may lag behind each other, so only a higher version is new.
+        let before = known.replace(known.map_or(sample.value, |old| old.max(sample.value)))?;
+        (sample.value > before).then(|| {
+            let resource = sample.resource(namespace, None);
+            let mut point = sample.gauge(resource, SECRET_CHANGED_METRIC, "", 1.0);
+            (point.attributes).insert(SECRET_ATTRIBUTE.to_owned(), name.to_owned());
+            point
+        })
     }
 
     fn convert_node_disk(&self, sample: &Sample<'_>, name: &str) -> Option<MetricPoint> {

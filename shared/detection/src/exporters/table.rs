@@ -258,6 +258,7 @@ static SERIES_RULES: &[SeriesRule] = &[
         "kubelet_volume_stats_capacity_bytes",
         O::Volume("k8s.volume.capacity"),
     ),
+    queried_object_rule("kube_secret_metadata_resource_version", O::SecretVersion),
     queried_object_rule("node_uname_info", O::NodeName),
     queried_object_rule(
         "node_filesystem_avail_bytes",

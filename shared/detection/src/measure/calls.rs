@@ -337,6 +337,21 @@ pub(super) fn is_callee_failure(attributes: &SharedAttributes, is_error: bool) -
     (http.is_some() || grpc.is_some() || marks.iter().any(Option::is_some)).then_some(false)
 }
 
+/// Describes an answer that blames the client, but that a lost route or credential gives too.
+pub(crate) fn refusal(attributes: &SharedAttributes) -> Option<&'static str> {
+    attributes.pairs().find_map(|(key, code)| {
+        let (keys, text) = match code {
+            "401" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 401 Unauthorized"),
+            "403" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 403 Forbidden"),
+            "404" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 404 Not Found"),
+            "16" | "UNAUTHENTICATED" => (&GRPC_STATUS_ATTRIBUTES[..], "gRPC Unauthenticated"),
+            "7" | "PERMISSION_DENIED" => (&GRPC_STATUS_ATTRIBUTES[..], "gRPC PermissionDenied"),
+            _ => return None,
+        };
+        keys.contains(&key).then_some(text)
+    })
+}
+
 /// Client and server of a point from the Collector's servicegraph connector.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ServiceGraphEndpoints<'a> {

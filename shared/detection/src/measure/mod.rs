@@ -15,8 +15,8 @@ mod spans;
 mod stores;
 mod workloads;
 
-pub(crate) use calls::service_graph_endpoints;
 pub use calls::{CallMetric, CallMetricSource, CallSide};
+pub(crate) use calls::{refusal, service_graph_endpoints};
 pub use levels::is_error_log;
 pub use peers::Peer;
 pub(crate) use peers::probed_host;

@@ -5,6 +5,7 @@ use crate::counter::CounterIncrement;
 use crate::distribution::Distribution;
 use crate::measure::CallMetricSource;
 use crate::outage::OutageWatch;
+use crate::refusals::RefusalWatch;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -47,6 +48,13 @@ pub(super) struct CallAggregator {
     pub spans_are_ahead: bool,
     /// Used only for the spans of calls to a callee.
     pub watch: OutageWatch,
+    /// When the newest span of these calls ended.
+    pub newest_span: Timestamp,
+    refusals: RefusalWatch,
+    /// The answers of 401, 403 and 404 in the open window.
+    pub refused: f64,
+    /// Whether such answers counted as failures in the last window.
+    pub is_refusing: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -192,6 +200,13 @@ impl CallAggregator {
             return None;
         }
         self.reported_every_ms = self.every_ms.take();
+        let refused = std::mem::take(&mut self.refused);
+        if let Some(closed) = self.closed {
+            let ms = now.since_ms(closed) as f64;
+            let failures = self.refusals.failures(self.open.count, refused, ms);
+            self.open.errors += failures;
+            self.is_refusing = failures > 0.0;
+        }
         (self.last_at, self.closed) = (None, Some(now));
         if self.trend.len() >= TREND_WINDOWS_MAX {
             self.trend.pop_front();

@@ -4,10 +4,12 @@
 mod alerts;
 mod arrival;
 mod calls;
+mod clues;
 mod conditions;
 mod container;
 mod controllers;
 mod declared;
+mod errors;
 mod gauges;
 mod idle;
 mod latest;
@@ -21,10 +23,12 @@ mod requests;
 mod rollouts;
 mod security;
 mod span_series;
+mod tallies;
 mod window;
 mod workload;
 
 pub(crate) use arrival::{TelemetryTiming, median};
+pub use clues::PodUsage;
 pub(crate) use gauges::HighestNoveltyScores;
 
 use crate::cadence::ReportingInterval;
@@ -108,6 +112,8 @@ pub(crate) struct ServiceState {
     /// Outgoing calls, by the name of the callee.
     sent: BTreeMap<String, CallAggregator>,
     traced: TracedCalls,
+    tallies: tallies::Tallies,
+    errors: errors::ErrorPatterns,
     /// Shortest interval of the rates that arrived since the rate series was last updated.
     pending_rate_interval_ms: Option<i64>,
     /// Time of the newest measurement in each CPU and memory series.
@@ -163,6 +169,8 @@ impl ServiceState {
             served: CallAggregator::default(),
             sent: BTreeMap::new(),
             traced: TracedCalls::default(),
+            tallies: tallies::Tallies::default(),
+            errors: errors::ErrorPatterns::default(),
             pending_rate_interval_ms: None,
             read: BTreeMap::new(),
             desired: LatestGaugeValue::default(),

@@ -480,7 +480,10 @@ impl ServiceState {
         changes: &mut ChangeLog,
     ) {
         let Some(reason) = log_attribute(log, "k8s.event.reason") else {
-            self.error_logs += u64::from(is_error_log(log));
+            if is_error_log(log) {
+                self.error_logs += 1;
+                self.errors.record(&log.body, log.at);
+            }
             return;
         };
         let pod = || {

@@ -2,10 +2,13 @@
 
 use super::calls::CallAggregator;
 use super::pod::{RequestRate, sender_key};
+use super::tallies::Report;
 use super::{OBJECTS_PER_SERVICE_MAX, ServiceState};
-use crate::measure::{self, CallSide, SpanCall, span_call};
+use crate::distribution::Distribution;
+use crate::measure::{self, CallSide, SpanCall, refusal, span_call};
 use crate::settings::DetectionSettings;
-use picket_core::signal::{MetricPoint, Resource, Span, SpanKind};
+use picket_core::clues::RequestCounts;
+use picket_core::signal::{MetricPoint, MetricValue, Resource, Span, SpanKind};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -25,6 +28,10 @@ pub(super) struct TracedCalls {
 }
 
 impl TracedCalls {
+    pub(super) const fn has_spans(&self) -> bool {
+        self.since.is_some()
+    }
+
     /// Returns true once the service has sent spans for long enough to conclude that it has no call
     /// metrics.
     pub(super) fn is_metrics_wait_over(&self, now: Timestamp) -> bool {
@@ -112,11 +119,23 @@ impl ServiceState {
                 .or(self.requests_every_ms);
             self.requests.record_counter_growth(growth, at);
         }
-        let Some(step) = step else { return };
+        let Some(step) = step else {
+            // A new pod's first report shows how it began.
+            if let (true, MetricValue::Histogram { bounds, counts, .. }) = (is_served, &point.value)
+            {
+                let first = Distribution::from_buckets(bounds, counts);
+                let failed = calls.failed || refusal(&point.attributes).is_some();
+                let all = first.count() as f64;
+                let report = metric_report(at, all, first.total() * calls.to_ms, failed);
+                self.tallies.add_first_report(resource, report);
+            }
+            return;
+        };
         if calls.source.is_less_accurate_than_spans() && self.traced.since.is_some() {
             return;
         }
-        let to = match calls.peer.and_then(measure::Peer::callee_name) {
+        let callee = calls.peer.and_then(measure::Peer::callee_name);
+        let to = match callee {
             None => &mut self.served,
             Some(peer) => match self.sent.get_mut(peer) {
                 Some(sent) => sent,
@@ -124,6 +143,30 @@ impl ServiceState {
             },
         };
         to.add_increment(at, &step, calls.to_ms, calls.failed);
+        let refused = (step.count > 0.0 && !calls.failed).then(|| refusal(&point.attributes));
+        let refused = refused.flatten();
+        to.refused += refused.map_or(0.0, |_| step.count);
+        let refused = refused.filter(|_| to.is_refusing);
+        let total_ms = step.distribution.total() * calls.to_ms;
+        let report = metric_report(at, step.count, total_ms, calls.failed || refused.is_some());
+        self.tally(resource, callee, report, refused);
+    }
+
+    /// Counts calls for comparisons. `error` describes their failure.
+    fn tally(
+        &mut self,
+        sender: &Resource,
+        callee: Option<&str>,
+        report: Report,
+        error: Option<&str>,
+    ) {
+        match callee {
+            None => self.tallies.add_served(sender, report),
+            Some(callee) => self.tallies.add_sent(callee, report),
+        }
+        if let Some(error) = error {
+            self.errors.record(error, report.at);
+        }
     }
 
     fn get_or_insert_calls_to(&mut self, peer: &str) -> Option<&mut CallAggregator> {
@@ -157,7 +200,8 @@ impl ServiceState {
         if failed && side == CallSide::Served && has_successful_http_status(span) {
             self.served.add_failure_hidden_from_http();
         }
-        let calls = match (side, peer.and_then(measure::Peer::callee_name)) {
+        let callee = peer.and_then(measure::Peer::callee_name);
+        let calls = match (side, callee) {
             (CallSide::Served, _) => &mut self.traced.served,
             (CallSide::Sent, None) => return,
             (CallSide::Sent, Some(peer)) => {
@@ -174,6 +218,36 @@ impl ServiceState {
             }
         };
         calls.add_single_call(span.end, ms, failed);
+        calls.newest_span = calls.newest_span.max(span.end);
+        let refused = refusal(&span.attributes).filter(|_| !failed);
+        calls.refused += refused.map_or(0.0, |_| 1.0);
+        let refused = refused.filter(|_| calls.is_refusing);
+        let report = Report {
+            is_span: true,
+            ..metric_report(span.end, 1.0, ms, failed || refused.is_some())
+        };
+        let message = failed
+            .then(|| span.attributes.value(Span::ERROR_ATTRIBUTE))
+            .flatten();
+        self.tally(&span.resource, callee, report, message.or(refused));
+        if let Some(message) = message.filter(|_| side == CallSide::Served) {
+            self.count_failed_connection(message, span.start, report);
+        }
+    }
+
+    /// Many database clients trace queries but no connections, so their calls just stop when the
+    /// server does. A request that names the callee in its error then stands for the call.
+    fn count_failed_connection(&mut self, error: &str, began: Timestamp, request: Report) {
+        let is_named = |callee: &str| {
+            let is_of_host = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_');
+            error.contains("onnect") && error.split(|c| !is_of_host(c)).any(|word| word == callee)
+        };
+        let mut sent = self.traced.sent.iter_mut();
+        let silent = sent.find(|(callee, calls)| calls.newest_span < began && is_named(callee));
+        if let Some((callee, calls)) = silent {
+            calls.add_single_call(request.at, request.calls.total_ms, true);
+            self.tallies.add_sent(callee, request);
+        }
     }
 
     /// Returns the sum of the latest request rates of all pods that still report, per second.
@@ -186,6 +260,19 @@ impl ServiceState {
             .filter(is_fresh)
             .map(|rate| rate.per_s)
             .reduce(|a, b| a + b)
+    }
+}
+
+fn metric_report(at: Timestamp, all: f64, total_ms: f64, failed: bool) -> Report {
+    let failed = if failed { all } else { 0.0 };
+    Report {
+        at,
+        calls: RequestCounts {
+            all,
+            failed,
+            total_ms,
+        },
+        is_span: false,
     }
 }
 

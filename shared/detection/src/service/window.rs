@@ -92,6 +92,7 @@ impl ServiceState {
         let alive = self.is_reporting(now, settings);
         self.pods
             .retain(|_, pod| stamped.since_ms(pod.last_seen) < POD_EXPIRY_MS);
+        self.tallies.forget_old(stamped);
         self.main = self.main_container();
         let mut sent = self.traced.sent.values();
         self.is_in_incident =

@@ -8,6 +8,7 @@ use crate::fields::{
     u32_at,
 };
 use picket_core::quantity;
+use picket_core::quantity::parse_json_field;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::{NetworkNames, ServiceAddresses};
 use serde_json::Value;
@@ -25,6 +26,7 @@ pub struct Node {
     /// When the node was cordoned, or the Cluster Autoscaler began to remove it.
     pub draining_since: Option<Timestamp>,
     pub addresses: NetworkNames,
+    pub allocatable_millicores: u64,
 }
 
 impl Node {
@@ -58,6 +60,8 @@ impl Record for Node {
                 .into_iter()
                 .filter(|(_, is)| is.holds == Some(true))
                 .collect(),
+            allocatable_millicores: parse_json_field(&object["status"]["allocatable"]["cpu"])
+                .map_or(0, |cores| (cores * 1000.0).round() as u64),
             cordoned: bool_at(object, "/spec/unschedulable"),
             draining_since: array_at(object, "/spec/taints")
                 .iter()

@@ -321,7 +321,8 @@ fn bounded(mut suspect: Suspect) -> Suspect {
 fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Candidate<'a>> {
     let (kind, change) = (past.kind(step), past.change(step));
     let is_read_by_new_pods = admission::KINDS.contains(&kind) || kind == Kind::ConfigMap;
-    if !is_read_by_new_pods && scene.failing.since.since_ms(change.at) > LOOKBACK_MS {
+    let is_old = !is_read_by_new_pods && scene.failing.since.since_ms(change.at) > LOOKBACK_MS;
+    if is_old || repeat::is_repair_by_picket(kind, change) {
         return None;
     }
     let (before, after) = past.around(step);
@@ -329,6 +330,9 @@ fn judge<'a>(scene: &'a Scene<'a>, past: &'a Past<'a>, step: usize) -> Option<Ca
     let is_touched_since = later
         .iter()
         .any(|one| past.change(*one).at >= scene.failing.since);
+    if !is_touched_since && repeat::is_rolled_back_by_picket(past, step) {
+        return None;
+    }
     let is_replaced = change.change_type == ChangeType::Deleted && !later.is_empty();
     let candidates = scene.targets.iter().filter_map(|target| {
         let case = Case {

@@ -3,9 +3,10 @@
 use super::past::Past;
 use super::rights::{covers, rules_of};
 use super::target::template_of;
-use super::{Case, is_metadata};
+use super::{Case, is_metadata, keys};
 use crate::Kind;
 use picket_core::change::{ChangeType, ObjectChange};
+use picket_core::owner::is_delivery_controller;
 
 /// A nightly job repeats its change within this time.
 const REPEAT_MS: i64 = 25 * 3_600_000;
@@ -18,6 +19,30 @@ const SLACK_MS: i64 = 2_000;
 
 pub(super) fn is_by_picket(change: &ObjectChange) -> bool {
     change.manager.as_deref() == Some("picket")
+}
+
+/// Returns true for a rollback or a restart by Picket, whose harm its grade would have shown. Less
+/// CPU, memory or privilege can do harm much later.
+pub(super) fn is_repair_by_picket(kind: Kind, change: &ObjectChange) -> bool {
+    let may_harm_later = [
+        "resources",
+        "securityContext",
+        "automountServiceAccountToken",
+    ];
+    let of_template = |field: &&_| keys(field).any(|key| key == "template");
+    let mut fields = change.fields.iter().filter(of_template);
+    is_by_picket(change)
+        && Kind::WORKLOADS.contains(&kind)
+        && fields.any(|field| !keys(field).any(|key| may_harm_later.contains(&key)))
+}
+
+/// Returns true if Picket has restored an earlier pod template since this step.
+pub(super) fn is_rolled_back_by_picket(past: &Past<'_>, step: usize) -> bool {
+    past.neighbours(step).1.iter().any(|later| {
+        let change = past.change(*later);
+        is_repair_by_picket(past.kind(*later), change)
+            && (change.fields.iter()).any(|field| keys(field).any(|key| key == "containers"))
+    })
 }
 
 fn is_same(earlier: &ObjectChange, later: &ObjectChange) -> bool {
@@ -67,10 +92,14 @@ pub(super) fn takes_back(past: &Past<'_>, step: usize) -> bool {
 /// Names the CronJob or controller that has made a change again.
 pub(super) fn actor(case: &Case<'_>, past: &Past<'_>, step: usize) -> Option<String> {
     let times = 1 + earlier(past, step).count();
-    if times == 1 || is_by_picket(case.change) {
+    let manager = case.change.manager.as_deref();
+    // If it also delivered the way back, it follows people's commits and fights nobody.
+    let follows_commits = manager.is_some_and(is_delivery_controller)
+        && (past.neighbours(step).0.last())
+            .is_some_and(|before| past.change(*before).manager.as_deref() == manager);
+    if times == 1 || is_by_picket(case.change) || follows_commits {
         return None;
     }
-    let manager = case.change.manager.as_deref();
     // A person may make the same mistake twice.
     let is_program = |manager: &&str| !manager.starts_with("kubectl") || times > 2;
     cron_job(case).or(manager.filter(is_program).map(str::to_owned))

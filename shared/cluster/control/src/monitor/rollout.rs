@@ -105,7 +105,8 @@ impl WatchedAction {
     /// Returns the grade if the pods that the action created crash. The pods of a scale-up run the
     /// same template as the others, so their crashes belong to the fault.
     pub(super) fn grade_crashes(&self) -> Option<Outcome> {
-        if !self.kind.replaces_pods() && !self.is_preventive() {
+        let is_disturbed = self.after.last().is_some_and(|s| s.is_amid_shared_fault);
+        if is_disturbed || !(self.kind.replaces_pods() || self.is_preventive()) {
             return None;
         }
         let new = self.pod_readings().next_back()?.1.current;

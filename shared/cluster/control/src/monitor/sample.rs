@@ -46,6 +46,8 @@ pub struct HealthSample {
     pub is_blind: bool,
     /// Before the action: how long pods must run to outlast the target's last crash.
     pub quiet_needed_ms: Option<i64>,
+    /// Whether unrelated workloads suffer from a cause that the target is exposed to as well.
+    pub is_amid_shared_fault: bool,
     /// Known only for a revert.
     pub api: ApiHealth,
 }
@@ -156,7 +158,7 @@ impl WatchedAction {
         before: &HealthSample,
         now: &HealthSample,
     ) -> SampleVerdict {
-        let common = is_harm_cluster_wide(before, now);
+        let common = now.is_amid_shared_fault || is_harm_cluster_wide(before, now);
         if self.revert_for.is_some() {
             let verdict = self.evaluate_revert_sample(rollout, before, now);
             return SampleVerdict { common, ..verdict };

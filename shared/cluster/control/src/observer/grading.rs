@@ -105,6 +105,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
                 quiet_needed_ms: None,
+                is_amid_shared_fault: (self.problems)
+                    .is_amid_shared_fault(service, &self.detector.nodes_of(service)),
                 api: self.api_health(watch.revert_for.as_ref(), false),
             });
         }
@@ -173,6 +175,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         }
         self.foreign_changes.apply_entry(&entry);
         self.track_suspect(&entry);
+        self.revision_health.note_rollback(&entry, &self.published);
         self.pending_watches.retain(|known| known.id != entry.id);
         let is_settled = entry.state == EntryState::Settled
             && entry.child.is_none()
@@ -230,6 +233,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 request_rate: measured.request_rate,
                 is_blind: !measured.is_measured(),
                 quiet_needed_ms: self.published.quiet_needed_ms(service),
+                is_amid_shared_fault: false,
                 api: self.api_health(revert_for.as_ref(), true),
             };
             let kind = match revert {

@@ -75,6 +75,11 @@ impl ProblemIncidents {
         self.agents.measured_anomalies()
     }
 
+    /// Returns true while an agent sees a shared fault that reaches a workload on these nodes.
+    pub fn is_amid_shared_fault(&self, workload: &ServiceId, nodes: &BTreeSet<String>) -> bool {
+        self.agents.exposes(workload, nodes)
+    }
+
     /// Takes the suspects for the next update.
     pub fn note_suspects(&mut self, failures: &BTreeMap<ServiceId, SuspectedFailure>) {
         for (workload, failure) in failures.iter().filter(|(_, one)| one.problem.is_some()) {
@@ -190,7 +195,14 @@ impl ProblemIncidents {
                     && !is_agents_turn(DIAGNOSIS_GRACE_MS)
                     && !self.agents.has_resolved(problem, now));
             let is_escalated = covering.is_some_and(|agents| agents.needs_person_since.is_some());
+            // The page about the cause speaks for its victims.
+            let is_victim = is_escalated
+                && covering.is_some_and(|agents| {
+                    agents.incident.service != *workload
+                        && agents.incident.services.contains(workload)
+                });
             if record.needs_person_since.is_some()
+                && !is_victim
                 && (has_incident || covering.or(lead).is_some())
                 && (is_left_to_person || is_escalated)
             {

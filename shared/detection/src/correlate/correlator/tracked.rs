@@ -2,7 +2,7 @@
 
 use super::StandaloneRiskKey;
 use crate::correlate::symptoms::{responsible_agent, specificity_rank};
-use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::anomaly::{Anomaly, SHARED_FAULT, Symptom};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{IncidentId, ServiceId};
@@ -84,7 +84,9 @@ impl TrackedIncident {
         let mut has_new = false;
         for mut anomaly in anomalies {
             let key = anomaly_key(&anomaly);
-            let full = self.members.len() >= Incident::ANOMALIES_MAX;
+            // The last place is for a shared cause that becomes clear late.
+            let spare = usize::from(anomaly.symptom != SHARED_FAULT);
+            let full = self.members.len() + spare >= Incident::ANOMALIES_MAX;
             match self.members.get_mut(&key) {
                 Some(known) => {
                     anomaly.onset = anomaly.onset.min(known.onset);

@@ -9,7 +9,7 @@ use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// For this long after an agent's incident has ended, an older problem is taken as its remains. The
 /// old pods are still ending, and a problem stays listed for a minute after it was last seen.
@@ -74,6 +74,11 @@ impl AgentIncidents {
         let of_sre = incidents.filter(|incident| incident.agent == AgentKind::Sre);
         let anomalies = of_sre.flat_map(|incident| &incident.anomalies);
         anomalies.filter(|anomaly| anomaly.detector != DetectorKind::Direct)
+    }
+
+    pub fn exposes(&self, workload: &ServiceId, nodes: &BTreeSet<String>) -> bool {
+        let mut incidents = self.open.values().map(|record| &record.incident);
+        incidents.any(|one| !one.is_mild() && one.exposes(workload, nodes))
     }
 
     /// Returns true if an agent has proposed an action for the workload and needs no help with it.

@@ -1,0 +1,136 @@
+//! Tells a person where to look when Picket has no remedy. The text quotes what programs wrote, so
+//! it is added after the diagnosis and reaches no model.
+
+use crate::redact::redact;
+use picket_core::anomaly::Symptom;
+use picket_core::clues::{Clues, ErrorKind};
+use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::ids::ServiceId;
+use picket_core::incident::Incident;
+use picket_core::ports::{DiagnosisContext, Readings};
+use picket_core::severity::has_impact;
+
+/// The coordinator limits the length of a sentence.
+const QUOTE_CHARS_MAX: usize = 240;
+/// An error is new if it began at most this long before the incident.
+const NEW_ERROR_LEAD_MS: i64 = 120_000;
+
+/// Returns sentences that say where the failure begins, what is different there, its error, and
+/// the next command to run. `api_evidence` is what the cluster's API says about that place.
+#[must_use]
+pub fn describe_whereabouts<'a>(
+    incident: &Incident,
+    diagnosis: &Diagnosis,
+    context: &DiagnosisContext,
+    api_evidence: impl Fn(&ServiceId) -> Option<&'a Vec<String>>,
+) -> Option<String> {
+    let is_failure = incident.anomalies.iter().any(|a| has_impact(a.symptom));
+    if !is_failure || diagnosis.verdict.remedy().is_some() {
+        return None;
+    }
+    let clues = |service: &ServiceId| context.readings.get(service)?.clues.as_deref();
+    let place = match &diagnosis.verdict {
+        Verdict::Cause { service, .. } => service,
+        Verdict::Abstained { .. } => &incident.service,
+    };
+    let readings = context.readings.get(place);
+    let mut parts = Vec::new();
+    if incident.shared_fault().is_none() {
+        parts.push(describe_start(place, incident, context));
+    }
+    // The summary has the exit code, and the last line of the log is the most telling one.
+    let api = api_evidence(place).map_or(&[][..], Vec::as_slice);
+    let output = api.iter().rfind(|line| line.starts_with("last output"));
+    parts.extend(
+        api.first()
+            .into_iter()
+            .chain(output)
+            .map(|line| quote(line)),
+    );
+    // A program without telemetry shows only in the errors of its callers.
+    let callers = incident
+        .anomalies
+        .iter()
+        .filter(|a| a.peer.as_ref() == Some(place));
+    let mut witnesses =
+        ([place].into_iter().chain(callers.map(|a| &a.service))).chain(&incident.services);
+    parts.extend(witnesses.find_map(|one| {
+        let error = new_error(clues(one)?, incident, context)?;
+        Some(format!("New error in {}: {}", one.name, quote(error)))
+    }));
+    parts.push(format!("Next: {}", next_command(place, incident, readings)));
+    Some(parts.join(". "))
+}
+
+fn quote(text: &str) -> String {
+    let line = redact(text).replace(['\n', '\r'], " ");
+    format!("{:.QUOTE_CHARS_MAX$}", line.trim().trim_end_matches('.'))
+}
+
+fn describe_start(place: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> String {
+    let clues = |service: &ServiceId| context.readings.get(service)?.clues.as_deref();
+    let calls_to_it = incident.services.iter().find_map(|caller| {
+        let calls = clues(caller)?
+            .calls
+            .get(place)
+            .filter(|calls| calls.show_outage())?;
+        Some(format!("calls from {}: {calls}", caller.name))
+    });
+    let inside = clues(place).and_then(|own| {
+        let callee = own.failing_callee();
+        let calls = callee.map(|(callee, calls)| format!("its calls to {}: {calls}", callee.name));
+        let requests = Some(own.recent()).filter(|all| all.all >= 1.0 && !own.is_well(*all));
+        (own.contrast().map(|contrast| contrast.to_string()))
+            .or(calls)
+            .or(requests.map(|all| format!("its requests: {all}")))
+    });
+    let is_guess = incident.services.len() > 1
+        && clues(place).is_some_and(|c| c.callees_unknown)
+        && !incident.anomalies.iter().any(|a| a.peer.is_some());
+    let begins = if is_guess {
+        "probably begins"
+    } else {
+        "begins"
+    };
+    let detail = inside
+        .or(calls_to_it)
+        .map_or(String::new(), |text| format!(" ({text})"));
+    format!("The failure {begins} at {}{detail}", place.name)
+}
+
+fn new_error<'a>(
+    clues: &'a Clues,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> Option<&'a str> {
+    let errors = clues.current_errors(context.now);
+    let new = errors.filter(|error| incident.onset.since_ms(error.first_at) <= NEW_ERROR_LEAD_MS);
+    // Later errors tend to follow from the first.
+    let best = new.min_by_key(|error| (error.kind != ErrorKind::Lookup, error.first_at))?;
+    Some(&best.text)
+}
+
+fn next_command(place: &ServiceId, incident: &Incident, readings: Option<&Readings>) -> String {
+    // Names come from telemetry, and a person pastes the command into a shell.
+    let plain = |name: &str| {
+        let is_plain = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');
+        name.chars().filter(is_plain).take(253).collect::<String>()
+    };
+    let (namespace, name) = (plain(&place.namespace), plain(place.workload_name()));
+    let kind = plain(place.kind().unwrap_or("deployment")).to_lowercase();
+    let (pods, clues) = readings.map_or((None, None), |r| (r.pods, r.clues.as_deref()));
+    let odd = clues.and_then(|clues| Some(plain(&clues.contrast()?.bad_pods.first()?.name)));
+    let has_crashed = incident.symptoms_of(place).contains(&Symptom::Restarts);
+    match (kind.as_str(), pods) {
+        ("node", _) => format!("kubectl describe node {name}"),
+        ("cluster", _) => "kubectl get nodes; kubectl -n kube-system get pods".to_owned(),
+        _ if namespace.is_empty() => format!("curl --verbose {name}"),
+        (_, None) => format!("kubectl -n {namespace} get pods,services,endpointslices"),
+        _ if let Some(pod) = odd => format!("kubectl -n {namespace} logs {pod} --tail=50"),
+        _ if has_crashed => format!("kubectl -n {namespace} logs {kind}/{name} --previous"),
+        (_, Some(pods)) if pods.current.total + pods.old.total == 0 => {
+            format!("kubectl -n {namespace} describe {kind}/{name}")
+        }
+        _ => format!("kubectl -n {namespace} logs {kind}/{name} --tail=50"),
+    }
+}

@@ -1,0 +1,44 @@
+//! Follows an incident whose cause turns out to lie in another workload.
+
+use super::{CaseStage, IncidentCase};
+use picket_core::incident::Incident;
+use picket_core::ledger::EntryState;
+use picket_core::time::Timestamp;
+
+impl IncidentCase {
+    /// Takes the incident's new state. What was tried on a victim says nothing about the cause.
+    pub(crate) fn follow(&mut self, incident: Incident, now: Timestamp) {
+        let has_moved = incident.service != self.incident.service;
+        self.incident = incident;
+        if has_moved && self.is_about_victim() {
+            self.tried.clear();
+            self.found = None;
+            if self.stage == CaseStage::Done {
+                (self.stage, self.next_at) = (CaseStage::Diagnose, now);
+            }
+        }
+    }
+
+    fn is_about_victim(&self) -> bool {
+        let remedy = self.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
+        remedy.is_some_and(|(_, action)| action.service != self.incident.service)
+    }
+
+    /// Returns why the proposal must not run, if it has not started and is for a victim.
+    pub(crate) fn reason_to_withdraw(&self) -> Option<String> {
+        use EntryState as S;
+        let has_not_started = self.stage == CaseStage::Waiting
+            && !matches!(
+                self.entry_state,
+                Some(S::Claimed | S::Observing | S::Undoing)
+            );
+        let why = match (&self.incident.merged_into, self.incident.shared_fault()) {
+            (Some(other), _) => format!("the cause lies elsewhere; see incident {other}"),
+            (None, Some(fault)) if self.is_about_victim() => {
+                format!("the cause lies elsewhere. {}", fault.series)
+            }
+            (None, _) => return None,
+        };
+        has_not_started.then_some(why)
+    }
+}

@@ -1,0 +1,79 @@
+//! Gathers what the search for a shared cause needs from telemetry and from the cluster's API.
+
+use super::ClusterView;
+use crate::suspects::is_release;
+use picket_core::anomaly::Anomaly;
+use picket_core::change::Suspect;
+use picket_core::clues::Clues;
+use picket_core::facts::ClusterFacts;
+use picket_core::ids::ServiceId;
+use picket_core::incident::ChangeKind;
+use picket_core::severity::has_impact;
+use picket_core::time::Timestamp;
+use picket_detection::Surroundings;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Releases are passed on if they are at most this much older than the oldest symptom.
+const RELEASE_LOOKBACK_MS: i64 = 5 * 60_000;
+
+/// The workloads that have had a ready pod, each with the time since which it has had none.
+#[derive(Debug, Default)]
+pub(super) struct PodLosses(BTreeMap<ServiceId, Option<Timestamp>>);
+
+impl PodLosses {
+    pub fn update(&mut self, facts: &ClusterFacts, now: Timestamp) {
+        self.0
+            .retain(|service, _| facts.services.contains_key(service));
+        for (service, known) in &facts.services {
+            match (self.0.get_mut(service), known.ready) {
+                (Some(lost), 0) => *lost = lost.or(Some(now)),
+                (Some(lost), _) => *lost = None,
+                (None, 0) => {}
+                (None, _) => drop(self.0.insert(service.clone(), None)),
+            }
+        }
+    }
+}
+
+impl ClusterView {
+    pub(super) fn surroundings(&self, anomalies: &[Anomaly], now: Timestamp) -> Surroundings {
+        let harm = || anomalies.iter().filter(|a| has_impact(a.symptom));
+        let Some(onset) = harm().map(|a| a.onset).min() else {
+            return Surroundings::default();
+        };
+        let services = harm().flat_map(|a| [&a.service].into_iter().chain(&a.peer));
+        let services: Vec<_> = BTreeSet::from_iter(services).into_iter().cloned().collect();
+        let changes = self.changes_since(&services, onset.plus_ms(-RELEASE_LOOKBACK_MS));
+        let releases = changes
+            .into_iter()
+            .filter(|c| c.kind == ChangeKind::Deployment);
+        // Every recent release is a suspect, so only its pods can tell whether it is guilty.
+        let explains = |best: &Suspect| best.is_certain || !is_release(best);
+        let is_broken = |service: &&ServiceId| {
+            let failure = self
+                .readings(service)
+                .and_then(|known| known.failure.as_ref());
+            failure.is_some_and(|failure| failure.suspects.first().is_some_and(explains))
+        };
+        let lost = self.pod_losses.0.iter();
+        Surroundings {
+            clues: (services.iter())
+                .map(|one| (one.clone(), self.detector.clues(one, &self.graph, now)))
+                .collect(),
+            nodes: self.detector.node_loads(now),
+            dns: self.detector.cluster_dns(&self.cluster),
+            lost_pods: (lost.filter_map(|(one, since)| Some((one.clone(), (*since)?)))).collect(),
+            releases: releases.map(|change| (change.service, change.at)).collect(),
+            broken_by_change: services.iter().filter(is_broken).cloned().collect(),
+        }
+    }
+
+    pub(super) fn clues(&self, service: &ServiceId, now: Timestamp) -> Clues {
+        let mut clues = self.detector.clues(service, &self.graph, now);
+        let correlators = self.correlators.iter();
+        let mut open = correlators.flat_map(|(_, correlator)| correlator.open_incidents());
+        clues.is_amid_shared_fault =
+            open.any(|one| !one.is_mild() && one.exposes(service, &clues.nodes));
+        clues
+    }
+}

@@ -1,0 +1,257 @@
+//! Gives the failures that have one cause the same root, and keeps it while the victims recover.
+
+use super::failure::{Failure, OwnFault, Surroundings};
+use super::neighbours::leader;
+use super::nodes::is_node;
+use super::shared::{Search, SharedCause};
+use picket_core::anomaly::{Anomaly, DetectorKind, Direction, SHARED_FAULT};
+use picket_core::graph::ServiceGraph;
+use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::severity::has_impact;
+use picket_core::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+/// Symptoms outlast their cause by up to two reports of metrics. A victim that fails for longer gets
+/// an incident of its own.
+const RECOVERY_MS: i64 = 3 * 60_000;
+/// The observer needs about this long to find the change behind a failure.
+const SETTLE_MS: i64 = 15_000;
+/// Failures that spans show began at once if they are this close. Metrics need two reports.
+const TOGETHER_MS: i64 = 30_000;
+
+pub(super) type Roots = BTreeMap<ServiceId, ServiceId>;
+
+#[derive(Copy, Clone)]
+pub(super) struct Round<'a> {
+    pub anomalies: &'a [Anomaly],
+    pub around: &'a Surroundings,
+    pub graph: &'a ServiceGraph,
+    pub cluster: &'a ClusterName,
+    pub monitored: usize,
+    /// The allowed time from an effect to the detection of its cause.
+    pub later_ms: &'a RangeInclusive<i64>,
+    pub seen: Timestamp,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct CommonCauses {
+    /// For each failing service: when it was first seen, and the best explanation that it has had.
+    /// That may be repaired long before its symptoms end.
+    known: BTreeMap<ServiceId, (Timestamp, OwnFault)>,
+    /// The leader of each workload that fails with a neighbour, and when that was last seen.
+    followers: BTreeMap<ServiceId, (ServiceId, Timestamp)>,
+    /// Each with the last time at which the evidence showed it.
+    shared: Vec<(SharedCause, Timestamp)>,
+}
+
+impl CommonCauses {
+    /// Returns true for a root that was not found by following calls.
+    pub fn is_root(&self, root: &ServiceId) -> bool {
+        self.shared.iter().any(|(cause, _)| cause.root == *root)
+            || self.followers.values().any(|(leader, _)| leader == root)
+    }
+
+    /// Changes `roots`, and returns an anomaly for each shared cause that has victims now.
+    pub fn assign(&mut self, round: Round<'_>, roots: &mut Roots) -> Vec<Anomaly> {
+        self.known
+            .retain(|service, _| roots.contains_key(service) || is_root_in(roots, service));
+        self.follow_neighbours(round, roots);
+        let failures = self.failures(round, roots);
+        let has_only_metrics =
+            |one: &Failure<'_>| round.around.has(&one.root, |c| c.callees_unknown);
+        let mut search = Search {
+            together_ms: match failures.iter().any(has_only_metrics) {
+                true => TOGETHER_MS.max(*round.later_ms.end()),
+                false => TOGETHER_MS,
+            },
+            failures,
+            around: round.around,
+            graph: round.graph,
+            cluster: round.cluster,
+            monitored: round.monitored,
+            now: round.seen,
+        };
+        let mut earlier = std::mem::take(&mut self.shared);
+        earlier.retain(|(_, at)| round.seen.since_ms(*at) <= RECOVERY_MS);
+        let found = find_causes(&mut search, &earlier, *round.later_ms.end());
+        let mut anomalies = Vec::new();
+        for (mut cause, at) in found {
+            for root in roots.values_mut().filter(|r| cause.victims.contains(*r)) {
+                root.clone_from(&cause.root);
+            }
+            let mut continued: BTreeSet<_> = cause.victims.clone();
+            let same = earlier.extract_if(.., |(before, _)| continues(&cause, before));
+            for (before, _) in same.collect::<Vec<_>>() {
+                cause.onset = cause.onset.min(before.onset);
+                cause.victims.extend(before.victims);
+                continued.insert(before.root);
+            }
+            roots.extend(continued.into_iter().map(|one| (one, cause.root.clone())));
+            roots.insert(cause.root.clone(), cause.root.clone());
+            anomalies.extend(shared_fault(&cause, round.seen));
+            self.shared.push((cause, at));
+        }
+        self.shared.append(&mut earlier);
+        anomalies
+    }
+
+    fn follow_neighbours(&mut self, round: Round<'_>, roots: &mut Roots) {
+        let failures = self.failures(round, roots);
+        let mut earlier = std::mem::take(&mut self.followers);
+        for one in &failures {
+            let recovering = earlier.remove(&one.root).filter(|(leader, at)| {
+                round.seen.since_ms(*at) <= RECOVERY_MS
+                    && one.own < OwnFault::Release
+                    && one.onset <= at.plus_ms(*round.later_ms.end())
+                    && failures.iter().all(|other| other.root != *leader)
+            });
+            let current = leader(one, &failures, round.later_ms);
+            let current = current.map(|leader| (leader.clone(), round.seen));
+            let lead = match (recovering, current) {
+                (Some(before), Some(now)) if before.0 == now.0 => Some(now),
+                (before, now) => before.or(now),
+            };
+            self.followers
+                .extend(lead.map(|lead| (one.root.clone(), lead)));
+        }
+        for root in roots.values_mut() {
+            // Each leader ranks before its follower or has recovered, so the chain ends.
+            while let Some((leader, _)) = self.followers.get(root) {
+                root.clone_from(leader);
+            }
+        }
+    }
+
+    fn failures<'a>(&mut self, round: Round<'a>, roots: &Roots) -> Vec<Failure<'a>> {
+        let mut by_root: BTreeMap<&ServiceId, Vec<&Anomaly>> = BTreeMap::new();
+        for anomaly in round.anomalies {
+            let root = roots.get(&anomaly.service).filter(|root| !is_node(root));
+            if let Some(root) = root.filter(|_| is_measured_harm(anomaly)) {
+                by_root.entry(root).or_default().push(anomaly);
+            }
+        }
+        let failure = |(root, harm): (&ServiceId, Vec<&'a Anomaly>)| {
+            let onset = harm.iter().map(|a| a.onset).min()?;
+            let mut own = round.around.own_fault(root, round.anomalies, onset);
+            let is_changed = |a: &&Anomaly| round.around.broken_by_change.contains(&a.service);
+            if harm.iter().any(is_changed) {
+                own = OwnFault::Certain;
+            }
+            let services: BTreeSet<_> = harm.iter().map(|a| &a.service).chain([root]).collect();
+            let mut first_seen = round.seen;
+            for service in services {
+                let known = self.known.entry(service.clone());
+                let (since, best) = known.or_insert((round.seen, OwnFault::None));
+                first_seen = first_seen.min(*since);
+                if service == root {
+                    // Later requests can clear a release.
+                    *best = (*best).max(if own == OwnFault::Release {
+                        OwnFault::None
+                    } else {
+                        own
+                    });
+                    own = own.max(*best);
+                }
+            }
+            Some(Failure {
+                root: root.clone(),
+                is_settled: round.seen.since_ms(first_seen) >= SETTLE_MS,
+                around: round.around,
+                harm,
+                onset,
+                own,
+            })
+        };
+        by_root.into_iter().filter_map(failure).collect()
+    }
+}
+
+fn is_root_in(roots: &Roots, service: &ServiceId) -> bool {
+    roots.values().any(|root| root == service)
+}
+
+fn is_measured_harm(anomaly: &Anomaly) -> bool {
+    has_impact(anomaly.symptom) && anomaly.alert_level().is_none()
+}
+
+/// Returns true if `cause` is an earlier one, or a better name for it.
+fn continues(cause: &SharedCause, before: &SharedCause) -> bool {
+    before.root == cause.root || (!before.is_named && !before.victims.is_disjoint(&cause.victims))
+}
+
+/// Returns the causes with the time of their evidence. A cause that was named keeps its victims
+/// before they count towards one without a name.
+fn find_causes(
+    search: &mut Search<'_>,
+    earlier: &[(SharedCause, Timestamp)],
+    later_ms: i64,
+) -> Vec<(SharedCause, Timestamp)> {
+    let (around, now) = (search.around, search.now);
+    let mut found: Vec<(SharedCause, Timestamp)> = Vec::new();
+    let mut add = |cause: Option<SharedCause>, at| {
+        let Some(cause) = cause else { return };
+        match found.iter_mut().find(|(same, _)| same.root == cause.root) {
+            Some((same, _)) => same.victims.extend(cause.victims),
+            None => found.push((cause, at)),
+        }
+    };
+    let recovering = |search: &mut Search<'_>, (cause, at): &(SharedCause, Timestamp)| {
+        let (root, until) = (
+            (cause.root.clone(), cause.what.clone()),
+            at.plus_ms(later_ms),
+        );
+        search.take(root, cause.is_named, |one| {
+            let was_victim = (one.services().iter()).any(|one| cause.victims.contains(*one));
+            // The metrics of a victim may show the harm only when it is over.
+            let is_late = cause.is_named && one.own == OwnFault::None && !one.is_settled;
+            one.onset <= until
+                && ((was_victim && one.own < OwnFault::Release)
+                    || (is_late && one.onset >= cause.onset))
+        })
+    };
+    add(search.dns(), now);
+    for (name, load) in &around.nodes {
+        add(search.named_node(name, load), now);
+    }
+    for before in earlier.iter().filter(|(cause, _)| cause.is_named) {
+        add(recovering(search, before), before.1);
+    }
+    for (name, load) in &around.nodes {
+        add(search.busy_node(name, load), now);
+    }
+    add(search.unnamed(), now);
+    for before in earlier.iter().filter(|(cause, _)| !cause.is_named) {
+        add(recovering(search, before), before.1);
+    }
+    // Two guesses about the same hour are one incident.
+    let mut guesses = found.extract_if(.., |(cause, _)| !cause.is_named);
+    let guess = guesses.next().map(|(mut cause, at)| {
+        cause
+            .victims
+            .extend(guesses.by_ref().flat_map(|(other, _)| other.victims));
+        (cause, at)
+    });
+    drop(guesses);
+    found.extend(guess);
+    found
+}
+
+fn shared_fault(cause: &SharedCause, seen: Timestamp) -> Option<Anomaly> {
+    Some(Anomaly {
+        service: cause.root.clone(),
+        pod: None,
+        symptom: SHARED_FAULT,
+        detector: DetectorKind::Direct,
+        series: cause.what.clone()?,
+        score: 10.0,
+        direction: Direction::Up,
+        value: cause.victims.len() as f64,
+        expected: 0.0,
+        onset: cause.onset,
+        last_seen: seen,
+        peer: None,
+        object: None,
+        alert: None,
+    })
+}

@@ -1,0 +1,159 @@
+//! One failing workload with the callers that it takes along, and what is known about it.
+
+use crate::detector::NodeLoad;
+use picket_core::anomaly::{Anomaly, NOTICEABLE_DELAY_MS, Symptom};
+use picket_core::clues::{Clues, Difference, ErrorKind};
+use picket_core::ids::ServiceId;
+use picket_core::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+/// The time from a release, and from the change of a Secret, to the harm that it explains.
+/// Telemetry may date the change later than the harm.
+const AFTER_RELEASE_MS: RangeInclusive<i64> = -60_000..=180_000;
+const AFTER_SECRET_MS: RangeInclusive<i64> = -60_000..=15 * 60_000;
+
+/// What is known about a cluster besides its anomalies and its calls.
+#[derive(Clone, Debug, Default)]
+pub struct Surroundings {
+    /// For the services with anomalies and the callees that they complain about.
+    pub clues: BTreeMap<ServiceId, Clues>,
+    pub nodes: BTreeMap<String, NodeLoad>,
+    /// The workload that serves the cluster's DNS.
+    pub dns: Option<ServiceId>,
+    /// Since when each workload that had ready pods has had none.
+    pub lost_pods: BTreeMap<ServiceId, Timestamp>,
+    pub releases: Vec<(ServiceId, Timestamp)>,
+    /// The workloads whose failure the change of an object explains.
+    pub broken_by_change: BTreeSet<ServiceId>,
+}
+
+/// How much a workload explains its failure by itself.
+#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum OwnFault {
+    #[default]
+    None,
+    /// It has a symptom that victims can get too, such as pods that are not ready.
+    Possible,
+    /// The pods of a new release have done badly from their start.
+    Release,
+    Certain,
+}
+
+impl Surroundings {
+    pub(super) fn has(&self, service: &ServiceId, holds: impl Fn(&Clues) -> bool) -> bool {
+        self.clues.get(service).is_some_and(holds)
+    }
+
+    pub(super) fn own_fault(
+        &self,
+        service: &ServiceId,
+        anomalies: &[Anomaly],
+        onset: Timestamp,
+    ) -> OwnFault {
+        use Symptom as S;
+        let by_symptom = |a: &Anomaly| match a.symptom {
+            S::OomKilled | S::FailedScheduling => OwnFault::Certain,
+            S::Restarts | S::CrashLoop | S::ReplicasUnavailable | S::MemoryHigh => {
+                OwnFault::Possible
+            }
+            S::ConnectionsSaturated | S::TrafficHigh | S::CpuHigh => OwnFault::Possible,
+            _ => OwnFault::None,
+        };
+        let is_bad_release = |(of, at): &(ServiceId, Timestamp)| {
+            of == service
+                && AFTER_RELEASE_MS.contains(&onset.since_ms(*at))
+                && !self.has(service, |clues| clues.good_start_since(*at).is_some())
+        };
+        let has_new_secret = |clues: &Clues| {
+            let changed = clues.changed_secret.as_ref();
+            changed.is_some_and(|(_, at)| AFTER_SECRET_MS.contains(&onset.since_ms(*at)))
+        };
+        if self.broken_by_change.contains(service) || self.has(service, has_new_secret) {
+            return OwnFault::Certain;
+        }
+        let own = anomalies.iter().filter(|a| &a.service == service);
+        let released = self.releases.iter().any(is_bad_release);
+        let differs = self.has(service, |clues| clues.contrast().is_some());
+        (own.map(by_symptom))
+            .chain(released.then_some(OwnFault::Release))
+            .chain((differs || self.lost_pods.contains_key(service)).then_some(OwnFault::Possible))
+            .max()
+            .unwrap_or_default()
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Failure<'a> {
+    pub root: ServiceId,
+    /// The harm that was traced to `root`. Never empty.
+    pub harm: Vec<&'a Anomaly>,
+    pub onset: Timestamp,
+    pub own: OwnFault,
+    /// Whether it is known for long enough that a change behind it would have been found.
+    pub is_settled: bool,
+    pub around: &'a Surroundings,
+}
+
+impl Failure<'_> {
+    pub fn services(&self) -> BTreeSet<&ServiceId> {
+        let harmed = self.harm.iter().map(|a| &a.service);
+        harmed.chain([&self.root]).collect()
+    }
+
+    pub fn added_delay_ms(&self) -> Option<f64> {
+        (self.harm.iter().filter_map(|a| a.added_delay_ms())).reduce(f64::max)
+    }
+
+    pub fn is_only_slow(&self) -> bool {
+        self.harm.iter().all(|a| a.added_delay_ms().is_some())
+    }
+
+    pub fn has_failed_lookups(&self, now: Timestamp) -> bool {
+        let fails = |clues: &Clues| clues.has_error(ErrorKind::Lookup, now);
+        self.harm.iter().any(|a| self.around.has(&a.service, fails))
+    }
+
+    /// Returns true if calls get lost on their way: those of the root, or those to a root that
+    /// shows nothing itself.
+    pub fn is_between_pods(&self) -> bool {
+        let mut own = self
+            .harm
+            .iter()
+            .filter(|a| a.service == self.root)
+            .peekable();
+        own.peek().is_none() || own.any(|a| a.peer.is_some())
+    }
+
+    pub fn may_be_between_pods(&self) -> bool {
+        self.is_between_pods() || self.around.has(&self.root, |clues| clues.callees_unknown)
+    }
+
+    /// Returns the node of the root's pods that do badly, if its pods elsewhere are well.
+    pub fn only_bad_node(&self) -> Option<&String> {
+        let contrast = self.around.clues.get(&self.root)?.contrast()?;
+        let node = contrast.bad_pods.first()?.node.as_ref()?;
+        let is_of_node = matches!(contrast.by, Difference::Node(_))
+            || (contrast.by == Difference::Pods
+                && contrast.bad_pods.len() == 1
+                && self.around.has(&self.root, |clues| clues.nodes.len() > 1));
+        is_of_node.then_some(node)
+    }
+
+    pub fn runs_on(&self, node: &str) -> bool {
+        let is_there = |clues: &Clues| clues.nodes.contains(node);
+        match self.only_bad_node() {
+            Some(bad) => bad == node,
+            None => (self.services().iter()).any(|one| self.around.has(one, is_there)),
+        }
+    }
+
+    /// Returns true if the root fails requests quickly, which no lack of CPU explains.
+    pub fn fails_by_itself(&self) -> bool {
+        let is_own = |a: &&Anomaly| a.service == self.root && a.symptom == Symptom::ErrorRateHigh;
+        self.harm.iter().any(is_own)
+            && self
+                .added_delay_ms()
+                .is_none_or(|ms| ms < 5.0 * NOTICEABLE_DELAY_MS)
+    }
+}

@@ -1,0 +1,50 @@
+//! Joins the workloads of a namespace that fail together while nothing shows who calls whom.
+
+use super::failure::{Failure, OwnFault, Surroundings};
+use picket_core::ids::ServiceId;
+use picket_core::time::Timestamp;
+use std::ops::RangeInclusive;
+
+/// The lowest comes first: a workload that lost its pods or has a fault of its own, then one that
+/// changed, and among equals the fastest, because a caller's latency includes its callee's.
+type Rank<'a> = (u8, u64, &'a ServiceId);
+
+fn rank<'a>(service: &'a ServiceId, own: OwnFault, around: &Surroundings) -> Rank<'a> {
+    let class = match own {
+        _ if around.lost_pods.contains_key(service) => 0,
+        OwnFault::Certain => 0,
+        OwnFault::Release => 1,
+        OwnFault::Possible if around.has(service, |clues| clues.contrast().is_some()) => 1,
+        OwnFault::Possible | OwnFault::None => 2,
+    };
+    let usual_ms = around.clues.get(service).and_then(|clues| clues.usual_ms);
+    (
+        class,
+        usual_ms.map_or(0, |ms| (ms * 1000.0) as u64),
+        service,
+    )
+}
+
+/// Returns the neighbour whose failure probably explains this one. `apart_ms` is the allowed time
+/// from this failure to the neighbour's.
+pub(super) fn leader<'a>(
+    of: &Failure<'a>,
+    failures: &'a [Failure<'a>],
+    apart_ms: &RangeInclusive<i64>,
+) -> Option<&'a ServiceId> {
+    let around = of.around;
+    if of.own == OwnFault::Certain || !around.has(&of.root, |clues| clues.callees_unknown) {
+        return None;
+    }
+    let is_near = |other: &ServiceId, since: Timestamp| {
+        other.namespace == of.root.namespace && apart_ms.contains(&since.since_ms(of.onset))
+    };
+    let failing = failures.iter().map(|one| (&one.root, one.onset, one.own));
+    let down =
+        (around.lost_pods.iter()).map(|(service, since)| (service, *since, OwnFault::Possible));
+    let best = (failing.chain(down))
+        .filter(|(other, since, _)| is_near(other, *since))
+        .map(|(other, _, own)| rank(other, own, around))
+        .min()?;
+    (best < rank(&of.root, of.own, around)).then_some(best.2)
+}

@@ -1,0 +1,309 @@
+//! Asks what unrelated workloads that fail together have in common.
+
+use super::failure::{Failure, OwnFault, Surroundings};
+use crate::detector::NodeLoad;
+use crate::service::PodUsage;
+use picket_core::anomaly::NOTICEABLE_DELAY_MS;
+use picket_core::graph::ServiceGraph;
+use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::time::Timestamp;
+use std::collections::BTreeSet;
+
+/// A cause that nothing else shows needs this many unrelated victims.
+const UNNAMED_VICTIMS_MIN: usize = 3;
+/// Failures that began this much earlier than most have another cause.
+const SPREAD_MS: i64 = 5 * 60_000;
+/// A node is short of CPU from this load on. So it is if one pod takes `HOG_SHARE` of it, and more
+/// than its request.
+const NODE_LOAD_MIN: f64 = 0.85;
+const HOG_SHARE: f64 = 0.4;
+/// A workload that slows this many times as much as the others has a reason of its own.
+const OUTLIER_FACTOR: f64 = 5.0;
+
+/// One thing from which several workloads suffer.
+#[derive(Clone, Debug)]
+pub(super) struct SharedCause {
+    pub root: ServiceId,
+    /// What is wrong with the root. `None` if it is a workload whose own state says that.
+    pub what: Option<String>,
+    /// False if only the victims show that there is a shared cause.
+    pub is_named: bool,
+    pub victims: BTreeSet<ServiceId>,
+    pub onset: Timestamp,
+}
+
+/// The failures that no shared cause explains yet.
+pub(super) struct Search<'a> {
+    pub failures: Vec<Failure<'a>>,
+    pub around: &'a Surroundings,
+    pub graph: &'a ServiceGraph,
+    pub cluster: &'a ClusterName,
+    /// The number of services that report their requests.
+    pub monitored: usize,
+    /// Failures that begin within this time begin at once, as far as telemetry can tell.
+    pub together_ms: i64,
+    pub now: Timestamp,
+}
+
+fn median<T: PartialOrd>(values: impl Iterator<Item = T>) -> Option<T> {
+    let mut values: Vec<_> = values.collect();
+    values.sort_by(|a, b| a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal));
+    let middle = values.len().saturating_sub(1) / 2;
+    values.into_iter().nth(middle)
+}
+
+fn median_delay_ms(failures: &[&Failure<'_>]) -> Option<f64> {
+    median(failures.iter().filter_map(|one| one.added_delay_ms()))
+}
+
+impl<'a> Search<'a> {
+    fn select(&self, fits: impl Fn(&Failure<'a>) -> bool) -> Vec<&Failure<'a>> {
+        self.failures.iter().filter(|one| fits(one)).collect()
+    }
+
+    /// Returns true if at least `count` of the failures neither call each other nor are called.
+    fn are_unrelated(&self, failures: &[&Failure<'_>], count: usize) -> bool {
+        let mut related = BTreeSet::new();
+        let apart = failures.iter().filter(|one| {
+            let is_new = !related.contains(&one.root);
+            if is_new {
+                related.extend(self.graph.dependants(&one.root).into_keys());
+                related.extend(self.graph.dependencies(&one.root).into_keys());
+            }
+            is_new
+        });
+        apart.take(count).count() == count
+    }
+
+    /// Takes the failures that fit out of the search. Returns `None` if there are none.
+    pub fn take(
+        &mut self,
+        (root, what): (ServiceId, Option<String>),
+        is_named: bool,
+        fits: impl Fn(&Failure<'a>) -> bool,
+    ) -> Option<SharedCause> {
+        let is_victim = |one: &mut Failure<'a>| one.own < OwnFault::Certain && fits(one);
+        let taken: Vec<_> = self.failures.extract_if(.., is_victim).collect();
+        Some(SharedCause {
+            onset: taken.iter().map(|one| one.onset).min()?,
+            victims: (taken.iter().flat_map(Failure::services).cloned()).collect(),
+            root,
+            what,
+            is_named,
+        })
+    }
+
+    fn whole_cluster(&self) -> ServiceId {
+        ServiceId::of_workload(self.cluster.clone(), "_", "Cluster", self.cluster.as_str())
+    }
+
+    fn node(&self, name: &str) -> ServiceId {
+        ServiceId::of_workload(self.cluster.clone(), "_", "Node", name)
+    }
+
+    /// Blames the DNS if lookups fail in unrelated workloads, or if calls get lost while the DNS
+    /// server fails too.
+    pub fn dns(&mut self) -> Option<SharedCause> {
+        let (dns, now) = (self.around.dns.as_ref(), self.now);
+        let is_victim = |one: &Failure<'_>| {
+            Some(&one.root) != dns
+                && (one.has_failed_lookups(now)
+                    || (one.own < OwnFault::Release && one.may_be_between_pods()))
+        };
+        let lookups = self.select(|one| one.own < OwnFault::Certain && one.has_failed_lookups(now));
+        let settled: Vec<_> = lookups.iter().copied().filter(|f| f.is_settled).collect();
+        let server = self.failures.iter().find(|one| Some(&one.root) == dns);
+        let down_since = dns.and_then(|dns| self.around.lost_pods.get(dns)).copied();
+        let near_server = down_since.or(server.map(|one| one.onset)).map(|since| {
+            self.select(|one| is_victim(one) && one.onset.since_ms(since).abs() <= SPREAD_MS)
+        });
+        let (witnesses, why) = match near_server {
+            _ if self.are_unrelated(&settled, 2) => (lookups, "lookups of names fail"),
+            Some(near) if self.are_unrelated(&near, 2 - lookups.len().min(1)) => {
+                (near, "its server is unhealthy")
+            }
+            _ => return None,
+        };
+        // A slow server delays requests before the first lookup fails.
+        let began = median(witnesses.iter().map(|one| one.onset))?.plus_ms(-2 * self.together_ms);
+        let root = dns.cloned().unwrap_or_else(|| self.whole_cluster());
+        let what = format!("The cluster's DNS does not answer: {why}");
+        self.take((root, Some(what)), true, |one| {
+            is_victim(one) && (one.onset >= began || one.has_failed_lookups(now))
+        })
+    }
+
+    /// Blames a node that lacks something, or on which alone the pods of several workloads fail.
+    pub fn named_node(&mut self, name: &str, load: &NodeLoad) -> Option<SharedCause> {
+        let Some((what, taker, victims_min)) = shortage(name, load) else {
+            let is_here = |one: &Failure<'_>| one.only_bad_node().is_some_and(|bad| bad == name);
+            let what =
+                format!("Pods on node {name} do badly, while their siblings elsewhere are well");
+            let is_shared = self.are_unrelated(&self.select(is_here), 2);
+            return is_shared.then(|| self.take((self.node(name), Some(what)), true, is_here))?;
+        };
+        let is_exposed = |one: &Failure<'_>| {
+            one.runs_on(name)
+                && !one.fails_by_itself()
+                && taker.is_none_or(|taker| !one.services().contains(taker))
+        };
+        let exposed = self.select(|one| is_exposed(one) && one.own < OwnFault::Release);
+        if !self.are_unrelated(&exposed, victims_min) {
+            return None;
+        }
+        let began = median(exposed.iter().map(|one| one.onset))?.plus_ms(-SPREAD_MS);
+        // A release is innocent if it does no worse than its neighbours.
+        let usual_ms = median_delay_ms(&exposed)
+            .unwrap_or(0.0)
+            .max(NOTICEABLE_DELAY_MS);
+        let is_like_others = |one: &Failure<'_>| {
+            one.is_only_slow() && one.added_delay_ms() <= Some(OUTLIER_FACTOR * usual_ms)
+        };
+        self.take((self.node(name), Some(what)), true, |one| {
+            is_exposed(one)
+                && one.onset >= began
+                && (one.own < OwnFault::Release || is_like_others(one))
+        })
+    }
+
+    /// Blames a node if half of the workloads on it degrade.
+    pub fn busy_node(&mut self, name: &str, load: &NodeLoad) -> Option<SharedCause> {
+        // If there is no other node, failed requests say nothing about this one.
+        let has_others = self.around.nodes.len() > 1;
+        let is_here = |one: &Failure<'_>| {
+            one.runs_on(name) && (one.is_only_slow() || (has_others && !one.is_between_pods()))
+        };
+        let (here, all) = (
+            self.select(is_here),
+            self.select(|one| one.own == OwnFault::None),
+        );
+        let fits = self
+            .half_of(&here, load.monitored)
+            .filter(|_| 2 * here.len() > all.len())?;
+        let what = format!(
+            "Unrelated workloads on node {name} degrade together, and Picket cannot see what the \
+             node lacks"
+        );
+        self.take((self.node(name), Some(what)), false, |one| {
+            is_here(one) && fits(one)
+        })
+    }
+
+    /// Joins failures that are too many, or too close in time, to be a coincidence.
+    pub fn unnamed(&mut self) -> Option<SharedCause> {
+        let all = self.select(|_| true);
+        let burst = self.burst();
+        let wide = self.half_of(&all, self.monitored);
+        let fits = |one: &Failure<'_>| {
+            burst.as_ref().is_some_and(|fits| fits(one)) || wide.as_ref().is_some_and(|f| f(one))
+        };
+        let victims = self.select(fits);
+        let onset = median(victims.iter().map(|one| one.onset))?;
+        let is_cause = |(service, since): &(&ServiceId, &Timestamp)| {
+            (-2 * self.together_ms..=self.together_ms).contains(&since.since_ms(onset))
+                && (victims.iter().filter(|one| one.root != **service))
+                    .all(|one| self.around.has(&one.root, |clues| clues.callees_unknown))
+        };
+        let down: Vec<_> = self.around.lost_pods.iter().filter(is_cause).collect();
+        if let [(only, _)] = down[..] {
+            return self.take((only.clone(), None), true, fits);
+        }
+        let between = victims.iter().filter(|one| one.is_between_pods()).count();
+        let what = if 2 * between > victims.len() {
+            "Calls between unrelated pods get lost on their way, so the network or the DNS is the \
+             likely cause"
+        } else {
+            "Unrelated workloads degrade together, so they share a cause that Picket cannot see: \
+             a dependency, the DNS, the network or their nodes"
+        };
+        self.take((self.whole_cluster(), Some(what.to_owned())), false, fits)
+    }
+
+    /// If these failures cover half of `population` services, returns the test for their victims.
+    fn half_of(
+        &self,
+        failures: &[&Failure<'_>],
+        population: usize,
+    ) -> Option<impl Fn(&Failure<'_>) -> bool + use<>> {
+        let unexplained = failures.iter().copied().filter(|f| f.own == OwnFault::None);
+        let unexplained: Vec<_> = unexplained.collect();
+        let count: usize = unexplained.iter().map(|one| one.services().len()).sum();
+        if 2 * count < population || !self.are_unrelated(&unexplained, UNNAMED_VICTIMS_MIN) {
+            return None;
+        }
+        let began = median(unexplained.iter().map(|one| one.onset))?.plus_ms(-SPREAD_MS);
+        let is_alike = likeness(&unexplained);
+        Some(move |one: &Failure<'_>| {
+            one.own < OwnFault::Release && one.onset >= began && is_alike(one)
+        })
+    }
+
+    /// If several unexplained failures began at once, returns the test for their victims.
+    fn burst(&self) -> Option<impl Fn(&Failure<'_>) -> bool + use<>> {
+        let unexplained = self.select(|one| one.own == OwnFault::None && one.is_settled);
+        let together_ms = self.together_ms;
+        unexplained.iter().find_map(|first| {
+            let is_near = |one: &&Failure<'_>| {
+                (0..=together_ms).contains(&one.onset.since_ms(first.onset))
+                    && one.is_only_slow() == first.is_only_slow()
+            };
+            let near: Vec<_> = unexplained.iter().copied().filter(is_near).collect();
+            let is_alike = likeness(&near);
+            let near: Vec<_> = near.into_iter().filter(|one| is_alike(one)).collect();
+            let span = first.onset..=first.onset.plus_ms(2 * together_ms);
+            let fits = move |one: &Failure<'_>| {
+                one.own == OwnFault::None && span.contains(&one.onset) && is_alike(one)
+            };
+            self.are_unrelated(&near, UNNAMED_VICTIMS_MIN)
+                .then_some(fits)
+        })
+    }
+}
+
+/// Returns a test that keeps real harm apart from a crowd that has only slowed a little.
+fn likeness(crowd: &[&Failure<'_>]) -> impl Fn(&Failure<'_>) -> bool + use<> {
+    let is_slow = 2 * crowd.iter().filter(|one| one.is_only_slow()).count() > crowd.len();
+    let mild_ms = median_delay_ms(crowd).filter(|ms| is_slow && *ms < NOTICEABLE_DELAY_MS);
+    move |one| {
+        mild_ms.is_none_or(|ms| {
+            one.is_only_slow() && one.added_delay_ms() <= Some(OUTLIER_FACTOR * ms)
+        })
+    }
+}
+
+/// Says what a node lacks and which workload takes it, with the number of victims that confirms it.
+fn shortage<'a>(name: &str, load: &'a NodeLoad) -> Option<(String, Option<&'a ServiceId>, usize)> {
+    let largest = |of: fn(&PodUsage) -> f64| {
+        let using = load.pods.iter().filter(|(_, pod)| of(pod) > 0.0);
+        let (service, pod) = using.max_by(|a, b| of(&a.1).total_cmp(&of(&b.1)))?;
+        Some((
+            service,
+            format!("pod {}/{:.80}", service.namespace, pod.pod),
+            pod,
+        ))
+    };
+    if let Some(trouble) = &load.state.trouble {
+        let of: fn(&PodUsage) -> f64 = match trouble.as_str() {
+            "MemoryPressure" => |pod| pod.memory_bytes,
+            "DiskPressure" => |pod| pod.disk_bytes,
+            _ => |_| 0.0,
+        };
+        let taker = largest(of).map_or(String::new(), |(_, pod, usage)| {
+            format!(
+                ", and {pod} takes the most, {:.0} MiB",
+                of(usage) / 1_048_576.0
+            )
+        });
+        return Some((format!("Node {name} reports {trouble}{taker}"), None, 2));
+    }
+    let cores = Some(load.state.millicores as f64 / 1000.0).filter(|cores| *cores > 0.0)?;
+    let (service, pod, usage) = largest(|pod| pod.cores)?;
+    let is_full = load.pods.iter().map(|(_, pod)| pod.cores).sum::<f64>() >= NODE_LOAD_MIN * cores;
+    let is_hog = usage.cores >= (HOG_SHARE * cores).max(usage.requested_cores);
+    let what = format!(
+        "Node {name} is short of CPU, and {pod} takes the most, {:.1} of {cores} cores",
+        usage.cores
+    );
+    let victims_min = if is_full && is_hog { 1 } else { 2 };
+    (is_full || is_hog).then_some((what, Some(service).filter(|_| is_hog), victims_min))
+}
