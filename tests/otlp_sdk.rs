@@ -10,14 +10,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-#[path = "python/environment.rs"]
-mod environment;
+#[path = "cache/packages.rs"]
+mod cached_packages;
 
-use environment::PYTHON_TESTS_DIR;
+const PYTHON_TESTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_python_sdks_telemetry_is_found_in_jetstream() {
-    let python = environment::venv_python();
+    let venv = cached_packages::PYTHON_SDK.install().unwrap();
+    let python = venv.join("bin/python");
     let dir = tempfile::tempdir().expect("a folder for nats-server");
     let nats = server::spawn(dir.path(), 0).expect("nats-server");
     let bus = Arc::new(

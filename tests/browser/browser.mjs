@@ -1,7 +1,5 @@
-// Starts the system's Chromium with a new profile. The pinned packages are downloaded
-// once into the user's cache folder.
-import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+// Starts the system's Chromium with a new profile.
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -9,16 +7,10 @@ import { pathToFileURL } from "node:url";
 
 const FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
 
-/** Returns the path of a file of a package that package.json pins. */
+/** Returns the path of a file of a package that package.json pins. tests/cache/packages.rs installs them. */
 export function packageFile(name, file) {
-  const manifest = JSON.parse(readFileSync(new URL("package.json", import.meta.url), "utf8"));
-  const version = manifest.dependencies[name];
-  const folder = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "picket", `${name}-${version}`);
-  const path = join(folder, "node_modules", name, file);
-  if (!existsSync(path)) {
-    mkdirSync(folder, { recursive: true });
-    execFileSync("npm", ["install", "--prefix", folder, "--no-audit", "--no-fund", "--ignore-scripts", `${name}@${version}`], { stdio: ["ignore", "inherit", "inherit"] });
-  }
+  const path = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "picket", "node-browser", "node_modules", name, file);
+  if (!existsSync(path)) throw new Error(`${path} is missing: run \`cargo xtask set-up\``);
   return path;
 }
 

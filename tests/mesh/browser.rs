@@ -12,6 +12,7 @@ use std::path::Path;
 use std::process::Command;
 
 fn script(name: &str) -> Command {
+    crate::cached_packages::BROWSER.install().unwrap();
     let mut node = Command::new("node");
     node.arg(
         Path::new(env!("CARGO_MANIFEST_DIR"))

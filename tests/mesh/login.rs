@@ -1,6 +1,6 @@
 //! Tests the command line of a user who has only the dashboard's address.
 
-use crate::environment;
+use crate::cached_packages::PYTHON_SDK;
 use crate::run::{assert_fails, picket, run_successfully};
 use crate::signed_in_run::{HUB, PASSWORD, SignedInRun, signed_in_config};
 use picket_core::access::Role;
@@ -136,9 +136,12 @@ async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
     assert_fails(&mut command(run, "lee", "mcp"), "can change things");
     let token = print(run, "lee", "token create assistant --read-only");
     let variables = [("PICKET_URL", &*run.url), ("PICKET_TOKEN", token.trim())];
-    let mut client = Command::new(environment::venv_python());
+    let mut client = Command::new(PYTHON_SDK.install().unwrap().join("bin/python"));
     client
-        .arg(format!("{}/mcp_client.py", environment::PYTHON_TESTS_DIR))
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/python/mcp_client.py"
+        ))
         .arg(picket().get_program())
         .args(["inc-shop", "inc-bank"])
         .envs(variables);

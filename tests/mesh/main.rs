@@ -3,13 +3,13 @@
 
 mod alertmanager;
 mod browser;
+#[path = "../cache/packages.rs"]
+mod cached_packages;
 mod chart;
 mod commands;
 mod coordinator;
 mod dashboard_files;
 mod demo;
-#[path = "../python/environment.rs"]
-mod environment;
 mod gateways;
 mod joining;
 mod kill_nine;

@@ -2,16 +2,17 @@
 //! telemetry to `picket up` with the settings in `sdk.env`. Both become slow for different reasons,
 //! and the dashboard must name the cause of each.
 
-use crate::environment::{self, PYTHON_TESTS_DIR, cache_dir};
+use crate::cached_packages::{NODE_SDK, PYTHON_SDK};
 use crate::run::free_port;
 use crate::up_run::UpRun;
 use serde_json::Value;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+const PYTHON_TESTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 /// Pause between two requests. Requests do not wait for earlier ones.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(60);
 /// Number of answered requests before a fault begins. They take a little more than a minute.
@@ -30,35 +31,6 @@ impl Drop for KillOnDrop {
         _ = self.0.kill();
         _ = self.0.wait();
     }
-}
-
-/// Returns the folder with the Node.js packages, which are installed once.
-fn install_node_modules_once() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/node/package.json");
-    let wanted = std::fs::read(&here).unwrap();
-    let folder = cache_dir().join("node-otlp");
-    // This file is written last, so it is missing if the installation was interrupted.
-    let stamp = folder.join("package.installed");
-    if std::fs::read(&stamp).ok().as_ref() != Some(&wanted) {
-        std::fs::create_dir_all(&folder).unwrap();
-        std::fs::write(folder.join("package.json"), &wanted).unwrap();
-        let mut install = Command::new("npm");
-        install
-            .args([
-                "install",
-                "--no-audit",
-                "--no-fund",
-                "--ignore-scripts",
-                "--prefix",
-            ])
-            .arg(&folder);
-        environment::run_or_panic(
-            &mut install,
-            "npm needs a package registry that it can reach",
-        );
-        std::fs::write(stamp, wanted).unwrap();
-    }
-    folder.join("node_modules")
 }
 
 /// Starts a program with the variables in `sdk.env`, but with a shorter export interval, so that
@@ -153,10 +125,14 @@ async fn incident_summaries(page: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn diagnoses_slow_services_from_sdk_telemetry() {
-    let (python, modules) =
-        tokio::task::spawn_blocking(|| (environment::venv_python(), install_node_modules_once()))
-            .await
-            .unwrap();
+    let (python, modules) = tokio::task::spawn_blocking(|| {
+        (
+            PYTHON_SDK.install().unwrap().join("bin/python"),
+            NODE_SDK.install().unwrap().join("node_modules"),
+        )
+    })
+    .await
+    .unwrap();
     let up = UpRun::start(Vec::new()).await;
     let variables = up
         .wait_until("sdk.env is written", Duration::from_secs(60), async || {

@@ -3,9 +3,10 @@
 //! The login `NAME` is the user `NAME@example.com`. `kim` is in the group `oncall`, `ada` in
 //! `admins`, and `max` in `oncall` and 300 others.
 
+use crate::cached_packages::OIDC_PROVIDER;
 use picket_core::config::IdentityProvider;
 use std::io::{BufRead as _, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -16,32 +17,6 @@ pub struct Provider {
     pub issuer: String,
     process: Child,
     folder: tempfile::TempDir,
-}
-
-/// Returns the folder with `node_modules`, which is installed once in the user's cache.
-fn install_once() -> PathBuf {
-    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let cache = cache.or_else(|| std::env::home_dir().map(|home| home.join(".cache")));
-    let folder = cache.expect("a home directory").join("picket/node-oidc");
-    std::fs::create_dir_all(&folder).unwrap();
-    let lock = std::fs::File::create(folder.join("lock")).unwrap();
-    lock.lock().unwrap();
-    // This file is written last, so it is missing if the installation was interrupted.
-    let (stamp, wanted) = (
-        folder.join("package.installed"),
-        include_str!("package.json"),
-    );
-    if std::fs::read_to_string(&stamp).ok().as_deref() != Some(wanted) {
-        std::fs::write(folder.join("package.json"), wanted).unwrap();
-        let installed = Command::new("npm")
-            .args(["install", "--no-audit", "--no-fund", "--ignore-scripts"])
-            .current_dir(&folder)
-            .output()
-            .expect("npm is installed");
-        assert!(installed.status.success(), "{installed:?}");
-        std::fs::write(stamp, wanted).unwrap();
-    }
-    folder
 }
 
 impl Provider {
@@ -68,7 +43,7 @@ impl Provider {
                 include_str!("provider.mjs"),
             ])
             .env("PROVIDER_OPTIONS", options.to_string())
-            .current_dir(install_once())
+            .current_dir(OIDC_PROVIDER.install().unwrap())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn();

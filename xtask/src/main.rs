@@ -1,6 +1,8 @@
 //! `cargo xtask`: sets up, builds, tests and measures Picket.
 
 mod bench;
+#[path = "../../tests/cache/packages.rs"]
+mod cached_packages;
 mod cargo;
 mod cluster;
 mod compiler;
@@ -54,6 +56,8 @@ enum Command {
         )]
         scenarios: Vec<String>,
     },
+    /// Install the programs and packages that the tests need, and mend broken installations.
+    SetUp,
     /// Start or stop a sealed Kubernetes node with real pods. Needs root.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -97,6 +101,7 @@ fn main() -> ExitCode {
         },
         Command::Cluster(command) => cluster::run(&command),
         Command::Test { thorough, .. } => suites::test(thorough),
+        Command::SetUp => suites::set_up(false).map(drop),
         Command::Check { since } => suites::check(since.as_deref()),
         Command::Dashboard => {
             dashboard::build().map(|dist| println!("the page is in {}", dist.display()))

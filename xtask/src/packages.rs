@@ -275,3 +275,42 @@ fn run_apt(sudo: &[&str], args: &[&str]) -> anyhow::Result<()> {
         bail!("`{}` ended with {status}", all.join(" "))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::cached_packages::install_once;
+    use std::sync::atomic::{AtomicU32, Ordering};
+    use std::{fs, io};
+
+    #[test]
+    fn installs_once_and_again_only_if_the_folder_is_broken() {
+        let cache = std::env::temp_dir().join(format!("picket-cache-{}", std::process::id()));
+        let (folder, runs) = (cache.join("tool"), AtomicU32::new(0));
+        let file = folder.join("lib/index.js");
+        let create = || {
+            runs.fetch_add(1, Ordering::Relaxed);
+            assert!(!folder.exists(), "the installer must start from nothing");
+            fs::create_dir_all(folder.join("lib"))?;
+            fs::write(&file, "whole")
+        };
+        let runs_after = |pins| {
+            install_once(&folder, pins, create).unwrap();
+            runs.load(Ordering::Relaxed)
+        };
+        // An interrupted installation has left this.
+        fs::create_dir_all(folder.join("lib")).unwrap();
+        std::thread::scope(|threads| {
+            for _ in 0..8 {
+                threads.spawn(|| assert_eq!(runs_after("1"), 1));
+            }
+        });
+        fs::write(&file, "who").unwrap();
+        assert_eq!(runs_after("1"), 2, "a file is cut off");
+        fs::remove_file(&file).unwrap();
+        assert_eq!(runs_after("1"), 3, "a file is missing");
+        assert_eq!(runs_after("2"), 4, "another version is pinned");
+        let fail = || create().and(Err(io::Error::other("no registry")));
+        assert!(install_once(&folder, "3", fail).is_err() && !folder.exists());
+        fs::remove_dir_all(cache).unwrap();
+    }
+}

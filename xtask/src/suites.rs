@@ -1,11 +1,12 @@
 //! `cargo xtask test` and `cargo xtask check`: define what each runs, and print
 //! how long each stage took.
 
+use crate::cached_packages::{OF_ALL_TESTS, Packages};
 use crate::cargo::{cargo, target_directory, workspace};
 use crate::test_programs::{self, Options, cargo_command};
 use crate::{dashboard, model, packages, python};
 use anyhow::{Context as _, Result, bail, ensure};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -48,9 +49,11 @@ const PAGE_LINT_ARGS: &[&str] = &[
     "--deny",
     "warnings",
 ];
+const BIOME: Packages = Packages::Node(
+    "node-biome",
+    r#"{"dependencies": {"@biomejs/biome": "2.6.11"}}"#,
+);
 const JAVASCRIPT_LINT_ARGS: &[&str] = &[
-    "--yes",
-    "@biomejs/biome@2.6.11",
     "lint",
     "--error-on-warnings",
     "dashboard/ui/page/boot.js",
@@ -181,12 +184,11 @@ impl Drop for StageTimer {
     }
 }
 
-/// Installs what is missing and runs every test.
+/// Installs what the tests need. Returns the environment variables with which they find it.
 ///
 /// # Errors
-/// Returns an error that names what failed.
-pub fn test(thorough: bool) -> Result<()> {
-    let mut stages = StageTimer::new();
+/// Returns an error that names what cannot be installed.
+pub fn set_up(thorough: bool) -> Result<Vec<(&'static str, PathBuf)>> {
     packages::ensure(&[
         packages::NATS,
         packages::ETCD,
@@ -207,11 +209,24 @@ pub fn test(thorough: bool) -> Result<()> {
         packages::ensure(&[packages::PROTOC, packages::PROTO_FILES])?;
     }
     packages::ensure_venv()?;
+    for pinned in OF_ALL_TESTS.into_iter().chain([python::CHECKERS, BIOME]) {
+        pinned.install()?;
+    }
     packages::ensure_pgvector()?;
     let mut environment = vec![("PICKET_HELM", packages::ensure_helm()?)];
     if thorough {
         environment.push(("PICKET_LLAMA_CPP", packages::ensure_llama_cpp()?));
     }
+    Ok(environment)
+}
+
+/// Installs what is missing and runs every test.
+///
+/// # Errors
+/// Returns an error that names what failed.
+pub fn test(thorough: bool) -> Result<()> {
+    let mut stages = StageTimer::new();
+    let mut environment = set_up(thorough)?;
     stages.end_stage("set-up");
     run("format", FORMAT_CHECK_ARGS, &mut stages)?;
     check_format_of_listed_modules()?;
@@ -289,11 +304,11 @@ fn check_format_of_listed_modules() -> Result<()> {
 }
 
 fn lint_javascript() -> Result<()> {
-    let status = Command::new("npx")
+    let status = Command::new(BIOME.install()?.join("node_modules/.bin/biome"))
         .args(JAVASCRIPT_LINT_ARGS)
         .current_dir(workspace())
         .status()
-        .context("npx cannot be run")?;
+        .context("Biome cannot be run")?;
     ensure!(status.success(), "Biome has found problems in JavaScript");
     Ok(())
 }

@@ -2,6 +2,8 @@
 //!
 //! Set `PICKET_PICTURES` to a folder to keep the screenshots.
 
+#[path = "../../../tests/cache/packages.rs"]
+mod cached_packages;
 mod fake;
 mod fleet;
 
@@ -20,6 +22,7 @@ async fn run_script(
     argument: &OsStr,
     variable: (&str, &str),
 ) {
+    cached_packages::BROWSER.install().unwrap();
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/browser");
     let output = tokio::process::Command::new("node")
         .arg(scripts.join(script))

@@ -1,6 +1,7 @@
 //! Provides Helm, which Debian does not package.
 
 use super::{find, pgvector::stdout_of};
+use crate::cached_packages::{cache_dir, install_once};
 use anyhow::Context as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,15 +14,13 @@ const VERSION: &str = "4.2.0";
 /// # Errors
 /// Returns an error if the installation fails.
 pub fn ensure_helm() -> anyhow::Result<PathBuf> {
-    let home = std::env::var_os("HOME").context("HOME is not set")?;
-    let prefix = Path::new(&home).join(".cache/picket/helm");
-    let own = prefix.join("bin/helm");
-    if let Some(helm) = find("helm").or_else(|| own.is_file().then(|| own.clone())) {
+    if let Some(helm) = find("helm") {
         return Ok(helm);
     }
-    println!("installing Helm in {}", prefix.display());
-    install(&prefix).context("the chart's tests need `helm`: please install it")?;
-    Ok(own)
+    let prefix = cache_dir()?.join("helm");
+    install_once(&prefix, VERSION, || install(&prefix).map(drop))
+        .context("the chart's tests need `helm`: please install it")?;
+    Ok(prefix.join("bin/helm"))
 }
 
 fn install(prefix: &Path) -> anyhow::Result<String> {

@@ -3,6 +3,8 @@
 
 #![cfg(feature = "aws")]
 
+#[path = "../../../../../tests/cache/packages.rs"]
+mod cached_packages;
 mod crashes;
 mod fixture;
 #[path = "../gate/mod.rs"]

@@ -1,12 +1,10 @@
 //! Runs a real `moto` server in a Python virtual environment.
 
+use crate::cached_packages::MOTO;
 use serde_json::Value;
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-const PYTHON_TESTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// A placeholder signature. moto reads the region and the service from it, but does not verify it.
 const DUMMY_AUTHORIZATION: &str = "AWS4-HMAC-SHA256 \
@@ -31,7 +29,7 @@ impl Drop for MotoServer {
 impl MotoServer {
     pub async fn start() -> Self {
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let program = moto_server_path();
+        let program = MOTO.install().unwrap().join("bin/moto_server");
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         // Another process may take the port before the server does.
         for _ in 0..5 {
@@ -123,56 +121,4 @@ impl MotoServer {
         assert!(good, "{action}: {text}");
         text
     }
-}
-
-/// Returns the path of the server program. The virtual environment is created once and kept in
-/// the user's cache directory.
-fn moto_server_path() -> PathBuf {
-    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAM.get_or_init(install_moto).clone()
-}
-
-fn install_moto() -> PathBuf {
-    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let cache = cache
-        .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))
-        .expect("the user must have a home directory");
-    let venv = cache.join("picket").join("venv-moto");
-    let requirements = format!("{PYTHON_TESTS_DIR}/requirements.txt");
-    let wanted = std::fs::read(&requirements).expect("tests/python/requirements.txt");
-    // Written last, so an interrupted installation has no such file.
-    let stamp = venv.join("requirements.installed");
-    if !std::fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
-        let hint = "install Python 3 with venv (Debian, Ubuntu: `apt-get install python3-venv`)";
-        run_or_panic(
-            Command::new("python3")
-                .args(["-m", "venv", "--clear"])
-                .arg(&venv),
-            hint,
-        );
-        let mut pip = Command::new(venv.join("bin").join("python"));
-        pip.args([
-            "-m",
-            "pip",
-            "install",
-            "--quiet",
-            "--disable-pip-version-check",
-            "-r",
-            &requirements,
-        ]);
-        run_or_panic(&mut pip, "pip needs a package index that it can reach");
-        std::fs::write(&stamp, wanted).expect("the virtual environment can be written to");
-    }
-    venv.join("bin").join("moto_server")
-}
-
-fn run_or_panic(command: &mut Command, hint: &str) {
-    let output = command
-        .output()
-        .unwrap_or_else(|error| panic!("{command:?}: {error}: {hint}"));
-    assert!(
-        output.status.success(),
-        "{command:?}: {}: {hint}",
-        String::from_utf8_lossy(&output.stderr)
-    );
 }
