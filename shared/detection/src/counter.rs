@@ -30,6 +30,8 @@ pub struct CounterIncrement {
 struct CounterPoint<'a> {
     bounds: &'a [f64],
     counts: &'a [u64],
+    /// The sum of a histogram that has no buckets.
+    sum: Option<f64>,
     total: f64,
     temporality: Temporality,
     /// Start time of the counter, if the sender reports one.
@@ -43,6 +45,7 @@ struct LastPoint {
     total: f64,
     bounds: Vec<f64>,
     counts: Vec<u64>,
+    sum: Option<f64>,
 }
 
 /// The last point of one counter.
@@ -74,6 +77,7 @@ impl<'a> CounterPoint<'a> {
             } => Self {
                 bounds: &[],
                 counts: &[],
+                sum: None,
                 total: *value,
                 temporality: *temporality,
                 begun,
@@ -81,6 +85,7 @@ impl<'a> CounterPoint<'a> {
             MetricValue::Histogram {
                 bounds,
                 counts,
+                sum,
                 count,
                 temporality,
                 ..
@@ -91,6 +96,7 @@ impl<'a> CounterPoint<'a> {
                 Self {
                     bounds,
                     counts,
+                    sum: Some(*sum).filter(|sum| counts.len() == 1 && sum.is_finite()),
                     total: *count as f64,
                     temporality: *temporality,
                     begun,
@@ -102,11 +108,11 @@ impl<'a> CounterPoint<'a> {
 
     /// Treats the whole total as an increment over `dt_ms`.
     fn total_as_increment(&self, dt_ms: i64) -> Option<CounterIncrement> {
-        increment_if_interval_valid(
-            self.total,
-            Distribution::from_buckets(self.bounds, self.counts),
-            dt_ms,
-        )
+        let distribution = match self.sum {
+            Some(sum) => Distribution::from_sum(sum, self.counts[0]),
+            None => Distribution::from_buckets(self.bounds, self.counts),
+        };
+        increment_if_interval_valid(self.total, distribution, dt_ms)
     }
 }
 
@@ -194,6 +200,7 @@ impl Counter {
             total: point.total,
             bounds: point.bounds.to_vec(),
             counts: point.counts.to_vec(),
+            sum: point.sum,
         };
         let Some(last) = self.last.replace(taken) else {
             self.growth = if point.total > 0.0 {
@@ -221,6 +228,10 @@ impl Counter {
             self.growth = growth_from_increase(point.total);
             let since = point.begun.map_or(last.at, |begun| begun.max(last.at));
             return point.total_as_increment(at.since_ms(since).max(1));
+        };
+        let added = match point.sum.zip(last.sum) {
+            Some((sum, before)) => Distribution::from_sum(sum - before, added.count()),
+            None => added,
         };
         self.growth = growth_from_increase(point.total - last.total);
         increment_if_interval_valid(point.total - last.total, added, at.since_ms(last.at))

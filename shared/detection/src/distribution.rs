@@ -5,6 +5,8 @@
 pub struct Distribution {
     buckets: Vec<(f64, u64)>,
     count: u64,
+    /// The sum and the number of the observations that came without buckets.
+    unbucketed: (f64, u64),
 }
 
 impl Distribution {
@@ -19,6 +21,20 @@ impl Distribution {
             all.add(bounds.get(i).copied().unwrap_or(f64::INFINITY), *count);
         }
         all
+    }
+
+    /// Creates a distribution of which only the sum and the number of observations are known.
+    pub fn from_sum(sum: f64, count: u64) -> Self {
+        Self {
+            unbucketed: (sum.max(0.0), count),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the mean if no observation has a bucket.
+    pub fn mean_without_buckets(&self) -> Option<f64> {
+        let (sum, count) = self.unbucketed;
+        (self.count == 0 && count > 0).then(|| sum / count as f64)
     }
 
     /// Subtracts an earlier histogram, which may have other bounds. Returns `None` if any count
@@ -93,17 +109,19 @@ impl Distribution {
 
     /// Adds another distribution whose bounds are in another unit.
     pub fn merge_scaled(&mut self, other: &Self, scale: f64) {
+        self.unbucketed.0 += other.unbucketed.0 * scale;
+        self.unbucketed.1 = self.unbucketed.1.saturating_add(other.unbucketed.1);
         for (upper, count) in &other.buckets {
             self.add(*upper * scale, *count);
         }
     }
 
     /// Returns a quantile, interpolated linearly within its bucket. For the overflow bucket,
-    /// returns the lower bound.
+    /// returns the lower bound. Without buckets, returns the mean.
     #[must_use]
     pub fn quantile(&self, q: f64) -> Option<f64> {
         if self.count == 0 {
-            return None;
+            return self.mean_without_buckets();
         }
         let rank = q.clamp(0.0, 1.0) * self.count as f64;
         let (mut below, mut lower) = (0.0, 0.0_f64);

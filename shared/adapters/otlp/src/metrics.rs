@@ -13,7 +13,8 @@ use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequ
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::metrics::v1::{
-    DataPointFlags, Metric, NumberDataPoint, ResourceMetrics, SummaryDataPoint,
+    AggregationTemporality, DataPointFlags, HistogramDataPoint, Metric, NumberDataPoint,
+    ResourceMetrics, SummaryDataPoint,
 };
 use picket_core::ids::ClusterName;
 use picket_core::signal::{
@@ -25,8 +26,8 @@ const NAME_BYTES_MAX: usize = 255;
 const UNIT_BYTES_MAX: usize = 63;
 
 /// Converts all kinds of metrics. Exponential histograms get explicit bounds, summaries become one
-/// gauge per quantile, and flow counters become flow signals. Counter resets pass through
-/// unchanged, because detection recognizes them from `start` and the value.
+/// gauge per quantile and a histogram without bounds, and flow counters become flow signals. Counter
+/// resets pass through unchanged, because detection recognizes them from `start` and the value.
 #[must_use]
 pub fn normalise_metrics(
     request: &ExportMetricsServiceRequest,
@@ -275,6 +276,18 @@ impl MetricNormaliser<'_> {
     }
 
     fn convert_summary(&mut self, point: &SummaryDataPoint) {
+        if point.count > 0 {
+            let totals = HistogramDataPoint {
+                start_time_unix_nano: point.start_time_unix_nano,
+                time_unix_nano: point.time_unix_nano,
+                count: point.count,
+                sum: Some(point.sum),
+                ..HistogramDataPoint::default()
+            };
+            let cumulative = AggregationTemporality::Cumulative.into();
+            let value = convert_histogram(&totals, cumulative, self.received_at);
+            self.convert_point(&point.attributes, point.time_unix_nano, value);
+        }
         for quantile in &point.quantile_values {
             // A summary without observations reports NaN.
             if !quantile.value.is_finite() || !quantile.quantile.is_finite() {

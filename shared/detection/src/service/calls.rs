@@ -67,6 +67,8 @@ struct WindowCallCounts {
 /// The calls of one window, including those of earlier windows if it has too few.
 pub(super) struct CallSample {
     pub p95_ms: Option<f64>,
+    /// True if the latencies are means, because the metric has no buckets.
+    pub is_mean: bool,
     pub error_ratio: Option<f64>,
     pub count: f64,
     /// The latency and the error ratio of the window alone.
@@ -238,6 +240,7 @@ impl CallAggregator {
                 newest.and_then(|t| t.latency.quantile(0.95)),
                 newest.map(|t| t.errors / t.count),
             ),
+            is_mean: latency.mean_without_buckets().is_some(),
             p95_ms: latency.quantile(0.95).filter(|_| alive),
             error_ratio: (alive && count > 0.0).then(|| (errors / count).clamp(0.0, 1.0)),
             count,

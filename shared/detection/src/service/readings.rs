@@ -177,7 +177,9 @@ impl ServiceState {
                 .unwrap_or(settings.interval_ms);
             return series.latest_point().map(|(at, _)| (at, every_ms));
         }
-        let series = self.series_by_key(SeriesKey::Latency)?;
+        // A counter of requests has no latency.
+        let series = (self.series_by_key(SeriesKey::Latency))
+            .or_else(|| self.series_by_key(SeriesKey::Errors))?;
         let least_ms = if self.served.is_counted_by_metrics() {
             0
         } else {
@@ -197,7 +199,7 @@ impl ServiceState {
         if self.span_series_in_use(&name).is_some() {
             return Some(0);
         }
-        (self.series.contains_key(&*name) && self.arrival.has_metrics())
+        (self.series.contains_key(&*SeriesKey::Errors.name()) && self.arrival.has_metrics())
             .then(|| self.arrival.metric_delay_ms())
     }
 

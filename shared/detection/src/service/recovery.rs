@@ -49,8 +49,8 @@ impl ServiceState {
 
     /// Returns the series that raised an anomaly, and the other one about the same calls.
     fn series_of_anomaly(&self, anomaly: &Anomaly) -> impl Iterator<Item = &Series> {
-        let mut of_spans = self.span_series.iter();
-        let name = of_spans
+        let mut all = self.span_series.iter().chain(&self.series);
+        let name = all
             .find(|(_, series)| series.name == anomaly.series)
             .map_or(&anomaly.series, |(name, _)| name);
         [self.series.get(name), self.span_series.get(name)]

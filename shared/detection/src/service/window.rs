@@ -211,6 +211,14 @@ impl ServiceState {
                     self.add_series_point(now, key, value, sample.count, settings);
                 }
             }
+            let name = keys[0].name();
+            if let Some(series) = self
+                .series
+                .get_mut(&*name)
+                .filter(|_| sample.p95_ms.is_some())
+            {
+                series.name = name.replacen("p95", if sample.is_mean { "mean" } else { "p95" }, 1);
+            }
         }
         match ahead {
             Some(traced) => self.add_span_points(keys, traced.as_ref(), now, settings),

@@ -237,13 +237,23 @@ fn converts_histograms_and_summaries() {
     let summary = Summary {
         data_points: vec![SummaryDataPoint {
             quantile_values: quantiles,
+            count: 4,
+            sum: 2.0,
             time_unix_nano: SIGNAL_TIME_NANOS,
             ..Default::default()
         }],
     };
     let (points, _) = convert_points(vec![metric("rpc", Data::Summary(summary))]);
+    assert!(matches!(
+        points[0].value,
+        MetricValue::Histogram {
+            count: 4,
+            sum: 2.0,
+            ..
+        }
+    ));
     assert_eq!(
-        points
+        points[1..]
             .iter()
             .map(|p| p.attributes["quantile"].as_str())
             .collect::<Vec<_>>(),
