@@ -167,6 +167,7 @@ impl Wiring {
             contamination: detection.isolation_forest_contamination,
             idle_window_ms: detection.idle_window.ms(),
             interval_ms: self.config.mesh.look_interval.ms(),
+            request_metrics: detection.request_metrics.clone(),
             ..DetectionSettings::default()
         }
     }

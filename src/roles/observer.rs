@@ -64,6 +64,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         tokio::spawn(picket_prometheus::poll_prometheus(
             configured.clone(),
             connect,
+            config.detection.request_metrics.clone(),
             raw_queried_series_names(),
             bus.clone(),
             wiring.clock,

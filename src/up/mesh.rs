@@ -296,7 +296,11 @@ impl LocalMesh {
         let remote_write_file = folder.join("remote_write.yaml");
         write_secret(
             &remote_write_file,
-            &remote_write_config(gateway, ingest_token),
+            &remote_write_config(
+                gateway,
+                ingest_token,
+                &wiring.config.detection.request_metrics,
+            ),
         )?;
         let page = format!("http://{}", wiring.config.mesh.dashboard_listen);
         Ok(Self {

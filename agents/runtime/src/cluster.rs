@@ -102,7 +102,8 @@ impl ClusterView {
         });
         Self {
             cluster: cluster.clone(),
-            intake: TelemetryConsumer::new(&name, cluster, settings.replay),
+            intake: TelemetryConsumer::new(&name, cluster, settings.replay)
+                .with_request_metrics(&settings.detection.request_metrics),
             detector: Detector::new(settings.detection.clone()),
             findings: ClusterFindings::new(cluster, profiles),
             requests: RequestRecords::default(),

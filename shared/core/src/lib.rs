@@ -63,6 +63,7 @@ pub mod precondition;
 pub mod proposal;
 pub mod quantity;
 pub mod quarantine;
+pub mod request_metrics;
 pub mod requests;
 pub mod restore;
 pub mod retry;

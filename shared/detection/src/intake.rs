@@ -1,6 +1,7 @@
 //! Reads telemetry from the bus in order, and tracks how current it is.
 
 use crate::exporters::PrometheusSampleConverter;
+use picket_core::config::OwnRequestMetric;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortResult, Subscription};
 use picket_core::signal::{Signal, sanitize_subject_token};
@@ -93,6 +94,13 @@ impl TelemetryConsumer {
             unreadable: 0,
             received: 0,
         }
+    }
+
+    /// Also reads the user's metrics of requests.
+    #[must_use]
+    pub fn with_request_metrics(mut self, own: &[OwnRequestMetric]) -> Self {
+        self.exporters = PrometheusSampleConverter::new(own);
+        self
     }
 
     /// Passes every new signal to `each`, with Prometheus samples translated, and then acknowledges

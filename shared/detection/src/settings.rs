@@ -1,5 +1,6 @@
 //! Detection settings. All durations are in event time.
 
+use picket_core::config::OwnRequestMetric;
 use serde::{Deserialize, Serialize};
 
 /// Settings of a [`crate::Detector`]. The defaults suit telemetry every five seconds.
@@ -50,6 +51,8 @@ pub struct DetectionSettings {
     pub idle_window_ms: i64,
     /// Period over which recurring swings of load are learned.
     pub season_ms: i64,
+    /// The user's Prometheus metrics of requests.
+    pub request_metrics: Vec<OwnRequestMetric>,
 }
 
 impl Default for DetectionSettings {
@@ -75,6 +78,7 @@ impl Default for DetectionSettings {
             long_window_ms: 86_400_000,
             idle_window_ms: 14 * 86_400_000,
             season_ms: 86_400_000,
+            request_metrics: Vec::new(),
         }
     }
 }

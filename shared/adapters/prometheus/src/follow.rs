@@ -4,7 +4,7 @@ use super::follower::PrometheusPoller;
 use super::server::{Prometheus, Transport};
 use super::usage::publish_usage;
 use picket_adapters::clock::RunClock;
-use picket_core::config::Cluster;
+use picket_core::config::{Cluster, OwnRequestMetric};
 use picket_core::ports::{Bus, PortError, PortResult};
 use picket_core::retry::Backoff;
 use std::future::Future;
@@ -17,12 +17,13 @@ const FIRST_RETRY_PAUSE_MS: u64 = 5_000;
 const RETRY_PAUSE_MAX_MS: u64 = 300_000;
 
 /// Polls the Prometheus server of `cluster` through the transport from `connect`. Publishes the
-/// metrics for detection, the raw samples of the series in `samples` and the history of usage on
-/// `bus`. Never returns. Retries with backoff after a failure, and logs only the first of
-/// consecutive failures.
+/// metrics for detection with those in `own`, the raw samples of the series in `samples` and the
+/// history of usage on `bus`. Never returns. Retries with backoff after a failure, and logs only the
+/// first of consecutive failures.
 pub async fn poll_prometheus<T, F, B>(
     cluster: Cluster,
     connect: impl Fn() -> F + Send,
+    own: Vec<OwnRequestMetric>,
     samples: Vec<&'static str>,
     bus: B,
     clock: RunClock,
@@ -45,7 +46,7 @@ pub async fn poll_prometheus<T, F, B>(
         cluster.name.as_str().into(),
         &cluster.prometheus_matchers,
     );
-    let live = poll(follower.with_samples(samples), clock);
+    let live = poll(follower.with_metrics(&own, &samples), clock);
     futures::future::join(live, publish_usage(transport, cluster, bus, clock)).await;
 }
 
@@ -110,6 +111,7 @@ mod tests {
         let task = tokio::spawn(poll_prometheus(
             Cluster::default(),
             connect,
+            Vec::new(),
             Vec::new(),
             InMemoryBus::default(),
             RunClock::real(),

@@ -2,13 +2,15 @@
 //! immediately, and then each new interval.
 
 use super::answer::PART_OF_DATA;
-use super::request_sources::RequestMetricSources;
+use super::measures::{MetricQuery, MetricQueryKind, all_metric_queries, raw_sample_query};
 use super::server::{Prometheus, QueryRange, Transport};
 use super::signals::PointConverter;
 use super::survey::{AvailableMetric, DiscoveredMetrics};
 use picket_core::action::Digest;
+use picket_core::config::OwnRequestMetric;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortError, PortResult};
+use picket_core::request_metrics::RequestSources;
 use picket_core::signal::{MetricPoint, Signal, SignalBatch, SignalKind, sanitize_subject_token};
 use picket_core::time::Timestamp;
 use picket_otlp::{SignalBatcher, publishing_lanes};
@@ -42,10 +44,9 @@ pub struct PrometheusPoller<T, B> {
     cluster: ClusterName,
     /// Label matchers that select the cluster's series; empty for all.
     matchers: String,
-    /// Series whose samples are published as they are.
-    samples: Vec<&'static str>,
+    queries: Vec<MetricQuery>,
     survey: Option<DiscoveredMetrics>,
-    sources: RequestMetricSources,
+    sources: RequestSources,
     /// The end of the time range that has been read; `None` before the first read.
     read_until: Option<Timestamp>,
     /// Batches that are not yet published, oldest first.
@@ -60,13 +61,13 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
     #[must_use]
     pub fn new(server: Prometheus<T>, bus: B, cluster: ClusterName, matchers: &str) -> Self {
         let matchers = matchers.trim().trim_end_matches(',').to_owned();
-        let (sources, waiting) = (RequestMetricSources::default(), VecDeque::new());
+        let (sources, waiting) = (RequestSources::default(), VecDeque::new());
         Self {
             server,
             bus,
             cluster,
             matchers,
-            samples: Vec::new(),
+            queries: all_metric_queries(&[]),
             survey: None,
             sources,
             read_until: None,
@@ -77,10 +78,13 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
         }
     }
 
-    /// Also publishes the raw samples of these series, in the same form as remote write.
+    /// Also reads the user's metrics of requests, and publishes the raw samples of the series in
+    /// `samples` in the same form as remote write.
     #[must_use]
-    pub fn with_samples(mut self, series: Vec<&'static str>) -> Self {
-        self.samples = series;
+    pub fn with_metrics(mut self, own: &[OwnRequestMetric], samples: &[&str]) -> Self {
+        self.queries = all_metric_queries(own);
+        self.queries
+            .extend(samples.iter().copied().map(raw_sample_query));
         self
     }
 
@@ -189,7 +193,7 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             .is_none_or(|survey| survey.valid_until <= now)
         {
             self.survey = Some(
-                DiscoveredMetrics::new(&self.server, &self.matchers, &self.samples, settled)
+                DiscoveredMetrics::new(&self.server, &self.matchers, &self.queries, settled)
                     .await?,
             );
         }
@@ -241,7 +245,7 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
         let Some(survey) = &mut self.survey else {
             return Ok(points);
         };
-        let mut failures = Vec::new();
+        let (mut failures, mut requests) = (Vec::new(), Vec::new());
         let (mut answered, mut slow) = (0, 0);
         for AvailableMetric {
             measure,
@@ -265,24 +269,31 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
             {
                 Ok(series) => {
                     answered += 1;
-                    for point in (PointConverter {
-                        cluster: &self.cluster,
-                        sources: &mut self.sources,
-                    })
-                    .convert_series(measure, series)
-                    {
-                        points.entry(point.at).or_default().push(point);
+                    let cluster = &self.cluster;
+                    for point in (PointConverter { cluster }).convert_series(measure, series) {
+                        if let MetricQueryKind::Requests(metric) = &measure.kind {
+                            self.sources.offer(metric, &point);
+                            requests.push((metric, point));
+                        } else {
+                            points.entry(point.at).or_default().push(point);
+                        }
                     }
                 }
                 Err(error @ PortError::Unavailable { .. }) => return Err(error),
                 Err(error) => {
                     *has_failed = true;
                     slow += u32::from(matches!(error, PortError::Timeout { .. }));
-                    failures.push((measure.name, error));
+                    failures.push((measure.source.clone(), error));
                 }
             }
             if slow >= QUERY_TIMEOUTS_MAX {
                 break;
+            }
+        }
+        // Only now is each pod's best metric known.
+        for (metric, point) in requests {
+            if let Some(point) = self.sources.select(metric, point) {
+                points.entry(point.at).or_default().push(point);
             }
         }
         let Some((name, error)) = failures.first() else {

@@ -7,10 +7,9 @@
 mod answer;
 mod follow;
 mod follower;
-mod histogram;
 mod http;
 mod measures;
-mod request_sources;
+mod requests;
 mod server;
 mod signals;
 mod survey;

@@ -1,16 +1,20 @@
 //! Defines the queries that turn the metrics of exporters and proxies into the metrics that
 //! detection uses.
 //!
-//! Queries aggregate on the server, to one series per container or, for requests, per pod, status
-//! class, callee and bucket. This removes duplicates from Prometheus pairs, kubelets that are
-//! scraped twice, and replicated exporters. `signals` reads the remaining labels.
+//! Queries aggregate on the server, to one series per container. This removes duplicates from
+//! Prometheus pairs, kubelets that are scraped twice, and replicated exporters. `signals` reads the
+//! remaining labels.
+
+use super::requests::request_queries;
+use picket_core::config::OwnRequestMetric;
+use picket_core::request_metrics::RequestMetric;
 
 /// How the result of a metric's query is interpreted.
-#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) enum MetricQueryKind {
-    Gauge,
-    /// Cumulative buckets with their bound in the label `le`.
-    Histogram,
+    /// With the name and the unit that detection uses.
+    Gauge(&'static str, &'static str),
+    Requests(RequestMetric),
     /// Raw samples, which detection reads like those from remote write.
     Sample,
 }
@@ -20,12 +24,9 @@ pub(super) enum MetricQueryKind {
 pub(super) struct MetricQuery {
     /// The Prometheus metric that the query reads. The query is evaluated at that metric's scrape
     /// interval.
-    pub source: &'static str,
-    /// The metric name that detection uses.
-    pub name: &'static str,
-    pub unit: &'static str,
+    pub source: String,
     pub kind: MetricQueryKind,
-    query: String,
+    pub query: String,
 }
 
 impl MetricQuery {
@@ -54,28 +55,19 @@ pub(super) const CONTAINER_LABELS: &str =
 /// Excludes cAdvisor's series for whole pods and for the pause container.
 const APP_CONTAINER_SELECTOR: &str = r#"{container!="", container!="POD"}"#;
 
-/// Istio's label for the code of a gRPC call, whose HTTP status is 200 even if it fails.
-const GRPC_STATUS_LABEL: &str = "grpc_response_status";
-
 /// Returns a query for the raw samples of a series, deduplicated across Prometheus replicas.
-pub(super) fn raw_sample_query(source: &'static str) -> MetricQuery {
+pub(super) fn raw_sample_query(source: &str) -> MetricQuery {
     MetricQuery {
-        source,
-        name: source,
-        unit: "",
+        source: source.to_owned(),
         kind: MetricQueryKind::Sample,
         query: format!("max without (prometheus_replica) ({source}{{}})"),
     }
 }
 
-/// Returns all queries. If several count the same requests of a pod, the first one wins, so
-/// application metrics come before proxy metrics.
-pub(super) fn all_metric_queries() -> Vec<MetricQuery> {
-    let gauge = |source, name, unit, query| MetricQuery {
-        source,
-        name,
-        unit,
-        kind: MetricQueryKind::Gauge,
+pub(super) fn all_metric_queries(own: &[OwnRequestMetric]) -> Vec<MetricQuery> {
+    let gauge = |source: &str, name, unit, query| MetricQuery {
+        source: source.to_owned(),
+        kind: MetricQueryKind::Gauge(name, unit),
         query,
     };
     let deployment =
@@ -176,8 +168,7 @@ pub(super) fn all_metric_queries() -> Vec<MetricQuery> {
             ));
         }
     }
-    all.extend(incoming_request_queries());
-    all.extend(outgoing_request_queries());
+    all.extend(request_queries(own));
     all
 }
 
@@ -222,235 +213,10 @@ fn volume_query(metric: &str) -> String {
 }
 
 /// Copies the non-empty labels in `labels`, given as (to, from).
-fn copy_labels(query: &str, labels: &[(&str, &str)]) -> String {
+pub(super) fn copy_labels(query: &str, labels: &[(&str, &str)]) -> String {
     labels.iter().fold(query.to_owned(), |query, (to, from)| {
         format!(r#"label_replace({query}, "{to}", "$1", "{from}", "(.+)")"#)
     })
-}
-
-/// Describes a histogram of request durations and its labels.
-struct RequestHistogram {
-    /// The metric name without `_bucket`.
-    family: &'static str,
-    source: &'static str,
-    unit: &'static str,
-    matchers: &'static str,
-    /// Labels that may contain the status. Only the first digit is used.
-    statuses: &'static [&'static str],
-    /// Labels to copy, as (to, from), in this order.
-    copies: &'static [(&'static str, &'static str)],
-    /// The labels that the inner `sum by` keeps. It runs before `copies` is applied.
-    kept: &'static str,
-}
-
-impl RequestHistogram {
-    fn to_metric_query(&self, name: &'static str, by: &str) -> MetricQuery {
-        let Self {
-            family,
-            matchers,
-            kept,
-            ..
-        } = self;
-        let sum = format!(
-            "sum by ({kept}, le) (max without (prometheus_replica) \
-             ({family}_bucket{{{matchers}}}))"
-        );
-        let mut classified = with_status_class(sum, self.statuses);
-        if kept.contains(GRPC_STATUS_LABEL) {
-            classified = format!(
-                r#"label_replace({classified}, "class", "5", "{GRPC_STATUS_LABEL}", "2|4|12|13|14|15")"#
-            );
-        }
-        let query = format!(
-            "sum by ({by}, class, le) ({})",
-            copy_labels(&classified, self.copies)
-        );
-        MetricQuery {
-            source: self.source,
-            name,
-            unit: self.unit,
-            kind: MetricQueryKind::Histogram,
-            query,
-        }
-    }
-}
-
-/// Adds the label `class` with the first digit of the HTTP status. This reduces the number of
-/// series and is enough to recognize failures.
-fn with_status_class(query: String, statuses: &[&str]) -> String {
-    statuses.iter().fold(query, |query, status| {
-        format!(r#"label_replace({query}, "class", "$1", "{status}", "([1-5]).*")"#)
-    })
-}
-
-/// Returns the queries for incoming requests, counted by the pods or their sidecar proxies.
-fn incoming_request_queries() -> Vec<MetricQuery> {
-    let own = |family, source, unit, statuses, kept| RequestHistogram {
-        family,
-        source,
-        unit,
-        matchers: r#"pod!="""#,
-        statuses,
-        copies: &[],
-        kept,
-    };
-    let all = [
-        own(
-            "http_server_request_duration_seconds",
-            "http_server_request_duration_seconds_count",
-            "s",
-            &["http_response_status_code"],
-            "namespace, pod, http_response_status_code",
-        ),
-        own(
-            "http_server_duration_milliseconds",
-            "http_server_duration_milliseconds_count",
-            "ms",
-            &["http_status_code"],
-            "namespace, pod, http_status_code",
-        ),
-        own(
-            "http_server_requests_seconds",
-            "http_server_requests_seconds_count",
-            "s",
-            &["status"],
-            "namespace, pod, status",
-        ),
-        own(
-            "http_request_duration_seconds",
-            "http_request_duration_seconds_count",
-            "s",
-            &["code", "status", "status_code"],
-            "namespace, pod, code, status, status_code",
-        ),
-        own(
-            "coredns_dns_request_duration_seconds",
-            "coredns_dns_request_duration_seconds_count",
-            "s",
-            &[],
-            "namespace, pod",
-        ),
-        RequestHistogram {
-            family: "istio_request_duration_milliseconds",
-            source: "istio_request_duration_milliseconds_count",
-            unit: "ms",
-            matchers: r#"reporter="destination", pod!="""#,
-            statuses: &["response_code"],
-            copies: &[],
-            kept: "namespace, pod, response_code, grpc_response_status",
-        },
-        RequestHistogram {
-            family: "response_latency_ms",
-            source: "response_latency_ms_count",
-            unit: "ms",
-            matchers: r#"direction="inbound", pod!="""#,
-            statuses: &["status_code"],
-            copies: &[],
-            kept: "namespace, pod, status_code",
-        },
-    ];
-    all.iter()
-        .map(|requests| requests.to_metric_query("http.server.request.duration", "namespace, pod"))
-        .collect()
-}
-
-/// Returns the queries for outgoing requests, counted by proxies and ingress controllers.
-fn outgoing_request_queries() -> Vec<MetricQuery> {
-    let all = [
-        RequestHistogram {
-            family: "istio_request_duration_milliseconds",
-            source: "istio_request_duration_milliseconds_count",
-            unit: "ms",
-            // Calls to external or unknown destinations have no service.
-            matchers: r#"reporter="source", pod!="", destination_service_namespace!~"|unknown""#,
-            statuses: &["response_code"],
-            copies: &[
-                ("peer", "destination_service_name"),
-                ("peer_namespace", "destination_service_namespace"),
-            ],
-            kept: "namespace, pod, response_code, grpc_response_status, \
-                   destination_service_name, destination_service_namespace",
-        },
-        RequestHistogram {
-            family: "response_latency_ms",
-            source: "response_latency_ms_count",
-            unit: "ms",
-            matchers: r#"direction="outbound", pod!="", dst_service!="""#,
-            statuses: &["status_code"],
-            copies: &[("peer", "dst_service"), ("peer_namespace", "dst_namespace")],
-            kept: "namespace, pod, status_code, dst_service, dst_namespace",
-        },
-        RequestHistogram {
-            family: "nginx_ingress_controller_request_duration_seconds",
-            source: "nginx_ingress_controller_request_duration_seconds_count",
-            unit: "s",
-            matchers: r#"controller_pod!="""#,
-            statuses: &["status"],
-            copies: &[
-                ("peer", "service"),
-                ("peer", "exported_service"),
-                ("peer_namespace", "namespace"),
-                ("peer_namespace", "exported_namespace"),
-                ("namespace", "controller_namespace"),
-                ("pod", "controller_pod"),
-            ],
-            kept: "controller_namespace, controller_pod, namespace, exported_namespace, service, \
-                   exported_service, status",
-        },
-    ];
-    let by = "namespace, pod, peer, peer_namespace";
-    let mut measures: Vec<_> = all
-        .iter()
-        .map(|requests| requests.to_metric_query("http.client.request.duration", by))
-        .collect();
-    measures.push(traefik_request_query());
-    measures
-}
-
-/// Traefik names an Ingress backend `NAMESPACE-SERVICE-PORT@kubernetes`, and the names may contain
-/// dashes themselves. The query matches this against the known Services and drops ambiguous
-/// matches. The port may be a two-word name such as `http-web`.
-///
-/// An `IngressRoute` uses the same form only for routes with several Services. Other routes end
-/// with a hash.
-fn traefik_request_query() -> MetricQuery {
-    let family =
-        r#"traefik_service_request_duration_seconds_bucket{protocol!="websocket", pod!=""}"#;
-    let calls = format!(
-        "sum by (namespace, pod, code, service, exported_service, le) (max without \
-         (prometheus_replica) ({family}))"
-    );
-    let calls = with_status_class(calls, &["code"]);
-    let names = [
-        ("peer", "service"),
-        ("peer", "exported_service"),
-        ("peer_namespace", "namespace"),
-        ("peer_namespace", "exported_namespace"),
-    ];
-    let services = format!(
-        r#"max by (route, peer, peer_namespace) (label_join({}, "route", "-", "peer_namespace", "peer"))"#,
-        copy_labels("kube_service_info{}", &names)
-    );
-    let services = format!("({services} and on (route) (count by (route) ({services}) == 1))");
-    let routed = |port: &str| {
-        let routed = ["service", "exported_service"].iter().fold(calls.clone(), |query, label| {
-            format!(r#"label_replace({query}, "route", "$1", "{label}", "(.+)-({port}@kubernetes|[0-9]+@kubernetescrd)")"#)
-        });
-        format!("{routed} * on (route) group_left (peer, peer_namespace) {services}")
-    };
-    let query = format!(
-        "sum by (namespace, pod, peer, peer_namespace, class, le) ({} or on (namespace, pod, \
-         code, service, exported_service, le) {})",
-        routed("[^-]+"),
-        routed("[^-]+-[^-]+")
-    );
-    MetricQuery {
-        source: "traefik_service_request_duration_seconds_count",
-        name: "http.client.request.duration",
-        unit: "s",
-        kind: MetricQueryKind::Histogram,
-        query,
-    }
 }
 
 #[cfg(test)]
@@ -459,7 +225,7 @@ mod tests {
 
     #[test]
     fn adds_matchers_to_every_selector() {
-        for measure in all_metric_queries() {
+        for measure in all_metric_queries(&[]) {
             let query = measure.query(30_000, r#"cluster="east""#);
             assert_eq!(
                 query.matches('{').count(),

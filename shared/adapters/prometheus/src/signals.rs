@@ -1,9 +1,8 @@
 //! Converts query results to the signals that a collector would send.
 
 use super::answer::Series;
-use super::histogram::from_cumulative_buckets;
 use super::measures::{MetricQuery, MetricQueryKind};
-use super::request_sources::RequestMetricSources;
+use super::requests::request_points;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::signal::{MetricPoint, MetricValue, Resource};
 use picket_core::time::Timestamp;
@@ -22,22 +21,17 @@ const RESOURCE_ATTRIBUTES: [(&str, &str); 4] = [
 
 pub(super) struct PointConverter<'a> {
     pub cluster: &'a ClusterName,
-    pub sources: &'a mut RequestMetricSources,
 }
 
 impl PointConverter<'_> {
     /// Converts the result of a query to metric points. Skips values that are not finite.
-    pub fn convert_series(
-        &mut self,
-        measure: &MetricQuery,
-        series: Vec<Series>,
-    ) -> Vec<MetricPoint> {
-        match measure.kind {
-            MetricQueryKind::Gauge => series
+    pub fn convert_series(&self, measure: &MetricQuery, series: Vec<Series>) -> Vec<MetricPoint> {
+        match &measure.kind {
+            MetricQueryKind::Gauge(name, unit) => series
                 .into_iter()
-                .flat_map(|one| self.convert_gauges(measure, &one))
+                .flat_map(|one| self.convert_gauges(name, unit, &one))
                 .collect(),
-            MetricQueryKind::Histogram => self.convert_histograms(measure, series),
+            MetricQueryKind::Requests(metric) => request_points(self.cluster, metric, series),
             MetricQueryKind::Sample => series
                 .into_iter()
                 .flat_map(|one| self.convert_samples(measure, one))
@@ -53,7 +47,7 @@ impl PointConverter<'_> {
             .or_else(|| labels.get("namespace"))
             .cloned()
             .unwrap_or_default();
-        labels.insert("__name__".to_owned(), measure.source.to_owned());
+        labels.insert("__name__".to_owned(), measure.source.clone());
         let service = ServiceId {
             cluster: self.cluster.clone(),
             namespace,
@@ -64,7 +58,7 @@ impl PointConverter<'_> {
                 service,
                 ..Resource::default()
             },
-            name: measure.name.to_owned(),
+            name: measure.source.clone(),
             unit: String::new(),
             attributes: labels.into(),
             at: Timestamp(0),
@@ -80,8 +74,8 @@ impl PointConverter<'_> {
             .collect()
     }
 
-    fn convert_gauges(&self, measure: &MetricQuery, series: &Series) -> Vec<MetricPoint> {
-        let Some(template) = self.point_template(measure, &series.labels) else {
+    fn convert_gauges(&self, name: &str, unit: &str, series: &Series) -> Vec<MetricPoint> {
+        let Some(template) = self.point_template(name, unit, &series.labels) else {
             return Vec::new();
         };
         let finite = series.points.iter().filter(|(_, value)| value.is_finite());
@@ -94,55 +88,12 @@ impl PointConverter<'_> {
             .collect()
     }
 
-    fn convert_histograms(
-        &mut self,
-        measure: &MetricQuery,
-        series: Vec<Series>,
-    ) -> Vec<MetricPoint> {
-        type BucketsByTime = BTreeMap<Timestamp, Vec<(f64, f64)>>;
-        let mut by_sender: BTreeMap<Vec<(String, String)>, BucketsByTime> = BTreeMap::new();
-        for Series { mut labels, points } in series {
-            let Some(bound) = labels.remove("le").and_then(|le| le.parse::<f64>().ok()) else {
-                continue;
-            };
-            let buckets = by_sender.entry(labels.into_iter().collect()).or_default();
-            for (at, count) in points {
-                buckets.entry(at).or_default().push((bound, count));
-            }
-        }
-        let mut all = Vec::new();
-        for (labels, buckets) in by_sender {
-            let Some(template) = self.point_template(measure, &labels.into_iter().collect()) else {
-                continue;
-            };
-            let (namespace, pod) = (
-                template.resource.service.namespace.clone(),
-                template.resource.pod.clone().unwrap_or_default(),
-            );
-            for (at, buckets) in buckets {
-                let Some(value) = from_cumulative_buckets(buckets) else {
-                    continue;
-                };
-                if self
-                    .sources
-                    .select(measure.source, &namespace, &pod, measure.name, at)
-                {
-                    all.push(MetricPoint {
-                        at,
-                        value,
-                        ..template.clone()
-                    });
-                }
-            }
-        }
-        all
-    }
-
     /// Returns a point with a placeholder time and value, or `None` if the labels name neither a
     /// workload nor a pod.
     fn point_template(
         &self,
-        measure: &MetricQuery,
+        name: &str,
+        unit: &str,
         labels: &BTreeMap<String, String>,
     ) -> Option<MetricPoint> {
         let label = |name: &str| labels.get(name).filter(|text| !text.is_empty()).cloned();
@@ -150,29 +101,8 @@ impl PointConverter<'_> {
         // with the same name.
         let exported = |name: &str| label(&format!("exported_{name}")).or_else(|| label(name));
         let namespace = exported("namespace").unwrap_or_default();
-        let mut attributes = BTreeMap::new();
-        let mut insert = |name: &str, value: Option<String>| {
-            attributes.extend(value.map(|value| (name.to_owned(), value)))
-        };
-        insert(
-            "k8s.persistentvolumeclaim.name",
-            label("persistentvolumeclaim"),
-        );
-        insert(
-            "http.response.status_code",
-            label("class").map(|class| class + "00"),
-        );
-        let peer = label("peer").map(|peer| match label("peer_namespace") {
-            Some(other) if other != namespace => format!("{other}/{peer}"),
-            _ => peer,
-        });
-        insert("peer.service", peer);
-        // Histograms from different Prometheus metrics have different buckets. This attribute keeps
-        // them in separate series, so that detection never compares their counts.
-        insert(
-            "prometheus.metric",
-            (measure.kind == MetricQueryKind::Histogram).then(|| measure.source.to_owned()),
-        );
+        let claim = label("persistentvolumeclaim")
+            .map(|claim| ("k8s.persistentvolumeclaim.name".to_owned(), claim));
         let of_sender = RESOURCE_ATTRIBUTES
             .iter()
             .filter_map(|(from, to)| Some(((*to).to_owned(), exported(from)?)))
@@ -194,9 +124,9 @@ impl PointConverter<'_> {
         }
         Some(MetricPoint {
             resource,
-            name: measure.name.to_owned(),
-            unit: measure.unit.to_owned(),
-            attributes: attributes.into(),
+            name: name.to_owned(),
+            unit: unit.to_owned(),
+            attributes: claim.into_iter().collect(),
             at: Timestamp(0),
             value: MetricValue::Gauge { value: 0.0 },
         })

@@ -1,6 +1,6 @@
 //! Discovers which of the metrics for detection a server provides, and their scrape intervals.
 
-use super::measures::{MetricQuery, all_metric_queries, raw_sample_query, with_matchers};
+use super::measures::{MetricQuery, with_matchers};
 use super::server::{Prometheus, SERVER_NAME, Transport};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::time::Timestamp;
@@ -34,28 +34,24 @@ pub(super) struct DiscoveredMetrics {
 }
 
 impl DiscoveredMetrics {
-    /// Sends one query for each series that detection needs and for each of `samples`.
+    /// Sends one query for each series that `table` reads.
     pub async fn new<T: Transport>(
         server: &Prometheus<T>,
         matchers: &str,
-        samples: &[&'static str],
+        table: &[MetricQuery],
         at: Timestamp,
     ) -> PortResult<Self> {
         require_one_cluster(server, matchers, at).await?;
         let mut intervals: BTreeMap<&str, Option<i64>> = BTreeMap::new();
         let mut refused = None;
         let mut valid_ms = DISCOVERY_TTL_MS;
-        let table: Vec<_> = all_metric_queries()
-            .into_iter()
-            .chain(samples.iter().map(|source| raw_sample_query(source)))
-            .collect();
-        for measure in &table {
-            if intervals.contains_key(measure.source) {
+        for measure in table {
+            if intervals.contains_key(&*measure.source) {
                 continue;
             }
             let per_window = match server
                 .query_instant(
-                    &with_matchers(&samples_per_window_query(measure.source), matchers),
+                    &with_matchers(&samples_per_window_query(&measure.source), matchers),
                     Some(at),
                 )
                 .await
@@ -73,17 +69,17 @@ impl DiscoveredMetrics {
             if per_window == Some(0.0) {
                 valid_ms = PROVISIONAL_DISCOVERY_TTL_MS;
             }
-            intervals.insert(measure.source, per_window.map(estimate_scrape_interval_ms));
+            intervals.insert(&measure.source, per_window.map(estimate_scrape_interval_ms));
         }
-        let found = |measure: MetricQuery| {
-            let interval_ms = intervals.get(measure.source).copied().flatten()?;
+        let found = |measure: &MetricQuery| {
+            let interval_ms = intervals.get(&*measure.source).copied().flatten()?;
             Some(AvailableMetric {
-                measure,
+                measure: measure.clone(),
                 interval_ms,
                 has_failed: false,
             })
         };
-        let present: Vec<_> = table.into_iter().filter_map(found).collect();
+        let present: Vec<_> = table.iter().filter_map(found).collect();
         if present.is_empty() {
             let what =
                 format!("any kube-state-metrics, cAdvisor or request metrics in {SERVER_NAME}");

@@ -163,7 +163,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
     /// Creates an observer. The first step registers it.
     #[must_use]
     pub fn new(settings: ObserverSettings, bus: B, coordinator: C, reader: R) -> Self {
-        let intake = TelemetryConsumer::new(&settings.name, &settings.cluster, false);
+        let intake = TelemetryConsumer::new(&settings.name, &settings.cluster, false)
+            .with_request_metrics(&settings.detection.request_metrics);
         let detector = Detector::new(settings.detection.clone());
         Self {
             settings,

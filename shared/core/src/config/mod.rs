@@ -9,6 +9,7 @@ mod models;
 mod nats;
 mod protected;
 mod reference;
+mod request_metrics;
 mod sandbox;
 mod sign_in;
 mod timing;
@@ -24,6 +25,7 @@ pub use models::{InvestigationSettings, ModelPrice, ModelServer, Models, provide
 pub use nats::{NatsSettings, TelemetryPayload};
 pub use protected::Protected;
 pub use reference::render_reference_page;
+pub use request_metrics::{OwnRequestMetric, RequestMetricUnit};
 pub use sandbox::SANDBOX_PREFIX;
 pub use sign_in::{IdentityProvider, SignInSettings, is_private};
 pub use timing::Timing;
@@ -122,6 +124,9 @@ section! {
         /// Observed time without requests after which a workload counts as idle. The time must also
         /// reach three times the workload's longest earlier pause (docs/savings.md).
         idle_window: Span = Span::from_s(14 * 86_400),
+        /// Prometheus metrics of served requests, in addition to those that Picket knows.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        request_metrics: Vec<OwnRequestMetric> = Vec::new(),
         /// Grouping of anomalies into incidents.
         correlation_engine: CorrelationEngine = CorrelationEngine::default(),
     }

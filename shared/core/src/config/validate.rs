@@ -226,6 +226,7 @@ impl Config {
             ConfigProblem::new("mesh.agents", why)
         }));
         found.extend(self.observability.collector_problem(&self.mesh));
+        found.extend(super::request_metrics::problems(&detection.request_metrics));
         found.extend(self.mesh.nats.problems());
         found.extend(self.mesh.sandbox_problem());
         found.extend(self.hub.problems(&self.mesh));

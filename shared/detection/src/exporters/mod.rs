@@ -7,6 +7,8 @@
 mod containers;
 mod expiring_map;
 mod histograms;
+#[cfg(test)]
+mod library_tests;
 mod objects;
 mod replicas;
 mod sample;
@@ -18,14 +20,18 @@ pub use table::{raw_queried_series_names, supported_series_names};
 
 use crate::keys::KeyMap;
 use containers::{ContainerMetricConverter, ContainerSeries};
-use histograms::{BucketSeries, RequestHistogramBuilder};
+use histograms::{RequestHistogramBuilder, RequestSeries};
 use objects::{ObjectMetricConverter, ObjectSeriesKind};
-use picket_core::signal::{MetricPoint, Signal};
+use picket_core::config::OwnRequestMetric;
+use picket_core::request_metrics::{
+    CountedRequests, RequestMetric, RequestSources, request_metrics,
+};
+use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
 use replicas::{ReplicaSelector, Scraper};
 use sample::Sample;
 use std::collections::hash_map::Entry;
-use table::{Conversion, rules_for_series};
+use table::{Conversion, rule_for_series};
 
 /// Time in ms without samples after which state is removed.
 const STATE_EXPIRY_MS: i64 = 600_000;
@@ -37,7 +43,7 @@ const KNOWN_SERIES_MAX: usize = 500_000;
 #[derive(Clone, Debug)]
 struct KnownSeries {
     scraper: Option<Scraper>,
-    /// `None` if the labels do not fit any rule for the name.
+    /// `None` if the labels do not fit the rule for the name.
     meaning: Option<SeriesMeaning>,
     /// Whether it had a sample since state was last removed.
     is_reported: bool,
@@ -45,25 +51,24 @@ struct KnownSeries {
 
 #[derive(Clone, Debug)]
 enum SeriesMeaning {
-    Bucket(BucketSeries),
+    Requests(RequestSeries),
     Container(ContainerSeries),
     Object(ObjectSeriesKind),
 }
 
 impl KnownSeries {
-    /// Returns `None` if there is no rule for the name. Rules for the same name exclude each other.
-    fn read(sample: &Sample<'_>) -> Option<Self> {
-        let mut rules = rules_for_series(sample.name).peekable();
-        rules.peek()?;
-        let meaning = rules.find_map(|(rank, rule)| match &rule.becomes {
-            Conversion::Requests(requests) => {
-                BucketSeries::read(sample, requests, rank).map(SeriesMeaning::Bucket)
-            }
-            Conversion::OfContainer(kind) => {
+    /// Returns `None` if the series is not read.
+    fn read(sample: &Sample<'_>, requests: &[RequestMetric]) -> Option<Self> {
+        let meaning = match rule_for_series(sample.name).map(|rule| &rule.becomes) {
+            Some(Conversion::OfContainer(kind)) => {
                 ContainerSeries::read(sample, *kind).map(SeriesMeaning::Container)
             }
-            Conversion::OfObject(kind) => Some(SeriesMeaning::Object(*kind)),
-        });
+            Some(Conversion::OfObject(kind)) => Some(SeriesMeaning::Object(*kind)),
+            None => {
+                let read = |metric| RequestSeries::read(sample, metric);
+                Some(SeriesMeaning::Requests(requests.iter().find_map(read)?))
+            }
+        };
         Some(Self {
             scraper: Scraper::of(sample),
             meaning,
@@ -73,8 +78,10 @@ impl KnownSeries {
 }
 
 /// Converts the Prometheus samples of one cluster.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct PrometheusSampleConverter {
+    requests: Vec<RequestMetric>,
+    sources: RequestSources,
     known: KeyMap<KnownSeries>,
     replicas: ReplicaSelector,
     containers: ContainerMetricConverter,
@@ -85,7 +92,30 @@ pub struct PrometheusSampleConverter {
     ignored: u64,
 }
 
+impl Default for PrometheusSampleConverter {
+    fn default() -> Self {
+        Self::new(&[])
+    }
+}
+
 impl PrometheusSampleConverter {
+    /// Creates a converter that also reads the user's metrics of requests.
+    #[must_use]
+    pub fn new(own: &[OwnRequestMetric]) -> Self {
+        Self {
+            requests: request_metrics(own),
+            sources: RequestSources::default(),
+            known: KeyMap::default(),
+            replicas: ReplicaSelector::default(),
+            containers: ContainerMetricConverter::default(),
+            histograms: RequestHistogramBuilder::default(),
+            objects: ObjectMetricConverter::default(),
+            newest: Timestamp::default(),
+            expired_at: Timestamp::default(),
+            ignored: 0,
+        }
+    }
+
     /// Returns the metric points for which this signal was the last missing sample. Returns `None`
     /// if the signal is not a Prometheus sample and needs no conversion.
     pub fn convert_signal(&mut self, signal: &Signal) -> Option<Vec<MetricPoint>> {
@@ -105,7 +135,7 @@ impl PrometheusSampleConverter {
             return false;
         };
         let Some(sample) = Sample::from_point(point) else {
-            return false;
+            return self.convert_collected(point, each);
         };
         self.remove_expired_state(sample.at);
         let has_room = self.known.len() < KNOWN_SERIES_MAX;
@@ -113,10 +143,10 @@ impl PrometheusSampleConverter {
         let series = match self.known.entry(sample.key()) {
             Entry::Occupied(known) => Some(known.into_mut()),
             Entry::Vacant(place) if has_room => {
-                KnownSeries::read(&sample).map(|series| place.insert(series))
+                KnownSeries::read(&sample, &self.requests).map(|series| place.insert(series))
             }
             Entry::Vacant(_) => {
-                unstored = KnownSeries::read(&sample);
+                unstored = KnownSeries::read(&sample, &self.requests);
                 unstored.as_mut()
             }
         };
@@ -133,8 +163,10 @@ impl PrometheusSampleConverter {
         }
         let mut points = Vec::new();
         match &mut series.meaning {
-            Some(SeriesMeaning::Bucket(bucket)) => {
-                self.histograms.convert(&sample, bucket, &mut points)
+            Some(SeriesMeaning::Requests(series)) => {
+                let metric = &self.requests[series.rank];
+                let all = self.histograms.convert(&sample, series, metric).into_iter();
+                points.extend(all.filter_map(|point| self.sources.select(metric, point)));
             }
             Some(SeriesMeaning::Container(series)) => {
                 self.containers.convert(&sample, series, each)
@@ -148,6 +180,34 @@ impl PrometheusSampleConverter {
         true
     }
 
+    /// Converts a metric of served requests that a Collector has scraped and sent over OTLP.
+    /// Returns false for any other point.
+    fn convert_collected(&mut self, point: &MetricPoint, each: &mut dyn FnMut(&Signal)) -> bool {
+        let mut named = self.requests.iter().filter(|metric| {
+            metric.name == point.name && !matches!(metric.counts, CountedRequests::Sent(..))
+        });
+        let Some(metric) = named.next() else {
+            return false;
+        };
+        // The quantiles of a summary.
+        if matches!(point.value, MetricValue::Gauge { .. }) {
+            return false;
+        }
+        if let Some(requests) = metric.read_labels(|name| point.attributes.value(name)) {
+            let (resource, value) = (point.resource.clone(), point.value.clone());
+            let mut converted = metric.point(resource, &requests, point.at, value);
+            // Nothing sums these series, so their labels must keep them apart.
+            let all = point.attributes.pairs().chain(converted.attributes.pairs());
+            converted.attributes = all
+                .map(|(key, text)| (key.to_owned(), text.to_owned()))
+                .collect();
+            if let Some(used) = self.sources.select(metric, converted) {
+                each(&Signal::Metric(used));
+            }
+        }
+        true
+    }
+
     /// Returns the number of samples that no rule read: those of unknown series, and those of the
     /// second Prometheus of a pair.
     #[must_use]
@@ -155,7 +215,7 @@ impl PrometheusSampleConverter {
         self.ignored
     }
 
-    /// Returns the number of bucket samples that were dropped because too many series are tracked.
+    /// Returns the number of samples of requests that were dropped because too many series are tracked.
     #[must_use]
     pub const fn dropped_points(&self) -> u64 {
         self.histograms.left_out

@@ -1,8 +1,10 @@
-//! Lists the Prometheus series that are read, and how each is converted. The remote write settings
-//! are generated from this table.
+//! Lists the Prometheus series that are read, apart from those of requests, and how each is
+//! converted. The remote write settings are generated from both tables.
 
 use super::containers::ContainerSeriesKind as C;
 use super::objects::ObjectSeriesKind as O;
+use picket_core::config::OwnRequestMetric;
+use picket_core::request_metrics::request_metrics;
 
 /// A series and the conversion of its samples.
 pub(super) struct SeriesRule {
@@ -14,54 +16,8 @@ pub(super) struct SeriesRule {
 }
 
 pub(super) enum Conversion {
-    Requests(RequestHistogramRule),
     OfContainer(C),
     OfObject(O),
-}
-
-/// Describes a Prometheus histogram of request durations and the meaning of its labels.
-#[derive(Debug)]
-pub(super) struct RequestHistogramRule {
-    /// Name of the series without `_bucket`.
-    pub family: &'static str,
-    /// Name of the resulting metric.
-    pub becomes: &'static str,
-    pub unit: &'static str,
-    /// Labels and values that a series must have.
-    pub only: &'static [(&'static str, &'static str)],
-    /// Labels that may contain the status code. Only its first digit is used.
-    pub statuses: &'static [&'static str],
-    /// Labels with the namespace and the pod.
-    pub sender: (&'static str, &'static str),
-    /// Labels with the namespace and the name of the callee.
-    pub callee: Option<(&'static str, &'static str)>,
-}
-
-const SERVER_DURATION_METRIC: &str = "http.server.request.duration";
-const CLIENT_DURATION_METRIC: &str = "http.client.request.duration";
-const POD_LABELS: (&str, &str) = ("namespace", "pod");
-
-const fn server_histogram(
-    series: &'static str,
-    family: &'static str,
-    unit: &'static str,
-    only: &'static [(&'static str, &'static str)],
-    statuses: &'static [&'static str],
-) -> SeriesRule {
-    let requests = RequestHistogramRule {
-        family,
-        becomes: SERVER_DURATION_METRIC,
-        unit,
-        only,
-        statuses,
-        sender: POD_LABELS,
-        callee: None,
-    };
-    SeriesRule {
-        series,
-        becomes: Conversion::Requests(requests),
-        is_queried: false,
-    }
 }
 
 const fn container_rule(series: &'static str, what: C) -> SeriesRule {
@@ -88,97 +44,7 @@ const fn queried_object_rule(series: &'static str, what: O) -> SeriesRule {
     }
 }
 
-/// If several series count the same requests of a pod, the first one is used. The series of
-/// applications therefore precede those of proxies.
 static SERIES_RULES: &[SeriesRule] = &[
-    server_histogram(
-        "http_server_request_duration_seconds_bucket",
-        "http_server_request_duration_seconds",
-        "s",
-        &[],
-        &["http_response_status_code"],
-    ),
-    server_histogram(
-        "http_server_duration_milliseconds_bucket",
-        "http_server_duration_milliseconds",
-        "ms",
-        &[],
-        &["http_status_code"],
-    ),
-    server_histogram(
-        "http_server_requests_seconds_bucket",
-        "http_server_requests_seconds",
-        "s",
-        &[],
-        &["status"],
-    ),
-    server_histogram(
-        "http_request_duration_seconds_bucket",
-        "http_request_duration_seconds",
-        "s",
-        &[],
-        &["code", "status", "status_code"],
-    ),
-    server_histogram(
-        "coredns_dns_request_duration_seconds_bucket",
-        "coredns_dns_request_duration_seconds",
-        "s",
-        &[],
-        &[],
-    ),
-    server_histogram(
-        "istio_request_duration_milliseconds_bucket",
-        "istio_request_duration_milliseconds",
-        "ms",
-        &[("reporter", "destination")],
-        &["response_code"],
-    ),
-    server_histogram(
-        "response_latency_ms_bucket",
-        "response_latency_ms",
-        "ms",
-        &[("direction", "inbound")],
-        &["status_code"],
-    ),
-    SeriesRule {
-        series: "istio_request_duration_milliseconds_bucket",
-        becomes: Conversion::Requests(RequestHistogramRule {
-            family: "istio_request_duration_milliseconds",
-            becomes: CLIENT_DURATION_METRIC,
-            unit: "ms",
-            only: &[("reporter", "source")],
-            statuses: &["response_code"],
-            sender: POD_LABELS,
-            callee: Some(("destination_service_namespace", "destination_service_name")),
-        }),
-        is_queried: false,
-    },
-    SeriesRule {
-        series: "response_latency_ms_bucket",
-        becomes: Conversion::Requests(RequestHistogramRule {
-            family: "response_latency_ms",
-            becomes: CLIENT_DURATION_METRIC,
-            unit: "ms",
-            only: &[("direction", "outbound")],
-            statuses: &["status_code"],
-            sender: POD_LABELS,
-            callee: Some(("dst_namespace", "dst_service")),
-        }),
-        is_queried: false,
-    },
-    SeriesRule {
-        series: "nginx_ingress_controller_request_duration_seconds_bucket",
-        becomes: Conversion::Requests(RequestHistogramRule {
-            family: "nginx_ingress_controller_request_duration_seconds",
-            becomes: CLIENT_DURATION_METRIC,
-            unit: "s",
-            only: &[],
-            statuses: &["status"],
-            sender: ("controller_namespace", "controller_pod"),
-            callee: Some(("namespace", "service")),
-        }),
-        is_queried: false,
-    },
     container_rule("container_memory_working_set_bytes", C::Memory),
     container_rule("container_cpu_usage_seconds_total", C::CpuTime),
     container_rule(
@@ -283,30 +149,23 @@ static SERIES_RULES: &[SeriesRule] = &[
     queried_object_rule("pyrra_requests:rate5m", O::Total),
 ];
 
-/// Returns the rules for a series, each with its index in `SERIES_RULES`.
-pub(super) fn rules_for_series(series: &str) -> impl Iterator<Item = (usize, &'static SeriesRule)> {
-    SERIES_RULES
-        .iter()
-        .enumerate()
-        .filter(move |(_, row)| row.series == series)
+pub(super) fn rule_for_series(series: &str) -> Option<&'static SeriesRule> {
+    SERIES_RULES.iter().find(|row| row.series == series)
 }
 
-/// Returns the names of all series that are read, without duplicates. A histogram of requests has
-/// two names: with `_bucket` for a classic histogram, and without for a native one.
+/// Returns the names of all series that are read, without duplicates. A metric of requests is also
+/// listed without a suffix, which is the name of a native histogram.
 #[must_use]
-pub fn supported_series_names() -> Vec<&'static str> {
-    let native = |row: &SeriesRule| {
-        if let Conversion::Requests(requests) = &row.becomes {
-            Some(requests.family)
-        } else {
-            None
-        }
-    };
+pub fn supported_series_names(own: &[OwnRequestMetric]) -> Vec<String> {
     let mut series: Vec<_> = SERIES_RULES
         .iter()
-        .flat_map(|row| [Some(row.series), native(row)])
-        .flatten()
+        .map(|row| row.series.to_owned())
         .collect();
+    for metric in request_metrics(own) {
+        let suffixes = metric.suffixes().iter();
+        series.extend(suffixes.map(|(suffix, _)| format!("{}{suffix}", metric.name)));
+        series.push(metric.name);
+    }
     series.sort_unstable();
     series.dedup();
     series

@@ -10,7 +10,7 @@ use picket_core::workload_names::WorkloadNames;
 use std::collections::BTreeSet;
 
 /// Returns a sample at `at_s` seconds. `series` has the form `SERIES LABEL=VALUE …`.
-fn sample(series: &str, at_s: i64, value: f64) -> Signal {
+pub(super) fn sample(series: &str, at_s: i64, value: f64) -> Signal {
     let (name, labels) = series.split_once(' ').unwrap_or((series, ""));
     let labels = labels
         .split_whitespace()
@@ -74,9 +74,9 @@ const FAST_BUCKET: &str =
 const INF_BUCKET: &str =
     "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/a le=+Inf";
 const PATH_B_FAST_BUCKET: &str =
-    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=204 path=/b le=0.1";
+    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/b le=0.1";
 const PATH_B_INF_BUCKET: &str =
-    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=204 path=/b le=+Inf";
+    "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=200 path=/b le=+Inf";
 const FAILED_INF_BUCKET: &str =
     "http_request_duration_seconds_bucket namespace=shop pod=cart-1 code=500 path=/b le=+Inf";
 
@@ -236,7 +236,7 @@ fn client_histogram_includes_callee_name() {
                 destination_service_namespace=money le=+Inf";
     assert_eq!(
         convert_to_lines(&[(call, 30, 9.0), (call, 60, 9.0)])[0],
-        "60 http.client.request.duration shop/web-1 500 money/pay [0]"
+        "60 http.client.request.duration shop/web-1 503 money/pay [0]"
     );
 }
 
@@ -461,13 +461,13 @@ fn reads_sloth_and_pyrra_burn_rates() {
 
 #[test]
 fn every_queried_series_has_a_conversion_rule() {
-    let read = supported_series_names();
+    let read = supported_series_names(&[]);
     assert!(
         raw_queried_series_names()
             .iter()
-            .all(|series| read.contains(series))
+            .all(|series| read.iter().any(|name| name == series))
     );
-    assert!(read.len() > 30 && !read.contains(&"up"));
+    assert!(read.len() > 30 && !read.contains(&"up".to_owned()));
 }
 
 /// Passes the same exposed values to a detector ten times, every 30 s, and returns the services and

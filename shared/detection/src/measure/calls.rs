@@ -1,6 +1,7 @@
 //! Recognises duration metrics of requests and messages in all supported conventions.
 
 use super::{Peer, first_attribute, values_of};
+use picket_core::request_metrics::SOURCE_ATTRIBUTE;
 use picket_core::signal::{MetricPoint, MetricValue, SharedAttributes};
 
 /// Which side of a call is measured.
@@ -27,6 +28,10 @@ pub enum CallMetricSource {
     Database,
     /// The task durations of a Celery worker.
     Celery,
+    /// A Prometheus metric of HTTP requests.
+    ScrapedHttp,
+    /// A Prometheus metric of gRPC calls.
+    ScrapedRpc,
     /// A sidecar proxy.
     Proxy,
     /// The OpenTelemetry Collector's spanmetrics connector.
@@ -42,6 +47,8 @@ impl CallMetricSource {
         match self {
             Self::Http | Self::Rpc | Self::Messages | Self::Database | Self::Celery => false,
             Self::HttpOld => other == Self::Http,
+            Self::ScrapedHttp => matches!(other, Self::Http | Self::HttpOld),
+            Self::ScrapedRpc => other == Self::Rpc,
             Self::Proxy | Self::SpanMetrics | Self::ServiceGraph => other < self,
         }
     }
@@ -251,6 +258,11 @@ pub(super) fn parse_call_metric(point: &MetricPoint) -> Option<CallMetric<'_>> {
         .iter()
         .copied()
         .find(|(name, ..)| *name == point.name)?;
+    let source = match (source, point.attributes.value(SOURCE_ATTRIBUTE)) {
+        (CallMetricSource::Http, Some(_)) => CallMetricSource::ScrapedHttp,
+        (CallMetricSource::Rpc, Some(_)) => CallMetricSource::ScrapedRpc,
+        _ => source,
+    };
     // Waiting for messages is not a call.
     let waits = point
         .attributes

@@ -95,7 +95,10 @@ impl CallAggregator {
     /// Counts a failure that only a span shows. HTTP metrics count a failed gRPC call as a success.
     pub(super) fn add_failure_hidden_from_http(&mut self) {
         let is_http = |source: &CallMetricSource| {
-            matches!(source, CallMetricSource::Http | CallMetricSource::HttpOld)
+            matches!(
+                source,
+                CallMetricSource::Http | CallMetricSource::HttpOld | CallMetricSource::ScrapedHttp
+            )
         };
         if !self.sources.is_empty() && self.sources.keys().all(is_http) {
             self.open.errors += 1.0;

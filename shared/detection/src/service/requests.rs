@@ -8,6 +8,7 @@ use crate::distribution::Distribution;
 use crate::measure::{self, CallSide, SpanCall, refusal, span_call};
 use crate::settings::DetectionSettings;
 use picket_core::clues::RequestCounts;
+use picket_core::request_metrics::SOURCE_ATTRIBUTE;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Span, SpanKind};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -86,9 +87,10 @@ impl ServiceState {
             .attributes
             .value("service.instance.id")
             .unwrap_or_default();
+        let scraped = point.attributes.value(SOURCE_ATTRIBUTE).unwrap_or_default();
         let (cadence, last, before) = pod
             .reported
-            .entry([&point.name, process].join("\u{1f}"))
+            .entry([&point.name, process, scraped].join("\u{1f}"))
             .or_insert((Default::default(), at, None));
         cadence.record_report(at);
         if at > *last {

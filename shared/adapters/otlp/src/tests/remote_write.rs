@@ -315,7 +315,7 @@ async fn receives_node_disks_from_real_prometheus() {
          \x20 write_relabel_configs:\n  - {{source_labels: [__name__], regex: '{}', action: keep}}\n",
         exporter.port(0),
         gateway.http_addr,
-        supported_series_names().join("|")
+        supported_series_names(&[]).join("|")
     );
     let files = [("settings", settings.as_str())];
     let _sender = ServerChild::start(&SENDING_PROMETHEUS, &files, async |ports: &[u16]| {
@@ -336,7 +336,7 @@ async fn receives_node_disks_from_real_prometheus() {
         beat.tick().await;
         for signal in published_signals(&bus, "telemetry.east.>").await {
             assert!(
-                supported_series_names().contains(&as_metric_point(&signal).name.as_str()),
+                supported_series_names(&[]).contains(&as_metric_point(&signal).name),
                 "{signal:?} is not read"
             );
             let told = exporters.convert_signal(&signal).unwrap().into_iter();

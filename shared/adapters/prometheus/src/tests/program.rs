@@ -5,7 +5,7 @@ use crate::http::HttpTransport;
 use crate::server::{Prometheus, Transport as _};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
-use picket_core::config::Cluster;
+use picket_core::config::{Cluster, OwnRequestMetric, RequestMetricUnit};
 use picket_core::ports::{Bus as _, Subscription};
 use picket_core::signal::{MetricPoint, MetricValue, Signal};
 use picket_core::time::Timestamp;
@@ -228,6 +228,69 @@ const PROXY_HISTOGRAMS: [(&str, &str); 10] = [
     ),
 ];
 
+/// Series of libraries, each with its growth per sample.
+const LIBRARY_SERIES: [(&str, f64); 19] = [
+    (
+        "http_server_requests_seconds_count pod='spring-1',status='404',uri='/a'",
+        1.0,
+    ),
+    (
+        "http_server_requests_seconds_count pod='spring-1',status='404',uri='/b'",
+        1.0,
+    ),
+    (
+        "http_server_requests_seconds_sum pod='spring-1',status='404',uri='/a'",
+        0.5,
+    ),
+    (
+        "http_server_requests_seconds_sum pod='spring-1',status='404',uri='/b'",
+        0.25,
+    ),
+    ("http_requests_total pod='fastapi-1',status='5xx'", 1.0),
+    ("http_request_duration_seconds_count pod='fastapi-1'", 1.0),
+    (
+        "http_request_duration_seconds_bucket pod='fastapi-1',le='1'",
+        1.0,
+    ),
+    (
+        "http_request_duration_seconds_bucket pod='fastapi-1',le='+Inf'",
+        1.0,
+    ),
+    (
+        "http_request_duration_highr_seconds_count pod='fastapi-1'",
+        1.0,
+    ),
+    (
+        "http_request_duration_highr_seconds_bucket pod='fastapi-1',le='0.01'",
+        0.0,
+    ),
+    (
+        "http_request_duration_highr_seconds_bucket pod='fastapi-1',le='+Inf'",
+        1.0,
+    ),
+    // The histogram of this pod counts the same requests.
+    ("http_requests_total pod='cart-1',code='200'", 10.0),
+    (
+        "grpc_server_handled_total pod='cart-1',grpc_code='Internal'",
+        1.0,
+    ),
+    (
+        "grpc_server_handled_total pod='cart-1',grpc_code='Unknown'",
+        2.0,
+    ),
+    (
+        "envoy_http_downstream_rq_xx pod='edge-1',envoy_response_code_class='2',envoy_http_conn_manager_prefix='ingress_http'",
+        1.0,
+    ),
+    (
+        "envoy_http_downstream_rq_xx pod='edge-1',envoy_response_code_class='2',envoy_http_conn_manager_prefix='admin'",
+        9.0,
+    ),
+    ("shop_calls pod='own-1',result='401'", 1.0),
+    ("shop_calls pod='own-1',result='200'", 2.0),
+    ("shop_calls result='200'", 9.0),
+];
+
 /// All series in the OpenMetrics format.
 fn open_metrics_text() -> String {
     let mut text = String::new();
@@ -246,6 +309,12 @@ fn open_metrics_text() -> String {
     for (known, value) in SHOP_SERIES {
         let (metric, labels) = known.split_once(' ').unwrap();
         write(metric, &format!("namespace='shop',{labels}"), &value);
+    }
+    for (known, growth) in LIBRARY_SERIES {
+        let (metric, labels) = known.split_once(' ').unwrap();
+        write(metric, &format!("namespace='shop',{labels}"), &|n| {
+            Some(growth * n as f64)
+        });
     }
     for (labels, metric) in PROXY_HISTOGRAMS {
         write(&format!("{metric}_count"), labels, &|n| Some(n as f64));
@@ -277,8 +346,14 @@ fn format_point(point: &MetricPoint) -> (String, String) {
     let told: String = told.map(|(_, value)| format!(" {value}")).collect();
     let value = match &point.value {
         MetricValue::Gauge { value } => format!("{value:.2}"),
+        MetricValue::Histogram {
+            counts, count: 0, ..
+        } => format!("{counts:?}, not counted"),
+        MetricValue::Histogram {
+            bounds, count, sum, ..
+        } if bounds.is_empty() => format!("{count} in {sum} s"),
         MetricValue::Histogram { counts, .. } => format!("{counts:?}"),
-        MetricValue::Sum { .. } => panic!("no query should produce a sum"),
+        MetricValue::Sum { value, .. } => format!("{value}"),
     };
     (format!("{} {who}{told}", point.name), value)
 }
@@ -313,8 +388,14 @@ pub(super) async fn start_prometheus(series: &str) -> (ServerChild, HttpTranspor
 async fn converts_exporter_series_to_detection_metrics() {
     let (_server, transport) = start_prometheus(&open_metrics_text()).await;
     let bus = InMemoryBus::default();
+    let own = OwnRequestMetric {
+        name: "shop_calls".to_owned(),
+        unit: RequestMetricUnit::Requests,
+        status_label: "result".to_owned(),
+    };
     let mut follower =
-        PrometheusPoller::new(Prometheus::new(transport), bus.clone(), "east".into(), "");
+        PrometheusPoller::new(Prometheus::new(transport), bus.clone(), "east".into(), "")
+            .with_metrics(&[own], &[]);
     let last = Timestamp((FIRST_SAMPLE_S + 15 * SAMPLES_PER_SERIES) * 1_000);
     while follower.step(last.plus_ms(5_000)).await.unwrap() < Duration::from_secs(1) {}
 
@@ -343,11 +424,11 @@ async fn converts_exporter_series_to_detection_metrics() {
     let expected = [
         ("container.cpu.throttled shop/cart-1 cart", "0.40"),
         ("container.cpu.usage shop/cart-1 cart", "0.50"),
-        ("http.server.request.duration shop/pay-1 500", "[0, 80]"),
+        ("http.server.request.duration shop/pay-1 503", "[0, 80]"),
         ("container.memory.working_set shop/cart-1 cart", "300.00"),
         ("container.memory.working_set shop/cart-1 proxy", "50.00"),
         (
-            "http.client.request.duration ingress/nginx-1 500 shop/cart",
+            "http.client.request.duration ingress/nginx-1 502 shop/cart",
             "[0, 80]",
         ),
         (
@@ -372,8 +453,22 @@ async fn converts_exporter_series_to_detection_metrics() {
             "[0, 80]",
         ),
         // The counts must come from the application's histogram, not from its sidecar proxy's.
-        ("http.server.request.duration shop/cart-1 200", "[645, 160]"),
-        ("http.server.request.duration shop/cart-1 500", "[0, 80]"),
+        ("http.server.request.duration shop/cart-1 200", "[640, 160]"),
+        ("http.server.request.duration shop/cart-1 204", "[5, 0]"),
+        ("rpc.server.duration shop/cart-1 500", "240"),
+        (
+            "http.server.request.duration shop/spring-1 404",
+            "160 in 60 s",
+        ),
+        ("http.server.request.duration shop/fastapi-1 500", "80"),
+        (
+            "http.server.request.duration shop/fastapi-1",
+            "[0, 80], not counted",
+        ),
+        ("http.server.request.duration shop/edge-1 200", "80"),
+        ("http.server.request.duration shop/own-1 200", "160"),
+        ("http.server.request.duration shop/own-1 401", "80"),
+        ("http.server.request.duration shop/cart-1 503", "[0, 80]"),
         ("k8s.container.cpu_limit shop/cart-1 cart", "1.00"),
         ("k8s.container.cpu_request shop/cart-1 cart", "0.25"),
         ("k8s.container.memory_limit shop/cart-1 cart", "400.00"),

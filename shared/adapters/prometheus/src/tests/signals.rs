@@ -3,21 +3,19 @@
 use super::{matrix_response, reply};
 use crate::answer::series_from_reply;
 use crate::measures::all_metric_queries;
-use crate::request_sources::RequestMetricSources;
 use crate::signals::PointConverter;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, MetricValue};
 use picket_core::time::Timestamp;
 
-/// Converts a response with the first metric query that has this name and source.
-fn convert_response(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> {
-    let measure = all_metric_queries()
+/// Converts a response with the last query whose source begins with `source`.
+fn convert_response(source: &str, answer: &str) -> Vec<MetricPoint> {
+    let measure = all_metric_queries(&[])
         .into_iter()
-        .find(|measure| measure.name == name && measure.source.starts_with(source))
+        .rfind(|measure| measure.source.starts_with(source))
         .unwrap();
-    let mut reader = PointConverter {
+    let reader = PointConverter {
         cluster: &"east".into(),
-        sources: &mut RequestMetricSources::default(),
     };
     reader.convert_series(
         &measure,
@@ -29,8 +27,7 @@ fn convert_response(name: &str, source: &str, answer: &str) -> Vec<MetricPoint> 
 fn prefers_exported_pod_labels() {
     let labels = r#""container":"main","exported_container":"cart","exported_namespace":"shop","exported_pod":"cart-7d4b9c6f5-x2x9k","last_terminated_reason":"OOMKilled","namespace":"monitoring","pod":"ksm-1""#;
     let got = convert_response(
-        "k8s.container.restarts",
-        "kube",
+        "kube_pod_container_status_restarts",
         &matrix_response(labels, r#"[1797988350,"1"]"#),
     );
     let resource = &got[0].resource;
@@ -58,8 +55,7 @@ fn prefers_exported_pod_labels() {
 #[test]
 fn deployment_label_names_the_workload() {
     let got = convert_response(
-        "k8s.deployment.desired",
-        "kube",
+        "kube_deployment_spec",
         &matrix_response(r#""deployment":"cart","namespace":"shop""#, r#"[1,"2"]"#),
     );
     assert_eq!(
@@ -74,7 +70,7 @@ fn skips_non_finite_values() {
         r#""namespace":"shop","pod":"db-0""#,
         r#"[1,"NaN"],[2,"0.2"],[3,"+Inf"]"#,
     );
-    let got = convert_response("container.cpu.usage", "container", &answer);
+    let got = convert_response("container_cpu_usage", &answer);
     assert_eq!(
         got.iter().map(|point| point.at).collect::<Vec<_>>(),
         [Timestamp(2_000)]
@@ -85,8 +81,7 @@ fn skips_non_finite_values() {
 fn series_without_a_pod_or_workload_are_left_out() {
     assert_eq!(
         convert_response(
-            "container.memory.working_set",
-            "container",
+            "container_memory",
             &matrix_response(r#""namespace":"""#, r#"[1,"5"]"#)
         ),
         []
@@ -97,13 +92,13 @@ fn series_without_a_pod_or_workload_are_left_out() {
 fn request_buckets_become_one_histogram() {
     let one = |le: &str, count: u32| {
         format!(
-            r#"{{"metric":{{"class":"5","le":"{le}","namespace":"shop","peer":"pay","peer_namespace":"money","pod":"cart-1"}},"values":[[30,"{count}"]]}}"#
+            r#"{{"metric":{{"reporter":"source","response_code":"503","le":"{le}","namespace":"shop","destination_service_name":"pay","destination_service_namespace":"money","pod":"cart-1"}},"values":[[30,"{count}"]]}}"#
         )
     };
-    let result = [one("+Inf", 10), one("100", 4), one("25", 1)].join(",");
+    let result = [one("+Inf", 10), one("100", 4), one("25", 1), one("25.0", 1)].join(",");
     let answer =
         format!(r#"{{"status":"success","data":{{"resultType":"matrix","result":[{result}]}}}}"#);
-    let got = convert_response("http.client.request.duration", "istio", &answer);
+    let got = convert_response("istio", &answer);
     assert_eq!(got.len(), 1);
     assert_eq!(
         (
@@ -112,7 +107,7 @@ fn request_buckets_become_one_histogram() {
         ),
         ("ms", "money/pay")
     );
-    assert_eq!(got[0].attributes["http.response.status_code"], "500");
+    assert_eq!(got[0].attributes["http.response.status_code"], "503");
     let MetricValue::Histogram { bounds, counts, .. } = &got[0].value else {
         panic!("{:?}", got[0].value)
     };

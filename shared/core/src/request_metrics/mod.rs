@@ -1,0 +1,190 @@
+//! The Prometheus metrics that count requests, and the meaning of their labels. The query API,
+//! remote write and OTLP all use this table.
+
+mod sources;
+mod status;
+mod table;
+mod totals;
+
+pub use sources::RequestSources;
+pub use table::request_metrics;
+pub use totals::{RequestTotals, SeriesPart};
+
+use crate::config::RequestMetricUnit;
+use crate::signal::{MetricPoint, MetricValue, Resource, SharedAttributes};
+use crate::time::Timestamp;
+
+/// The attribute that names the Prometheus metric of a point. It keeps the points of different
+/// metrics in separate series, so that detection never compares their counts.
+pub const SOURCE_ATTRIBUTE: &str = "prometheus.metric";
+
+/// The requests that a metric counts.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub enum CountedRequests {
+    Served,
+    /// A program may serve these beside HTTP requests, and counts them apart.
+    ServedGrpc,
+    /// With the labels that have the namespace and the name of the callee.
+    Sent(&'static str, &'static str),
+}
+
+/// A Prometheus metric of requests.
+#[derive(Clone, Debug)]
+pub struct RequestMetric {
+    /// Without `_bucket`, `_count` and `_sum`.
+    pub name: String,
+    pub unit: RequestMetricUnit,
+    pub counts: CountedRequests,
+    /// A proxy sees all requests of its pod, also gRPC calls. Its histograms always have buckets.
+    pub is_proxy: bool,
+    /// Of two equally complete metrics of a pod, the one with the lower rank is used.
+    pub rank: usize,
+    /// A label and the value that it must have.
+    pub only: Option<(&'static str, &'static str)>,
+    /// A label and beginnings of values that it must not have.
+    except: Option<(&'static str, &'static [&'static str])>,
+    /// Labels with the namespace and the pod that measured the requests.
+    pub sender: (&'static str, &'static str),
+    /// A label that is read before the usual ones, or nothing.
+    status_label: String,
+}
+
+/// What the labels of a series say about its requests.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StatusAndCallee {
+    status: Option<u16>,
+    callee: Option<String>,
+}
+
+impl RequestMetric {
+    /// Creates a metric with which a program counts the requests that it serves.
+    #[must_use]
+    pub fn new(name: &str, unit: RequestMetricUnit) -> Self {
+        Self {
+            name: name.to_owned(),
+            unit,
+            counts: CountedRequests::Served,
+            is_proxy: false,
+            rank: usize::MAX,
+            only: None,
+            except: None,
+            sender: ("namespace", "pod"),
+            status_label: String::new(),
+        }
+    }
+
+    /// Makes this a metric of a proxy.
+    #[must_use]
+    pub fn of_proxy(self, counts: CountedRequests) -> Self {
+        Self {
+            counts,
+            is_proxy: true,
+            ..self
+        }
+    }
+
+    /// Returns the ends of the names of the series that are read, each with its part. A bucket has
+    /// its part in the label `le`.
+    #[must_use]
+    pub const fn suffixes(&self) -> &'static [(&'static str, Option<SeriesPart>)] {
+        match (self.unit, self.is_proxy) {
+            (RequestMetricUnit::Requests, _) => &[("", Some(SeriesPart::Count))],
+            (_, true) => &[("_bucket", None)],
+            (_, false) => &[
+                ("_bucket", None),
+                ("_count", Some(SeriesPart::Count)),
+                ("_sum", Some(SeriesPart::Sum)),
+            ],
+        }
+    }
+
+    /// Returns every label that is read, apart from `le`.
+    #[must_use]
+    pub fn labels(&self) -> Vec<String> {
+        let own = [self.sender.0, self.sender.1, &self.status_label].into_iter();
+        let all = own
+            .chain(status::HTTP_LABELS)
+            .chain(status::GRPC_LABELS)
+            .chain(self.only.map(|(label, _)| label))
+            .chain(self.except.map(|(label, _)| label));
+        let mut labels: Vec<_> = all
+            .filter(|label| !label.is_empty())
+            .map(str::to_owned)
+            .collect();
+        if let CountedRequests::Sent(namespace, name) = self.counts {
+            for label in [namespace, name] {
+                labels.extend([label.to_owned(), format!("exported_{label}")]);
+            }
+        }
+        labels
+    }
+
+    /// Reads the labels of a series. Returns `None` if its requests are not those of this metric.
+    pub fn read_labels<'a>(
+        &self,
+        label: impl Fn(&str) -> Option<&'a str>,
+    ) -> Option<StatusAndCallee> {
+        let label = |name: &str| label(name).filter(|text| !text.is_empty());
+        let is_excepted = self.except.is_some_and(|(name, beginnings)| {
+            label(name).is_some_and(|text| beginnings.iter().any(|one| text.starts_with(one)))
+        });
+        if is_excepted
+            || self
+                .only
+                .is_some_and(|(name, text)| label(name) != Some(text))
+        {
+            return None;
+        }
+        let callee = if let CountedRequests::Sent(namespace, name) = self.counts {
+            // Prometheus adds this prefix if the scraped target has a label of the same name.
+            let exported = |name| label(&format!("exported_{name}")).or_else(|| label(name));
+            Some(match (exported(namespace), exported(name)?) {
+                // Istio writes this for a destination that is no Service.
+                (Some("unknown"), _) => return None,
+                (Some(of), name) if Some(of) != label(self.sender.0) => format!("{of}/{name}"),
+                (_, name) => name.to_owned(),
+            })
+        } else {
+            None
+        };
+        let status = status::http_status(label, &self.status_label);
+        Some(StatusAndCallee { status, callee })
+    }
+
+    /// Returns the point that an OpenTelemetry SDK would send for these requests.
+    #[must_use]
+    pub fn point(
+        &self,
+        resource: Resource,
+        requests: &StatusAndCallee,
+        at: Timestamp,
+        value: MetricValue,
+    ) -> MetricPoint {
+        let name = match self.counts {
+            CountedRequests::Served => "http.server.request.duration",
+            CountedRequests::ServedGrpc => "rpc.server.duration",
+            CountedRequests::Sent(..) => "http.client.request.duration",
+        };
+        let unit = match self.unit {
+            RequestMetricUnit::Milliseconds => "ms",
+            RequestMetricUnit::Seconds | RequestMetricUnit::Requests => "s",
+        };
+        let status = requests.status.map(|status| status.to_string());
+        let pairs = [
+            ("http.response.status_code", status.as_deref()),
+            ("peer.service", requests.callee.as_deref()),
+            (SOURCE_ATTRIBUTE, Some(&self.name)),
+        ];
+        let pairs =
+            (pairs.iter()).filter_map(|(key, text)| Some((key.as_bytes(), (*text)?.as_bytes())));
+        MetricPoint {
+            resource,
+            name: name.to_owned(),
+            unit: unit.to_owned(),
+            attributes: SharedAttributes::from_sorted(&pairs.collect::<Vec<_>>())
+                .expect("the keys ascend"),
+            at,
+            value,
+        }
+    }
+}
