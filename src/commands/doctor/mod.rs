@@ -6,6 +6,7 @@ mod mesh;
 mod models;
 mod people;
 mod report;
+mod requests;
 mod roles;
 
 use crate::wiring::Wiring;
@@ -61,6 +62,7 @@ async fn check_all(wiring: &Wiring) -> Vec<CheckResult> {
     checks.extend(people::check_people(wiring).await);
     if let Ok(bus) = &bus {
         checks.extend(mesh::check_telemetry(bus).await);
+        checks.extend(requests::check_requests(bus).await);
         checks.extend(mesh::check_service_graphs(bus).await);
         checks.push(mesh::check_store(wiring).await);
     }
