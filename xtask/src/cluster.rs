@@ -49,7 +49,13 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
     let mut check = script("run.py");
     check.args(arguments).arg("--check");
     prepare(check)?;
-    packages::ensure(&[packages::NATS, packages::PROMETHEUS])?;
+    packages::ensure(&[
+        packages::NATS,
+        packages::PROMETHEUS,
+        packages::POSTGRES,
+        packages::REDIS,
+        packages::NGINX,
+    ])?;
     packages::ensure_venv()?;
     let binary = match std::env::var_os(BINARY_VARIABLE) {
         Some(given) => PathBuf::from(given),
@@ -64,7 +70,6 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
         .arg("--needs-image")
         .status();
     if asked.context("cannot run python3")?.success() {
-        packages::ensure(&[packages::POSTGRES])?;
         if std::env::var_os(IMAGE_VARIABLE).is_none() {
             run.env(IMAGE_VARIABLE, image::write(&binary, IMAGE_TAG)?);
         }

@@ -52,6 +52,11 @@ pub const PYTHON: Package = Package {
     debian: "python3",
     why: "the OpenTelemetry SDK test",
 };
+pub const NGINX: Package = Package {
+    file: "nginx",
+    debian: "nginx",
+    why: "the faults of running systems",
+};
 /// The server for the tests of the external lock on etcd.
 pub const ETCD: Package = Package {
     file: "etcd",

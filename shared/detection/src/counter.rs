@@ -67,6 +67,11 @@ pub(crate) fn start_time(at: Timestamp, value: &MetricValue) -> Option<Timestamp
     }
 }
 
+/// Returns all that a counter has counted. The time that this took is unknown.
+pub(crate) fn total_of(at: Timestamp, value: &MetricValue) -> Option<CounterIncrement> {
+    CounterPoint::from_metric_value(at, value)?.total_as_increment(COUNTER_AGE_FOR_RATE_MIN_MS)
+}
+
 impl<'a> CounterPoint<'a> {
     fn from_metric_value(at: Timestamp, value: &'a MetricValue) -> Option<Self> {
         let begun = start_time(at, value);

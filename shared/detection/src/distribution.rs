@@ -81,7 +81,7 @@ impl Distribution {
             let upper = if upper.is_finite() { *upper } else { lower };
             f64::midpoint(lower, upper) * *count as f64
         };
-        lowers.zip(&self.buckets).map(part).sum()
+        lowers.zip(&self.buckets).map(part).sum::<f64>() + self.unbucketed.0
     }
 
     /// Adds `count` observations of at most `upper`.

@@ -353,6 +353,8 @@ pub(super) fn is_callee_failure(attributes: &SharedAttributes, is_error: bool) -
 pub(crate) fn refusal(attributes: &SharedAttributes) -> Option<&'static str> {
     attributes.pairs().find_map(|(key, code)| {
         let (keys, text) = match code {
+            // A library that reports only the class of a status arrives as 400.
+            "400" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 400 or another 4xx"),
             "401" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 401 Unauthorized"),
             "403" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 403 Forbidden"),
             "404" => (&HTTP_STATUS_ATTRIBUTES[..], "HTTP 404 Not Found"),

@@ -4,12 +4,12 @@ use super::calls::CallAggregator;
 use super::pod::{RequestRate, sender_key};
 use super::tallies::Report;
 use super::{OBJECTS_PER_SERVICE_MAX, ServiceState};
-use crate::distribution::Distribution;
+use crate::counter::total_of;
 use crate::measure::{self, CallSide, SpanCall, refusal, span_call};
 use crate::settings::DetectionSettings;
 use picket_core::clues::RequestCounts;
 use picket_core::request_metrics::SOURCE_ATTRIBUTE;
-use picket_core::signal::{MetricPoint, MetricValue, Resource, Span, SpanKind};
+use picket_core::signal::{MetricPoint, Resource, Span, SpanKind};
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -123,12 +123,10 @@ impl ServiceState {
         }
         let Some(step) = step else {
             // A new pod's first report shows how it began.
-            if let (true, MetricValue::Histogram { bounds, counts, .. }) = (is_served, &point.value)
-            {
-                let first = Distribution::from_buckets(bounds, counts);
+            if let Some(first) = total_of(at, &point.value).filter(|_| is_served) {
+                let total_ms = first.distribution.total() * calls.to_ms;
                 let failed = calls.failed || refusal(&point.attributes).is_some();
-                let all = first.count() as f64;
-                let report = metric_report(at, all, first.total() * calls.to_ms, failed);
+                let report = metric_report(at, first.count, total_ms, failed);
                 self.tallies.add_first_report(resource, report);
             }
             return;
