@@ -6,6 +6,7 @@ import dataclasses
 import json
 import math
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -32,7 +33,7 @@ STAGGER_S = 25
 GOOD_FOR_S = 30
 # Time for an action that Picket applied just before a fault's limit, and for the test's own remedy.
 RECOVERY_S = 75
-# The longest wait for the incidents of earlier faults to end, before a shared cause.
+# The longest wait for all incidents to end, before and after a shared cause.
 CALM_S_MAX = 60
 SCRAPE_INTERVAL_S = 30
 
@@ -102,7 +103,7 @@ class Trial:
             self.cluster.kubernetes.apply([self.cluster.controller(self.culprit)])
         self.steps += self.fault.cure
 
-    def advance(self, entries: list[Entry], now: float) -> None:
+    def advance(self, entries: list[Entry], is_calm: bool, now: float) -> None:
         case = self.case
         while self.steps and now >= self.waits_until:
             self.take(self.steps[0])
@@ -118,12 +119,14 @@ class Trial:
         repaired_at = max((entry.applied_at for entry in case.repairs(entries)), default=math.inf)
         needs_cure = self.fault.remedy or self.fault.cure
         cured_at = case.healed_at if math.isfinite(case.healed_at) else repaired_at
-        if needs_cure and is_good and now >= cured_at + GOOD_FOR_S:
+        # Pages and proposals can come late, and those of a shared cause must still count.
+        aftermath_s = CALM_S_MAX if self.fault.is_shared and not is_calm else 0
+        if needs_cure and is_good and now >= cured_at + GOOD_FOR_S + aftermath_s:
             self.end(True, entries, now)
         elif now >= case.healed_at + RECOVERY_S + GOOD_FOR_S or (not needs_cure and now >= limit):
             self.end(is_good, entries, now)
         elif math.isinf(case.healed_at) and now >= limit:
-            is_recovering = 0 <= now - repaired_at < RECOVERY_S and now < limit + RECOVERY_S
+            is_recovering = now >= repaired_at and (is_good or now < min(repaired_at, limit) + RECOVERY_S)
             if not is_recovering:
                 self.heal()
 
@@ -132,11 +135,11 @@ class Trial:
         self.say(f"{self.case.outcome(entries)}; requests are {'good' if is_good else 'STILL BAD'}")
 
     def see_incident(self, record: Json, now: float) -> None:
-        """Reads a new state of an incident. One from before the fault counts only while it is open."""
+        """Reads a new state of an incident. One from before the fault counts only if it has a new anomaly."""
         incident = record["incident"]
-        is_current = incident["status"] != "resolved" or incident["id"] in self.case.incidents
+        times_ms = (incident["opened_at"], *(anomaly["onset"] for anomaly in incident["anomalies"]))
         is_own = any(self.case.covers(workload_of(one)) for one in (incident["service"], *incident["services"]))
-        if is_own and (is_current or incident["opened_at"] / 1000 >= self.case.began_at):
+        if is_own and (incident["id"] in self.case.incidents or max(times_ms) / 1000 >= self.case.began_at):
             self.records.append({"seen_at": now, **record})
             texts = self.case.incidents.setdefault(incident["id"], set())
             texts |= {incident["service"], (record.get("diagnosis") or {}).get("sentence", "")}
@@ -144,7 +147,9 @@ class Trial:
                 texts.clear()
 
     def see_page(self, page: Json) -> None:
-        text = f"{page['key']} {page['text']}"
+        text, incident = f"{page['key']} {page['text']}", page["key"].partition("|")[0]
+        if incident in self.journal.incidents and incident not in self.case.incidents:
+            return
         if self.fault.is_shared or any(f"/{namespace}/" in text for namespace in self.case.namespaces):
             self.pages.append(page)
             self.case.pages.setdefault(page["key"], set()).add(page["text"])
@@ -197,9 +202,9 @@ class Run:
         self.wants_new_program = False
 
     def say(self, who: str, topic: str, text: str) -> None:
-        """Leaves out what was last said on this topic."""
-        if self.last_said.get(topic) != text:
-            self.last_said[topic] = text
+        """Leaves out what was last said on this topic, even if its numbers have changed."""
+        if self.last_said.get(topic) != (words := re.sub(r"\d+", "", text)):
+            self.last_said[topic] = words
             self.journal.say(who, text)
 
     def is_rolled_out(self) -> bool:
@@ -257,7 +262,10 @@ class Run:
             except subprocess.CalledProcessError as error:
                 self.say("", f"approval of {waiting}", describe(error))
         for trial in active:
-            trial.advance(entries, now)
+            trial.advance(entries, self.is_calm(), now)
+
+    def is_calm(self) -> bool:
+        return all(one["incident"]["status"] == "resolved" for one in self.journal.incidents.values())
 
     def begin_next_fault(self, warm_at: float) -> None:
         now, cases = time.time(), [trial.case for trial in self.trials if math.isfinite(trial.case.began_at)]
@@ -266,8 +274,8 @@ class Run:
         case = self.trials[len(cases)].case
         begins_at = max([warm_at, *(one.began_at + (self.options.stagger or STAGGER_S) for one in cases)])
         if case.fault.is_shared and cases:
-            is_calm = all(one["incident"]["status"] == "resolved" for one in self.journal.incidents.values())
-            begins_at = max(one.ended_at for one in cases) + (0 if is_calm else CALM_S_MAX)
+            has_waited = cases[-1].fault.is_shared or self.is_calm()
+            begins_at = max(one.ended_at for one in cases) + (0 if has_waited else CALM_S_MAX)
         if now >= begins_at:
             case.began_at = now
 
