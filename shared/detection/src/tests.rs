@@ -2,6 +2,7 @@
 
 mod attribution;
 mod bad_input;
+mod clues;
 mod containers;
 mod default_sdk;
 mod direct;

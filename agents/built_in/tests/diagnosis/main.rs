@@ -5,6 +5,7 @@ mod abstain;
 mod attacks;
 mod causes;
 mod circumstances;
+mod comparisons;
 mod injection;
 mod investigation;
 mod knowledge;
@@ -114,6 +115,11 @@ impl IncidentScene {
 
     /// Adds a symptom that lasts from `onset` until now.
     fn with_symptom(mut self, service: &str, symptom: Symptom, onset: i64) -> Self {
+        // A latency is in ms.
+        let unit = match symptom {
+            Symptom::LatencyHigh | Symptom::DependencyLatencyHigh => 500.0,
+            _ => 1.0,
+        };
         self.anomalies.push(Anomaly {
             service: service_id(service),
             pod: None,
@@ -122,8 +128,8 @@ impl IncidentScene {
             series: format!("{symptom:?}"),
             score: 8.0,
             direction: Direction::Up,
-            value: 9.0,
-            expected: 1.0,
+            value: 9.0 * unit,
+            expected: unit,
             onset: timestamp_at_second(onset),
             last_seen: self.context.now,
             peer: None,

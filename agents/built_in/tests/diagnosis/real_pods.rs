@@ -149,7 +149,7 @@ fn release_with_severe_harm_needs_no_minutes() {
     }
     assert_eq!(remedy(&after_hiccup).unwrap().0, Cause::BadDeployment);
     let mut mild = release(110);
-    mild.anomalies[0].value = 1.6;
+    mild.anomalies[0].value = 1.6 * mild.anomalies[0].expected;
     assert!(is_waiting(&mild));
 }
 

@@ -101,6 +101,33 @@ fn approved_action_is_needed_while_incident_is_open() {
     );
 }
 
+#[test]
+fn proposal_is_withdrawn_when_its_incident_is_merged_unless_it_has_started() {
+    let mut case = sample_case();
+    case.mark_waiting_for_ledger();
+    case.entry_state = Some(EntryState::AwaitingApproval);
+    assert_eq!(case.reason_to_withdraw(), None);
+    case.incident.merged_into = Some("dns".into());
+    assert!(case.reason_to_withdraw().unwrap().ends_with("incident dns"));
+    case.entry_state = Some(EntryState::Claimed);
+    assert_eq!(case.reason_to_withdraw(), None);
+}
+
+#[test]
+fn slight_delay_pages_nobody() {
+    let pages = |value| {
+        let mut case = sample_case();
+        case.incident.anomalies = vec![Anomaly {
+            detector: DetectorKind::Baseline,
+            value,
+            expected: 80.0,
+            ..anomaly(Symptom::LatencyHigh, 600)
+        }];
+        case.needs_operator(Timestamp(600_000), 60_000, 5_000)
+    };
+    assert_eq!((pages(167.0), pages(400.0)), (false, true));
+}
+
 fn withdrawn_entry(rule: LimitRule, approved_by: Option<&str>) -> LedgerEntry {
     let work = Work::Do {
         action: proposal("i").action,

@@ -11,8 +11,8 @@ use picket_agent_runtime::causes::DiagnosticSign::{
 use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT, WaitInputs,
     ZERO_WEIGHT, error_and_latency_flags, has_lasting_severe_harm,
-    impact_shares_and_recovery_thresholds, reason_to_wait_for_recent_rollout,
-    reason_to_leave_mild_harm, reason_to_wait_for_recovery, sign_weights, symptom_weights,
+    impact_shares_and_recovery_thresholds, reason_to_leave_mild_harm,
+    reason_to_wait_for_recent_rollout, reason_to_wait_for_recovery, sign_weights, symptom_weights,
 };
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;

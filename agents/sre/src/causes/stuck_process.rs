@@ -7,8 +7,8 @@ use picket_agent_runtime::causes::DiagnosticSign::{
 };
 use picket_agent_runtime::causes::{
     CONFUSABLE_PRIOR_LOG_ODDS, CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, Lead,
-    MODERATE_WEIGHT, RemedyTarget, STRONG_WEIGHT, WEAK_WEIGHT, ZERO_WEIGHT, reason_to_leave_mild_harm,
-    sign_weights, symptom_weights,
+    MODERATE_WEIGHT, RemedyTarget, STRONG_WEIGHT, WEAK_WEIGHT, ZERO_WEIGHT,
+    reason_to_leave_mild_harm, sign_weights, symptom_weights,
 };
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
@@ -76,8 +76,8 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
 
 fn lies_elsewhere(signs: &DiagnosticSignEvaluator<'_>) -> bool {
     let contrast = signs.clues().and_then(|clues| clues.contrast());
-    let is_of_node_or_release = contrast
-        .is_some_and(|one| matches!(one.by, Difference::Node(_) | Difference::NewRevision));
+    let is_of_node_or_release =
+        contrast.is_some_and(|one| matches!(one.by, Difference::Node(_) | Difference::NewRevision));
     is_of_node_or_release || signs.follows_neighbour() || signs.dependency_outage().is_some()
 }
 
@@ -99,14 +99,20 @@ fn is_undisturbed(signs: &DiagnosticSignEvaluator<'_>) -> bool {
         && !signs.anomalies_of(signs.service).any(|a| {
             matches!(
                 a.symptom,
-                S::Restarts | S::CrashLoop | S::OomKilled | S::MemoryHigh | S::CpuHigh | S::TrafficHigh
+                S::Restarts
+                    | S::CrashLoop
+                    | S::OomKilled
+                    | S::MemoryHigh
+                    | S::CpuHigh
+                    | S::TrafficHigh
             )
         })
 }
 
 fn odd_pod(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     let clues = signs.clues()?;
-    let contrast = (clues.contrast()).filter(|one| one.by == Difference::Pods && is_undisturbed(signs))?;
+    let contrast =
+        (clues.contrast()).filter(|one| one.by == Difference::Pods && is_undisturbed(signs))?;
     let name = &signs.service.name;
     let clause = match contrast.bad_pods.len() {
         1 => format!("one pod of {name} does badly while its siblings are well"),
@@ -118,7 +124,10 @@ fn odd_pod(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     Some(Lead {
         clause,
         evidence: vec![contrast.to_string()],
-        act_from: signs.readings?.degraded_since?.plus_ms(HARM_BEFORE_RESTART_MS),
+        act_from: signs
+            .readings?
+            .degraded_since?
+            .plus_ms(HARM_BEFORE_RESTART_MS),
         doubt: (!is_proven).then_some("the pod's node or connections may be at fault instead"),
         advice: None,
     })
@@ -136,7 +145,9 @@ fn old_secret(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     if !(is_refused || is_in_time) || clues.is_well(clues.recent()) {
         return None;
     }
-    let mut evidence = vec![format!("Secret {secret:.80} changed after the pods of {name} started")];
+    let mut evidence = vec![format!(
+        "Secret {secret:.80} changed after the pods of {name} started"
+    )];
     evidence.extend(is_refused.then(|| format!("{name} reports failed authentication")));
     Some(Lead {
         clause: format!("{name} probably still uses old credentials"),
@@ -175,8 +186,15 @@ fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     }
     let mut complaints = signs.incident.anomalies.iter();
     complaints.find_map(|complaint| {
-        let caller = signs.context.readings.get(&complaint.service)?.clues.as_deref()?;
-        let calls = *caller.calls.get(complaint.peer.as_ref().filter(|p| *p == signs.service)?)?;
+        let caller = signs
+            .context
+            .readings
+            .get(&complaint.service)?
+            .clues
+            .as_deref()?;
+        let calls = *caller
+            .calls
+            .get(complaint.peer.as_ref().filter(|p| *p == signs.service)?)?;
         let waits = calls.mean_ms() >= WAITING_CALL_MS || caller.has_error(ErrorKind::Timeout, now);
         let is_callers_fault = caller.has_error(ErrorKind::Lookup, now)
             || caller.has_error(ErrorKind::Authentication, now);
@@ -186,7 +204,9 @@ fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
                 format!("calls from {} wait for it: {calls}", complaint.service.name),
                 format!("the pods of {name} are ready and have not crashed"),
             ],
-            act_from: complaint.onset.plus_ms(HARM_BEFORE_RESTART_OF_DEPENDENCY_MS),
+            act_from: complaint
+                .onset
+                .plus_ms(HARM_BEFORE_RESTART_OF_DEPENDENCY_MS),
             doubt: Some("only its callers show the fault, so it may be in the network instead"),
             advice: None,
         })

@@ -2,6 +2,7 @@
 
 mod lifecycle;
 mod overlapping;
+mod shared;
 
 use super::{CorrelationSettings, Correlator, IncidentEvent};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};

@@ -18,6 +18,7 @@ fn workload(namespace: &str, name: &str, pod: &str, aliases: &[&str]) -> Workloa
         ips: vec![format!("ip-{pod}")],
         containers: vec![format!("container-{pod}")],
         created: None,
+        node: None,
     };
     WorkloadNames {
         workload: service_id(namespace, name),

@@ -68,6 +68,7 @@ const fn pods(desired: u32, total: u32, ready: u32) -> WorkloadPods {
         crashed_at: None,
         oom_killed_at: None,
         ran_ms: None,
+        hangs_since: None,
     };
     WorkloadPods {
         desired,

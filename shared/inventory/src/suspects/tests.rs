@@ -399,6 +399,46 @@ fn repeated_change_names_the_cron_job_that_may_write_the_object() {
     assert_eq!(suspect.repeated_by.as_deref(), Some("CronJob shop/sync"));
 }
 
+/// Returns the suspects after each manager has rolled out its image.
+fn after_releases(releases: &[(&str, &str)]) -> Vec<Suspect> {
+    let mut shop = Shop::new();
+    for (manager, image) in releases {
+        let mut api = deployment("api");
+        api["spec"]["template"]["spec"]["containers"][0]["image"] = (*image).into();
+        shop.put_as(manager, Kind::Deployment, "api", api);
+        shop.start_pod(
+            "api",
+            json!({"conditions": [{"type": "Ready", "status": "True"}]}),
+        );
+        shop.wait(1);
+    }
+    shop.of_failing_calls()
+}
+
+#[test]
+fn rollback_by_picket_clears_itself_and_the_releases_before_it() {
+    let releases = [
+        ("kubectl", "app:2"),
+        ("kubectl", "app:3"),
+        ("picket", "app:1"),
+    ];
+    assert_ne!(after_releases(&releases[..2]), []);
+    assert_eq!(after_releases(&releases), []);
+}
+
+#[test]
+fn delivery_controller_repeats_a_change_only_against_a_direct_write() {
+    const ARGO: &str = "argocd-controller";
+    let repeated = |repairer| {
+        let suspects = after_releases(&[(ARGO, "app:2"), (repairer, "app:1"), (ARGO, "app:2")]);
+        suspects[0].repeated_by.clone()
+    };
+    assert_eq!(
+        (repeated(ARGO), repeated("picket")),
+        (None, Some(ARGO.to_owned()))
+    );
+}
+
 #[test]
 fn repair_of_a_port_is_no_suspect_while_the_symptom_lingers() {
     let mut shop = Shop::new();

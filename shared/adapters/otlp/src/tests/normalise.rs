@@ -511,6 +511,12 @@ fn converts_spans_and_logs() {
         (SpanKind::Client, true, Some("stock"), 20)
     );
     assert!(!span.attributes.contains_key("peer.service"));
+    let mut failed = request_with_one_span();
+    let status = &mut failed.resource_spans[0].scope_spans[0].spans[0].status;
+    status.as_mut().unwrap().message = "no such host".into();
+    let (batches, _) = normalise_traces(&failed, &"east".into(), CLOCK_START);
+    assert!(matches!(&batches[0].signals[0], Signal::Span(span)
+        if span.attributes.value("otel.status_description") == Some("no such host")));
     let mut wrong = request_with_one_span();
     wrong.resource_spans[0].scope_spans[0].spans[0].trace_id = vec![0; 16];
     assert_eq!(

@@ -101,6 +101,16 @@ fn three_worse_samples_mean_regression() {
 }
 
 #[test]
+fn time_of_a_shared_fault_counts_against_no_action() {
+    let sample = |at| HealthSample {
+        is_amid_shared_fault: true,
+        ..sample_of_target(health(at, 0.5, 0.4, &[Symptom::ErrorRateHigh]))
+    };
+    let watch = watched_rollback((15..=60).step_by(5).map(sample).collect());
+    assert_eq!(grade_of(&watch, 60), Some("inconclusive"));
+}
+
+#[test]
 fn served_requests_may_take_longer_than_failed_ones() {
     let grade = |errors_before| {
         let served = [15, 20, 25].map(|at| sample_of_target(health(at, 0.09, 0.0, &[])));

@@ -40,6 +40,17 @@ mod tests {
     use serde_json::json;
 
     #[test]
+    fn pod_hangs_if_it_lost_its_readiness_while_it_ran() {
+        let hangs = |lost: &str| {
+            let running = json!({"running": {"startedAt": "2026-01-05T08:00:05Z"}});
+            let pod = json!({"status": {"containerStatuses": [{"ready": false, "state": running}],
+                "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": lost}]}});
+            PodSummary::from_json(&pod).group.hangs_since.is_some()
+        };
+        assert!(hangs("2026-01-05T08:15:00Z") && !hangs("2026-01-05T08:00:00Z"));
+    }
+
+    #[test]
     fn crashes_of_old_pods_are_kept_apart() {
         const REVISION: &str = "deployment.kubernetes.io/revision";
         let workload = json!({"kind": "Deployment", "metadata": {"annotations": {REVISION: "2"}},

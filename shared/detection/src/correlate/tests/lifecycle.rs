@@ -83,7 +83,7 @@ fn number_of_open_incidents_is_limited() {
     );
     assert_eq!(bench.correlator.suppressed_incident_count(), 45);
     let others: Vec<_> = (0..50)
-        .map(|i| anomaly(&format!("s{i}"), Symptom::LatencyHigh, 0))
+        .map(|i| object_anomaly(&format!("s{i}"), Symptom::DiskFilling, "data"))
         .collect();
     bench.ingest_as_seen_at(5, &others);
     assert_eq!(

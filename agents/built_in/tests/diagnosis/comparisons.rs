@@ -1,0 +1,284 @@
+//! Faults of running systems, which only a comparison shows.
+
+use super::*;
+use picket_core::action::RemediationKind::{self, Rollback, RolloutRestart};
+use picket_core::anomaly::SHARED_FAULT;
+use picket_core::clues::{Clues, ErrorKind, PodRequests, RequestCounts, SeenError};
+use picket_core::pods::{PodGroup, WorkloadPods};
+use picket_core::revisions::{Revision, TemplateId};
+use picket_diagnosis::whereabouts::describe_whereabouts;
+
+const fn requests(failed: f64, ms: f64) -> RequestCounts {
+    RequestCounts {
+        all: 30.0,
+        failed,
+        total_ms: 30.0 * ms,
+    }
+}
+
+const WELL: RequestCounts = requests(0.0, 20.0);
+const FAILING: RequestCounts = requests(30.0, 20.0);
+const TIMING_OUT: RequestCounts = requests(30.0, 2_000.0);
+
+fn pod(name: &str, started_s: i64, first: RequestCounts, recent: RequestCounts) -> PodRequests {
+    PodRequests {
+        name: name.into(),
+        first_at: timestamp_at_second(started_s),
+        first,
+        recent,
+        ..PodRequests::default()
+    }
+}
+
+impl IncidentScene {
+    fn edit_clues(self, service: &str, edit: impl FnOnce(&mut Clues)) -> Self {
+        self.edit_readings(service, |r| edit(r.clues.get_or_insert_default()))
+    }
+
+    fn with_error(self, service: &str, kind: ErrorKind, text: &str) -> Self {
+        let error = SeenError {
+            kind,
+            text: text.into(),
+            first_at: timestamp_at_second(600),
+            last_at: self.context.now,
+        };
+        self.edit_clues(service, |clues| clues.errors.push(error))
+    }
+
+    /// Returns the target and the kind of the remedy, and whether it needs approval.
+    fn remedy(&self) -> Option<(String, RemediationKind, bool)> {
+        let verdict = self.diagnose().verdict;
+        let (_, action) = verdict.remedy()?;
+        let is_offer = matches!(verdict, Verdict::Abstained { .. });
+        Some((action.service.name.clone(), action.kind(), is_offer))
+    }
+}
+
+fn offer(service: &str, kind: RemediationKind) -> Option<(String, RemediationKind, bool)> {
+    Some((service.into(), kind, true))
+}
+
+/// `pricing` has failed requests since second 600.
+fn failing(now: i64, pods: &[PodRequests]) -> IncidentScene {
+    IncidentScene::new(now)
+        .with_symptom("pricing", Symptom::ErrorRateHigh, 600)
+        .edit_readings("pricing", |r| {
+            r.degraded_since = Some(timestamp_at_second(600))
+        })
+        .edit_clues("pricing", |clues| clues.pods = pods.to_vec())
+}
+
+fn with_pods(
+    scene: IncidentScene,
+    service: &str,
+    ready: u32,
+    hangs_s: Option<i64>,
+) -> IncidentScene {
+    let current = PodGroup {
+        total: 2,
+        ready,
+        hangs_since: hangs_s.map(timestamp_at_second),
+        ..PodGroup::default()
+    };
+    let pods = WorkloadPods {
+        desired: 2,
+        current,
+        ..WorkloadPods::default()
+    };
+    scene.edit_readings(service, |r| r.pods = Some(pods))
+}
+
+/// `db` has no telemetry.
+fn with_calls_to_db(scene: IncidentScene, calls: RequestCounts) -> IncidentScene {
+    with_pods(scene, "db", 2, None)
+        .with_symptom("pricing", Symptom::DependencyErrorsHigh, 600)
+        .edit_last_anomaly(|a| a.peer = Some(service_id("db")))
+        .edit_readings("db", |r| r.request_rate = None)
+        .edit_clues("pricing", |clues| {
+            clues.calls = [(service_id("db"), calls)].into()
+        })
+}
+
+#[test]
+fn one_failing_pod_is_restarted_unless_its_node_is_the_difference() {
+    let mut pods =
+        [("a", WELL), ("b", WELL), ("c", FAILING)].map(|(name, now)| pod(name, 0, WELL, now));
+    assert_eq!(failing(630, &pods).remedy(), None);
+    let scene = failing(650, &pods);
+    assert_eq!(
+        scene.remedy(),
+        Some(("pricing".into(), RolloutRestart, false))
+    );
+    assert!(scene.diagnose().sentence.contains("pod c: 30 of 30 failed"));
+    pods[1].recent = FAILING;
+    (pods[1].node, pods[2].node) = (Some("two".into()), Some("two".into()));
+    assert_eq!(failing(650, &pods).remedy(), None);
+}
+
+#[test]
+fn hanging_dependency_is_blamed_instead_of_a_release_that_began_well() {
+    let scene = |now, first, calls| {
+        let scene = failing(now, &[pod("a", 530, first, TIMING_OUT)]).with_rollout("pricing", 525);
+        with_calls_to_db(scene, calls)
+    };
+    assert_eq!(scene(660, WELL, TIMING_OUT).remedy(), None);
+    assert_eq!(
+        scene(680, WELL, TIMING_OUT).remedy(),
+        offer("db", RolloutRestart)
+    );
+    assert_eq!(
+        scene(680, TIMING_OUT, TIMING_OUT).remedy(),
+        offer("pricing", Rollback)
+    );
+    assert_eq!(
+        scene(680, WELL, FAILING).remedy(),
+        None,
+        "it answers, with errors"
+    );
+    let without_dns = scene(680, WELL, TIMING_OUT).with_error("pricing", ErrorKind::Lookup, "");
+    assert_eq!(without_dns.remedy(), None);
+}
+
+#[test]
+fn release_is_rolled_back_without_approval_only_if_nothing_else_explains_it() {
+    let release = |pods: &[_]| failing(680, pods).with_rollout("pricing", 580);
+    let (bad, old) = (pod("new", 590, FAILING, FAILING), |now| {
+        pod("old", 0, WELL, now)
+    });
+    let scene = release(&[bad.clone(), old(RequestCounts::default())]);
+    assert_eq!(scene.remedy(), Some(("pricing".into(), Rollback, false)));
+    for doubtful in [
+        scene.edit_clues("pricing", |clues| clues.is_amid_shared_fault = true),
+        release(&[bad, old(FAILING)]),
+        release(&[pod("new", 585, WELL, FAILING)]),
+    ] {
+        assert_eq!(doubtful.remedy(), offer("pricing", Rollback));
+    }
+}
+
+#[test]
+fn late_failure_gets_an_offer_but_never_of_a_revision_that_was_taken_out() {
+    let target = |taken_out: &[&str]| {
+        let revision = |(number, template, at)| Revision {
+            number,
+            template: TemplateId::from_template(template),
+            created: Some(timestamp_at_second(at)),
+            ready_since: None,
+        };
+        let scene = failing(680, &[pod("a", 305, WELL, FAILING)]).edit_readings("pricing", |r| {
+            let history = &mut r.circumstances.history;
+            history.revisions = [(3, "c", 300), (2, "b", -900), (1, "a", -9_000)]
+                .map(revision)
+                .into();
+            history.taken_out = taken_out
+                .iter()
+                .map(|t| TemplateId::from_template(t))
+                .collect();
+        });
+        assert!(scene.remedy().is_none_or(|(.., is_offer)| is_offer));
+        scene
+            .diagnose()
+            .verdict
+            .remedy()
+            .map(|(_, action)| action.remediation.clone())
+    };
+    let to = |to_revision| Some(picket_core::action::Remediation::Rollback { to_revision });
+    assert_eq!(
+        (target(&[]), target(&["b"]), target(&["a", "b"])),
+        (to(2), to(1), None)
+    );
+}
+
+#[test]
+fn pods_that_hang_get_a_restart_and_advice() {
+    let unready =
+        || IncidentScene::new(660).with_symptom("index", Symptom::ReplicasUnavailable, 620);
+    let scene = with_pods(unready(), "index", 0, Some(600));
+    assert_eq!(scene.remedy(), offer("index", RolloutRestart));
+    assert!(scene.diagnose().sentence.contains("Add a liveness probe"));
+    assert_eq!(with_pods(unready(), "index", 0, None).remedy(), None);
+}
+
+#[test]
+fn failed_authentication_after_a_changed_secret_gets_a_restart() {
+    let scene = |kind| {
+        failing(660, &[pod("a", 0, WELL, FAILING)])
+            .with_error("pricing", kind, "")
+            .edit_clues("pricing", |c| {
+                c.changed_secret = Some(("db".into(), timestamp_at_second(590)))
+            })
+    };
+    assert_eq!(
+        scene(ErrorKind::Authentication).remedy(),
+        offer("pricing", RolloutRestart)
+    );
+    assert_eq!(scene(ErrorKind::Other).remedy(), None);
+}
+
+#[test]
+fn slowness_gets_no_remedy_if_it_is_slight_or_nothing_shows_its_cause() {
+    let slow = |ms| {
+        IncidentScene::new(800)
+            .with_symptom("index", Symptom::LatencyHigh, 600)
+            .edit_last_anomaly(|a| (a.value, a.expected) = (ms, 80.0))
+            .edit_readings("index", |r| {
+                r.degraded_since = Some(timestamp_at_second(600))
+            })
+    };
+    assert_eq!(slow(1_500.0).remedy(), offer("index", RolloutRestart));
+    assert_eq!(slow(167.0).remedy(), None);
+    assert_eq!(slow(167.0).with_rollout("index", 590).remedy(), None);
+    let unmeasured = slow(1_500.0).edit_readings("index", |r| r.cpu_utilization = None);
+    assert_eq!(unmeasured.remedy(), None);
+}
+
+#[test]
+fn victims_of_a_shared_fault_get_nothing() {
+    let scene = IncidentScene::new(800)
+        .with_symptom("Node/one", SHARED_FAULT, 500)
+        .edit_last_anomaly(|a| a.series = "Node one is short of CPU".into())
+        .with_symptom("index", Symptom::ErrorRateHigh, 600)
+        .with_rollout("index", 590);
+    assert_eq!(scene.expect_abstention(), Abstention::LeftToPerson);
+    let expected =
+        "Node one is short of CPU. It affects shop/index. Picket proposes nothing for them.";
+    assert_eq!(scene.diagnose().sentence, expected);
+}
+
+#[test]
+fn unknown_cause_comes_with_a_place_an_error_and_a_command() {
+    let scene = with_pods(
+        failing(660, &[pod("a", 0, WELL, FAILING)]),
+        "pricing",
+        2,
+        None,
+    )
+    .with_error(
+        "pricing",
+        ErrorKind::Other,
+        "cannot open postgres://app:s3cr3tpass@db/shop",
+    );
+    let text = describe_whereabouts(&scene.incident(), &scene.diagnose(), &scene.context, |_| {
+        None
+    })
+    .unwrap();
+    let start = "The failure begins at pricing (its requests: 30 of 30 failed, mean 20 ms). New error \
+                 in pricing: cannot open postgres://";
+    assert!(
+        text.starts_with(start) && !text.contains("s3cr3tpass"),
+        "{text}"
+    );
+    assert!(
+        text.ends_with("Next: kubectl -n shop logs deployment/pricing --tail=50"),
+        "{text}"
+    );
+}
+
+#[test]
+fn evidence_never_denies_pods_that_the_api_shows_missing() {
+    let crashing = IncidentScene::new(660).with_symptom("index", Symptom::CrashLoop, 600);
+    let diagnosis = with_pods(crashing.with_rollout("index", 590), "index", 0, None).diagnose();
+    assert!(matches!(diagnosis.verdict, Verdict::Cause { .. }));
+    let denies = |text: &str| text.contains("does not show: fewer pods");
+    assert!(!diagnosis.evidence.iter().any(|one| denies(&one.text)));
+}

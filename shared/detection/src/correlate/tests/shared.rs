@@ -1,0 +1,225 @@
+//! Twelve namespaces on one node, in each of which `front` calls `api`.
+
+use super::*;
+use crate::{NodeLoad, PodUsage, Surroundings};
+use picket_core::clues::{Clues, ErrorKind, SeenError};
+use picket_core::workload_names::NodeState;
+use std::sync::Arc;
+
+fn id(team: usize, name: &str) -> ServiceId {
+    ServiceId::new("east", &format!("team{team}"), name)
+}
+
+struct Cluster {
+    fixture: CorrelatorFixture,
+    around: Surroundings,
+    anomalies: Vec<Anomaly>,
+}
+
+impl Cluster {
+    fn new(is_traced: bool) -> Self {
+        let mut fixture = CorrelatorFixture::new();
+        let mut around = Surroundings::default();
+        fixture.graph = ServiceGraph::default();
+        for team in 0..12 {
+            let (front, api) = (id(team, "front"), id(team, "api"));
+            if is_traced {
+                fixture.graph.observe_call(&front, &api, Timestamp(0), 1);
+            }
+            for (service, usual_ms) in [(front, 30.0), (api, 20.0)] {
+                let clues = Clues {
+                    nodes: ["one".to_owned()].into(),
+                    callees_unknown: !is_traced,
+                    usual_ms: Some(usual_ms),
+                    ..Clues::default()
+                };
+                around.clues.insert(service, clues);
+            }
+        }
+        let monitored = around.clues.keys().cloned().collect();
+        fixture.correlator.set_monitored_services(monitored);
+        Self {
+            fixture,
+            around,
+            anomalies: Vec::new(),
+        }
+    }
+
+    fn add(
+        &mut self,
+        service: ServiceId,
+        symptom: Symptom,
+        value: f64,
+        onset_s: i64,
+    ) -> &mut Anomaly {
+        self.anomalies.push(Anomaly {
+            service,
+            value,
+            ..anomaly("", symptom, onset_s)
+        });
+        self.anomalies.last_mut().unwrap()
+    }
+
+    fn slow(&mut self, team: usize, ms: f64, onset_s: i64) {
+        for name in ["front", "api"] {
+            self.add(id(team, name), Symptom::LatencyHigh, ms, onset_s);
+        }
+    }
+
+    fn lose_calls(&mut self, team: usize, onset_s: i64) {
+        self.add(id(team, "front"), Symptom::ErrorRateHigh, 1.0, onset_s);
+        let calls = self.add(
+            id(team, "front"),
+            Symptom::DependencyErrorsHigh,
+            1.0,
+            onset_s,
+        );
+        calls.peer = Some(id(team, "api"));
+    }
+
+    /// Returns the roots of the open incidents after these seconds.
+    fn run(&mut self, seconds: std::ops::Range<i64>) -> Vec<String> {
+        (self.fixture.correlator).set_surroundings(Arc::new(self.around.clone()));
+        for second in seconds.step_by(5) {
+            let begun = self
+                .anomalies
+                .iter()
+                .filter(|a| a.onset <= at_second(second));
+            (self.fixture).ingest_as_seen_at(second, &begun.cloned().collect::<Vec<_>>());
+        }
+        let open = self.fixture.open_incidents();
+        let mut roots: Vec<_> = open.iter().map(|one| one.service.to_string()).collect();
+        roots.sort();
+        roots
+    }
+
+    fn shared_fault(&self) -> &str {
+        let mut open = self.fixture.open_incidents().into_iter();
+        &open.find_map(Incident::shared_fault).unwrap().series
+    }
+}
+
+#[test]
+fn failed_lookups_join_earlier_incidents_under_the_dns() {
+    let mut cluster = Cluster::new(true);
+    cluster.around.dns = Some(ServiceId::new("east", "kube-system", "coredns"));
+    cluster.lose_calls(0, 0);
+    cluster.lose_calls(1, 20);
+    assert_eq!(cluster.run(0..40).len(), 2);
+    for team in [0, 1] {
+        let error = SeenError {
+            kind: ErrorKind::Lookup,
+            text: String::new(),
+            first_at: at_second(40),
+            last_at: at_second(40),
+        };
+        cluster
+            .around
+            .clues
+            .get_mut(&id(team, "front"))
+            .unwrap()
+            .errors = vec![error];
+    }
+    cluster.lose_calls(2, 45);
+    let dns = ["east/kube-system/coredns"];
+    assert_eq!(cluster.run(40..60), dns);
+    assert!(cluster.shared_fault().contains("DNS"));
+    assert_eq!(cluster.run(60..270), dns, "victims get time to recover");
+    assert_eq!(
+        cluster.run(270..330).len(),
+        3,
+        "and then count by themselves"
+    );
+}
+
+#[test]
+fn node_names_the_pod_that_takes_its_cpu_and_leaves_own_faults_apart() {
+    let mut cluster = Cluster::new(true);
+    let hog = PodUsage {
+        pod: "batch-1".into(),
+        cores: 1.2,
+        ..PodUsage::default()
+    };
+    let load = NodeLoad {
+        state: NodeState {
+            millicores: 2_000,
+            trouble: None,
+        },
+        pods: vec![(id(11, "batch"), hog)],
+        monitored: 24,
+    };
+    cluster.around.nodes.insert("one".into(), load);
+    cluster.slow(0, 400.0, 0);
+    cluster.slow(1, 300.0, 200);
+    // Of two releases, one does no worse than its neighbours.
+    cluster.slow(2, 400.0, 210);
+    cluster.add(id(3, "api"), Symptom::ErrorRateHigh, 0.4, 210);
+    cluster.around.releases = [2, 3].map(|team| (id(team, "api"), at_second(190))).into();
+    assert_eq!(cluster.run(0..240), ["east/_/Node/one", "east/team3/api"]);
+    assert!(
+        cluster
+            .shared_fault()
+            .contains("short of CPU, and pod team11/batch-1")
+    );
+}
+
+#[test]
+fn failures_without_a_name_are_one_incident_only_if_they_are_no_coincidence() {
+    let roots = |teams: usize, apart_s: i64| {
+        let mut cluster = Cluster::new(true);
+        (0..teams).for_each(|team| cluster.slow(team, 900.0, team as i64 * apart_s));
+        cluster.run(0..300)
+    };
+    assert_eq!(roots(3, 5), ["east/_/Cluster/east"], "a few at once");
+    assert_eq!(roots(6, 40), ["east/_/Cluster/east"], "half of the cluster");
+    assert_eq!(roots(4, 40).len(), 4);
+    assert_eq!(roots(2, 0).len(), 2);
+}
+
+#[test]
+fn crowd_that_slows_a_little_hides_no_real_fault() {
+    let mut cluster = Cluster::new(true);
+    (0..8).for_each(|team| cluster.slow(team, 60.0, 0));
+    cluster.slow(8, 1_500.0, 10);
+    assert_eq!(
+        cluster.run(0..60),
+        ["east/_/Cluster/east", "east/team8/api"]
+    );
+}
+
+#[test]
+fn failures_that_changes_explain_share_no_cause_even_after_their_repair() {
+    let mut cluster = Cluster::new(true);
+    (0..4).for_each(|team| cluster.lose_calls(team, 0));
+    cluster.run(0..10);
+    cluster.around.broken_by_change = (0..4).map(|team| id(team, "front")).collect();
+    cluster.run(10..40);
+    cluster.around.broken_by_change.clear();
+    assert_eq!(cluster.run(40..90).len(), 4);
+}
+
+#[test]
+fn without_calls_a_namespace_has_one_incident_that_begins_at_the_likely_callee() {
+    let root = |edit: fn(&mut Cluster)| {
+        let mut cluster = Cluster::new(false);
+        cluster.add(id(0, "front"), Symptom::LatencyHigh, 1_500.0, 0);
+        edit(&mut cluster);
+        cluster.run(0..60)
+    };
+    let slow_api = |c: &mut Cluster| _ = c.add(id(0, "api"), Symptom::LatencyHigh, 1_500.0, 20);
+    assert_eq!(root(slow_api), ["east/team0/api"]);
+    let zero = |c: &mut Cluster| _ = c.around.lost_pods.insert(id(0, "db"), at_second(-10));
+    assert_eq!(root(zero), ["east/team0/db"]);
+    let old = |c: &mut Cluster| _ = c.around.lost_pods.insert(id(0, "db"), at_second(-900));
+    assert_eq!(root(old), ["east/team0/front"]);
+}
+
+#[test]
+fn without_calls_a_workload_that_lost_its_pods_explains_other_namespaces() {
+    let mut cluster = Cluster::new(false);
+    for team in 0..3 {
+        cluster.add(id(team, "api"), Symptom::ErrorRateHigh, 1.0, 20);
+    }
+    cluster.around.lost_pods.insert(id(9, "db"), at_second(0));
+    assert_eq!(cluster.run(0..60), ["east/team9/db"]);
+}
