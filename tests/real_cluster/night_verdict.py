@@ -88,12 +88,17 @@ class Case:
             and entry.to_revision not in self.bad_revisions
         ]
 
+    def names_cause(self, incident: str) -> bool:
+        """The namespace has the fault's name, which must not count as a diagnosis."""
+        paged = (text for key, texts in self.pages.items() if key.partition("|")[0] == incident for text in texts)
+        said = "\n".join([*self.incidents[incident], *paged]).replace(self.fault.name, "")
+        return any(re.search(rf"\b{re.escape(word)}", said, re.IGNORECASE) for word in self.fault.words)
+
     @property
     def is_named(self) -> bool:
-        """The namespace has the fault's name, which must not count as a diagnosis."""
-        texts = (text for group in (*self.incidents.values(), *self.pages.values()) for text in group)
-        said = "\n".join(texts).replace(self.fault.name, "")
-        return any(re.search(rf"\b{re.escape(word)}", said, re.IGNORECASE) for word in self.fault.words)
+        """A shared cause is not named while a victim keeps an incident that does not name it."""
+        naming = [self.names_cause(incident) for incident, texts in self.incidents.items() if texts]
+        return any(naming) and (all(naming) or not self.fault.is_shared)
 
     def outcome(self, entries: list[Entry]) -> str:
         """Returns `repaired` or `named` for a fault that is solved, and otherwise `missed`."""
@@ -125,7 +130,8 @@ def shared_problems(case: Case, entries: list[Entry], has_traces: bool) -> list[
     if len(case.pages) > SHARED_PAGES_MAX:
         found.append(f"{len(case.pages)} pages, where {SHARED_PAGES_MAX} are allowed")
     if has_traces and not case.is_named:
-        found.append("no incident names the cause")
+        silent = [incident for incident, texts in case.incidents.items() if texts and not case.names_cause(incident)]
+        found.append(f"the cause is not named by {', '.join(silent) or 'any incident'}")
     return found
 
 

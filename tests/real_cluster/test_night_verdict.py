@@ -48,9 +48,9 @@ class NightVerdictTest(unittest.TestCase):
 
     def test_a_shared_cause_has_two_pages_a_name_and_no_proposal_for_a_victim(self) -> None:
         case = case_of("stalled-dns", "kube-system/coredns")
-        case.incidents = {"i": {"stalled-dns/front is slow"}}
-        self.assertIn("stalled-dns: no incident names the cause", judge([case], [], True).problems)
-        case.incidents = {"i": {"The cluster's DNS does not answer"}}
+        case.incidents = {"i": {"coredns is not ready"}, "j": {"stalled-dns/front is slow"}}
+        self.assertIn("stalled-dns: the cause is not named by j", judge([case], [], True).problems)
+        case.incidents = {"i": {"The cluster's DNS does not answer"}, "merged": set()}
         waiting = Entry("e", "shop/cart", RESTART, ((150, "awaiting_approval"),))
         withdrawn = replace(waiting, history=(*waiting.history, (160, "cancelled")))
         self.assertEqual(judge([case], [withdrawn], True).problems, [])
