@@ -23,6 +23,9 @@ pub struct Lead {
     pub evidence: Vec<String>,
     /// Until then, the fault may still end by itself.
     pub act_from: Timestamp,
+    /// The probability of the cause, before the agent's record corrects it. Of the remedies below
+    /// the policy's minimum, only a restart and more replicas reach an approver.
+    pub confidence: f64,
     /// Why a person must approve the remedy. Without a doubt, the lead goes before weighed causes.
     pub doubt: Option<&'static str>,
     /// A sentence that says how to prevent the fault.

@@ -215,14 +215,14 @@ fn check_onset_order(
     };
     let callers = callers_of(service, incident, context);
     // Compare with the caller that was harmed last, because earlier ones may have
-    // had problems of their own.
+    // had problems of their own. A caller that was slow before it failed counts from its failure.
     let harmed = |caller: &ServiceId| {
         incident
             .anomalies
             .iter()
             .filter(|a| &a.service == caller && picket_core::severity::has_impact(a.symptom))
+            .min_by_key(|a| (a.added_delay_ms().is_some(), a.onset))
             .map(|a| a.onset)
-            .min()
     };
     let Some((latest, caller)) = callers
         .iter()

@@ -1,8 +1,10 @@
 //! Judges a release by comparing its pods with the old ones, and with their own first requests.
 
 use picket_agent_runtime::causes::{
-    DiagnosticSign, DiagnosticSignEvaluator, Lead, Observation, has_lasting_severe_harm,
+    DiagnosticSign, DiagnosticSignEvaluator, Lead, ONLY_LEAD_CONFIDENCE, Observation,
+    has_lasting_severe_harm,
 };
+use picket_core::anomaly::Symptom;
 use picket_core::clues::{Difference, RequestCounts};
 use picket_core::evidence::EvidenceSource;
 use picket_core::incident::ChangeKind;
@@ -79,7 +81,13 @@ pub fn reason_to_doubt_release(signs: &DiagnosticSignEvaluator<'_>) -> Option<St
 pub fn late_failure(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     let (readings, name) = (signs.readings?, &signs.service.name);
     let release = readings.circumstances.history.latest_release()?;
-    let (released, since) = (release.created?, readings.degraded_since?);
+    let mut own = signs.anomalies_of(signs.service);
+    let fails_since = own
+        .find(|a| a.symptom == Symptom::ErrorRateHigh)
+        .map(|a| a.onset);
+    let is_amid_shared_fault = signs.clues().is_some_and(|c| c.is_amid_shared_fault);
+    let slow_since = readings.degraded_since.filter(|_| !is_amid_shared_fault);
+    let (released, since) = (release.created?, fails_since.or(slow_since)?);
     let has = |sign| signs.observe(sign).present == Some(true);
     let is_own = readings.last_writes.template_by.as_deref() == Some("picket");
     let has_recovered = signs
@@ -110,6 +118,7 @@ pub fn late_failure(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
         clause: format!("the new revision of {name} may fail after it has run for a while"),
         evidence,
         act_from: since.plus_ms(HARM_BEFORE_OFFER_MS),
+        confidence: ONLY_LEAD_CONFIDENCE,
         doubt: Some("the release served well at first"),
         advice: None,
     })

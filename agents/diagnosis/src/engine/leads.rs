@@ -9,7 +9,7 @@ use crate::remedy::remedy_for_lead;
 use crate::self_healing::self_healing_reason;
 use crate::signs::DiagnosticSignEvaluator;
 use crate::validate::validate;
-use crate::weights::{DECISIVE_WEIGHT, PROVEN_LEAD_CONFIDENCE, UNCONFIRMED_CONFIDENCE_MAX};
+use crate::weights::DECISIVE_WEIGHT;
 use picket_core::anomaly::{Anomaly, SHARED_FAULT};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -43,7 +43,7 @@ fn scored(
         profile,
         service: service.clone(),
         score: DECISIVE_WEIGHT,
-        probability: (lead.doubt).map_or(PROVEN_LEAD_CONFIDENCE, |_| UNCONFIRMED_CONFIDENCE_MAX),
+        probability: lead.confidence,
         rival: None,
         evidence,
         clause: Some(lead.clause.clone()),

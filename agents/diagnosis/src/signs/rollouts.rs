@@ -2,6 +2,7 @@
 
 use super::{DiagnosticSignEvaluator, Observation};
 use crate::intervals::window_for_reports_ms;
+use picket_core::anomaly::Anomaly;
 use picket_core::evidence::EvidenceSource;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind};
@@ -100,11 +101,18 @@ impl<'a> DiagnosticSignEvaluator<'a> {
 
     /// Returns the rollout and the onset of the harm after it. A caller's earlier hiccup, which the
     /// service did not show, does not clear a rollout that precedes all of the service's own harm.
+    /// Nor does a delay that nobody notices.
     fn rollout_before_first_harm(&self, least_ms: i64) -> Option<(&'a ChangeEvent, Timestamp)> {
-        let own = self.anomalies_of(self.service);
-        let own = own.filter(|a| has_impact(a.symptom)).map(|a| a.onset).min();
-        let mut onsets = self.first_harmful_symptom_onset().into_iter().chain(own);
-        onsets.find_map(|first| {
+        let own = |counts: fn(&Anomaly) -> bool| {
+            let own = self.anomalies_of(self.service).filter(|a| counts(a));
+            own.map(|a| a.onset).min()
+        };
+        let onsets = [
+            self.first_harmful_symptom_onset(),
+            own(|a| has_impact(a.symptom)),
+            own(Anomaly::is_noticeable),
+        ];
+        onsets.into_iter().flatten().find_map(|first| {
             let kind = ChangeKind::Deployment;
             let change = latest_change_before(self.service, kind, first, least_ms, self.context)?;
             Some((change, first))

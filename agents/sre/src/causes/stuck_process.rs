@@ -7,8 +7,9 @@ use picket_agent_runtime::causes::DiagnosticSign::{
 };
 use picket_agent_runtime::causes::{
     CONFUSABLE_PRIOR_LOG_ODDS, CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, Lead,
-    MODERATE_WEIGHT, RemedyTarget, STRONG_WEIGHT, WEAK_WEIGHT, ZERO_WEIGHT,
-    reason_to_leave_mild_harm, sign_weights, symptom_weights,
+    MODERATE_WEIGHT, PROVEN_LEAD_CONFIDENCE, RemedyTarget, STRONG_WEIGHT,
+    UNCONFIRMED_CONFIDENCE_MAX, WEAK_WEIGHT, ZERO_WEIGHT, reason_to_leave_mild_harm, sign_weights,
+    symptom_weights,
 };
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
@@ -74,11 +75,16 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     ..CauseProfile::new(Cause::StuckProcess, "a stuck process")
 };
 
+/// On a starved node, processes wait and probes time out as they do in a deadlock.
+fn may_be_victim(signs: &DiagnosticSignEvaluator<'_>) -> bool {
+    signs.clues().is_some_and(|c| c.is_amid_shared_fault) || signs.follows_neighbour()
+}
+
 fn lies_elsewhere(signs: &DiagnosticSignEvaluator<'_>) -> bool {
     let contrast = signs.clues().and_then(|clues| clues.contrast());
     let is_of_node_or_release =
         contrast.is_some_and(|one| matches!(one.by, Difference::Node(_) | Difference::NewRevision));
-    is_of_node_or_release || signs.follows_neighbour() || signs.dependency_outage().is_some()
+    is_of_node_or_release || may_be_victim(signs) || signs.dependency_outage().is_some()
 }
 
 /// Slow requests alone fit any cause. Something must show that the processes wait.
@@ -113,14 +119,16 @@ fn odd_pod(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     let clues = signs.clues()?;
     let contrast =
         (clues.contrast()).filter(|one| one.by == Difference::Pods && is_undisturbed(signs))?;
+    let fails = contrast.bad.failing_share() >= 0.5;
+    if clues.is_amid_shared_fault && !fails {
+        return None;
+    }
     let name = &signs.service.name;
     let clause = match contrast.bad_pods.len() {
         1 => format!("one pod of {name} does badly while its siblings are well"),
         count => format!("{count} pods of {name} do badly while their siblings are well"),
     };
-    let is_proven = contrast.bad.failing_share() >= 0.5
-        && !clues.is_amid_shared_fault
-        && signs.dependency_outage().is_none();
+    let is_proven = fails && !clues.is_amid_shared_fault && signs.dependency_outage().is_none();
     Some(Lead {
         clause,
         evidence: vec![contrast.to_string()],
@@ -128,6 +136,10 @@ fn odd_pod(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
             .readings?
             .degraded_since?
             .plus_ms(HARM_BEFORE_RESTART_MS),
+        confidence: match is_proven {
+            true => PROVEN_LEAD_CONFIDENCE,
+            false => UNCONFIRMED_CONFIDENCE_MAX,
+        },
         doubt: (!is_proven).then_some("the pod's node or connections may be at fault instead"),
         advice: None,
     })
@@ -153,6 +165,7 @@ fn old_secret(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
         clause: format!("{name} probably still uses old credentials"),
         evidence,
         act_from: since.plus_ms(HARM_BEFORE_RESTART_MS),
+        confidence: UNCONFIRMED_CONFIDENCE_MAX,
         doubt: Some("Picket does not read Secrets, so it cannot tell whether the new value works"),
         advice: None,
     })
@@ -161,7 +174,7 @@ fn old_secret(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
 fn pods_hang(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     let (pods, name) = (signs.readings?.pods?.current, &signs.service.name);
     let since = pods.hangs_since?;
-    if !is_undisturbed(signs) || signs.follows_neighbour() || signs.dependency_outage().is_some() {
+    if may_be_victim(signs) || !is_undisturbed(signs) || signs.dependency_outage().is_some() {
         return None;
     }
     Some(Lead {
@@ -172,6 +185,7 @@ fn pods_hang(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
             pods.total
         )],
         act_from: since.plus_ms(HARM_BEFORE_RESTART_MS),
+        confidence: UNCONFIRMED_CONFIDENCE_MAX,
         doubt: Some("a readiness probe can also fail for a dependency that Picket does not see"),
         advice: Some("Add a liveness probe, so that the kubelet restarts a pod that hangs.".into()),
     })
@@ -198,7 +212,12 @@ fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
         let waits = calls.mean_ms() >= WAITING_CALL_MS || caller.has_error(ErrorKind::Timeout, now);
         let is_callers_fault = caller.has_error(ErrorKind::Lookup, now)
             || caller.has_error(ErrorKind::Authentication, now);
-        (calls.show_outage() && waits && !is_callers_fault).then(|| Lead {
+        let failing_min = if caller.is_amid_shared_fault {
+            0.95
+        } else {
+            0.5
+        };
+        (calls.failing_share() >= failing_min && waits && !is_callers_fault).then(|| Lead {
             clause: format!("{name} does not answer"),
             evidence: vec![
                 format!("calls from {} wait for it: {calls}", complaint.service.name),
@@ -207,6 +226,7 @@ fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
             act_from: complaint
                 .onset
                 .plus_ms(HARM_BEFORE_RESTART_OF_DEPENDENCY_MS),
+            confidence: UNCONFIRMED_CONFIDENCE_MAX,
             doubt: Some("only its callers show the fault, so it may be in the network instead"),
             advice: None,
         })

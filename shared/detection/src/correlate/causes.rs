@@ -132,7 +132,10 @@ impl CommonCauses {
             }
         }
         let failure = |(root, harm): (&ServiceId, Vec<&'a Anomaly>)| {
-            let onset = harm.iter().map(|a| a.onset).min()?;
+            // On a busy node, a service is often slow long before its fault begins.
+            let gravity =
+                |a: &&&Anomaly| (a.added_delay_ms().is_some(), !a.is_noticeable(), a.onset);
+            let onset = harm.iter().min_by_key(gravity)?.onset;
             let mut own = round.around.own_fault(root, round.anomalies, onset);
             let is_changed = |a: &&Anomaly| round.around.broken_by_change.contains(&a.service);
             if harm.iter().any(is_changed) {
@@ -201,14 +204,17 @@ fn find_causes(
             (cause.root.clone(), cause.what.clone()),
             at.plus_ms(later_ms),
         );
-        search.take(root, cause.is_named, |one| {
+        let mut same = search.take(root, cause.is_named, |one| {
             let was_victim = (one.services().iter()).any(|one| cause.victims.contains(*one));
             // The metrics of a victim may show the harm only when it is over.
             let is_late = cause.is_named && one.own == OwnFault::None && !one.is_settled;
-            one.onset <= until
+            let is_over = cause.is_named && one.has_news_after(cause.until);
+            (one.onset <= until && !is_over && (cause.is_named || cause.crowd.admits(one)))
                 && ((was_victim && one.own < OwnFault::Release)
                     || (is_late && one.onset >= cause.onset))
-        })
+        })?;
+        same.until = cause.until;
+        Some(same)
     };
     add(search.dns(), now);
     for (name, load) in &around.nodes {

@@ -2,7 +2,7 @@
 
 use crate::detector::NodeLoad;
 use picket_core::anomaly::{Anomaly, NOTICEABLE_DELAY_MS, Symptom};
-use picket_core::clues::{Clues, Difference, ErrorKind};
+use picket_core::clues::{Clues, Difference, ErrorKind, RequestCounts, SeenError};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,7 +73,9 @@ impl Surroundings {
             return OwnFault::Certain;
         }
         let own = anomalies.iter().filter(|a| &a.service == service);
-        let released = self.releases.iter().any(is_bad_release);
+        let is_new_worse =
+            |clues: &Clues| (clues.contrast()).is_some_and(|one| one.by == Difference::NewRevision);
+        let released = self.releases.iter().any(is_bad_release) || self.has(service, is_new_worse);
         let differs = self.has(service, |clues| clues.contrast().is_some());
         (own.map(by_symptom))
             .chain(released.then_some(OwnFault::Release))
@@ -146,6 +148,46 @@ impl Failure<'_> {
             Some(bad) => bad == node,
             None => (self.services().iter()).any(|one| self.around.has(one, is_there)),
         }
+    }
+
+    fn clues(&self) -> impl Iterator<Item = &Clues> {
+        (self.services().into_iter()).filter_map(|one| self.around.clues.get(one))
+    }
+
+    fn calls(&self) -> impl Iterator<Item = (&ServiceId, RequestCounts)> {
+        let calls = self.clues().flat_map(|clues| &clues.calls);
+        (calls.map(|(callee, calls)| (callee, *calls))).filter(|(_, calls)| calls.all >= 2.0)
+    }
+
+    /// Returns true if nearly all calls to the root fail.
+    pub fn is_outage(&self) -> bool {
+        (self.calls()).any(|(callee, calls)| *callee == self.root && calls.failing_share() >= 0.9)
+    }
+
+    /// Returns true if calls to the root fail while its callers reach other pods, so that the
+    /// network and the DNS work for them.
+    pub fn is_confined(&self) -> bool {
+        let arrive = |(callee, calls): (&ServiceId, RequestCounts)| {
+            *callee != self.root
+                && (calls.failed == 0.0 || self.around.has(callee, |c| c.recent().all >= 1.0))
+        };
+        let fail = |(callee, calls): (&ServiceId, RequestCounts)| {
+            *callee == self.root && calls.failed > 0.0
+        };
+        self.calls().any(fail) && self.calls().any(arrive)
+    }
+
+    /// Returns the newest error of a root whose calls are known and do not fail.
+    pub fn own_error(&self, now: Timestamp) -> Option<&SeenError> {
+        let clues = self.around.clues.get(&self.root)?;
+        let is_own = !self.is_only_slow() && !clues.callees_unknown && !self.is_between_pods();
+        (clues.current_errors(now).filter(|_| is_own)).max_by_key(|error| error.first_at)
+    }
+
+    /// Returns true if the root lost its pods, or an error first appeared, after this time.
+    pub fn has_news_after(&self, time: Timestamp) -> bool {
+        let mut errors = self.clues().flat_map(|clues| &clues.errors);
+        self.around.lost_pods.get(&self.root) > Some(&time) || errors.any(|e| e.first_at > time)
     }
 
     /// Returns true if the root fails requests quickly, which no lack of CPU explains.

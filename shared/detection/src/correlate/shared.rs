@@ -4,6 +4,7 @@ use super::failure::{Failure, OwnFault, Surroundings};
 use crate::detector::NodeLoad;
 use crate::service::PodUsage;
 use picket_core::anomaly::NOTICEABLE_DELAY_MS;
+use picket_core::clues::{ErrorKind, SeenError};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::time::Timestamp;
@@ -28,8 +29,11 @@ pub(super) struct SharedCause {
     pub what: Option<String>,
     /// False if only the victims show that there is a shared cause.
     pub is_named: bool,
+    pub crowd: Crowd,
     pub victims: BTreeSet<ServiceId>,
     pub onset: Timestamp,
+    /// What first goes wrong after this time has another cause.
+    pub until: Timestamp,
 }
 
 /// The failures that no shared cause explains yet.
@@ -75,6 +79,17 @@ impl<'a> Search<'a> {
         apart.take(count).count() == count
     }
 
+    /// Returns true if nothing but a shared cause accounts for a failure.
+    fn is_unexplained(&self, one: &Failure<'_>) -> bool {
+        let is_elsewhere = |error| {
+            let others = self.failures.iter().filter(|other| other.root != one.root);
+            (others.filter_map(|other| other.own_error(self.now))).any(|e| are_alike(e, error))
+        };
+        one.own == OwnFault::None
+            && !one.is_confined()
+            && one.own_error(self.now).is_none_or(is_elsewhere)
+    }
+
     /// Takes the failures that fit out of the search. Returns `None` if there are none.
     pub fn take(
         &mut self,
@@ -85,6 +100,8 @@ impl<'a> Search<'a> {
         let is_victim = |one: &mut Failure<'a>| one.own < OwnFault::Certain && fits(one);
         let taken: Vec<_> = self.failures.extract_if(.., is_victim).collect();
         Some(SharedCause {
+            until: self.now,
+            crowd: Crowd::of(&taken.iter().collect::<Vec<_>>()),
             onset: taken.iter().map(|one| one.onset).min()?,
             victims: (taken.iter().flat_map(Failure::services).cloned()).collect(),
             root,
@@ -128,9 +145,16 @@ impl<'a> Search<'a> {
         let began = median(witnesses.iter().map(|one| one.onset))?.plus_ms(-2 * self.together_ms);
         let root = dns.cloned().unwrap_or_else(|| self.whole_cluster());
         let what = format!("The cluster's DNS does not answer: {why}");
-        self.take((root, Some(what)), true, |one| {
-            is_victim(one) && (one.onset >= began || one.has_failed_lookups(now))
-        })
+        let errors = self.around.clues.values().flat_map(|clues| &clues.errors);
+        let failed_at = (errors.filter(|e| e.kind == ErrorKind::Lookup)).map(|e| e.last_at);
+        let until = (failed_at.max().filter(|_| down_since.is_none()))
+            .map_or(now, |last| last.plus_ms(self.together_ms));
+        let cause = self.take((root, Some(what)), true, |one| {
+            is_victim(one)
+                && (one.onset >= began || one.has_failed_lookups(now))
+                && !one.has_news_after(until)
+        })?;
+        Some(SharedCause { until, ..cause })
     }
 
     /// Blames a node that lacks something, or on which alone the pods of several workloads fail.
@@ -173,10 +197,8 @@ impl<'a> Search<'a> {
         let is_here = |one: &Failure<'_>| {
             one.runs_on(name) && (one.is_only_slow() || (has_others && !one.is_between_pods()))
         };
-        let (here, all) = (
-            self.select(is_here),
-            self.select(|one| one.own == OwnFault::None),
-        );
+        let here = self.select(is_here);
+        let all = self.select(|one| self.is_unexplained(one));
         let fits = self
             .half_of(&here, load.monitored)
             .filter(|_| 2 * here.len() > all.len())?;
@@ -208,8 +230,8 @@ impl<'a> Search<'a> {
         if let [(only, _)] = down[..] {
             return self.take((only.clone(), None), true, fits);
         }
-        let between = victims.iter().filter(|one| one.is_between_pods()).count();
-        let what = if 2 * between > victims.len() {
+        let is_lost = |one: &&&Failure<'_>| one.is_between_pods() && !one.is_only_slow();
+        let what = if 2 * victims.iter().filter(is_lost).count() > victims.len() {
             "Calls between unrelated pods get lost on their way, so the network or the DNS is the \
              likely cause"
         } else {
@@ -225,50 +247,79 @@ impl<'a> Search<'a> {
         failures: &[&Failure<'_>],
         population: usize,
     ) -> Option<impl Fn(&Failure<'_>) -> bool + use<>> {
-        let unexplained = failures.iter().copied().filter(|f| f.own == OwnFault::None);
-        let unexplained: Vec<_> = unexplained.collect();
+        let mut unexplained = failures.to_vec();
+        unexplained.retain(|one| self.is_unexplained(one));
+        let crowd = Crowd::of(&unexplained);
+        unexplained.retain(|one| crowd.admits(one));
         let count: usize = unexplained.iter().map(|one| one.services().len()).sum();
         if 2 * count < population || !self.are_unrelated(&unexplained, UNNAMED_VICTIMS_MIN) {
             return None;
         }
         let began = median(unexplained.iter().map(|one| one.onset))?.plus_ms(-SPREAD_MS);
-        let is_alike = likeness(&unexplained);
         Some(move |one: &Failure<'_>| {
-            one.own < OwnFault::Release && one.onset >= began && is_alike(one)
+            one.own < OwnFault::Release && one.onset >= began && crowd.admits(one)
         })
     }
 
     /// If several unexplained failures began at once, returns the test for their victims.
     fn burst(&self) -> Option<impl Fn(&Failure<'_>) -> bool + use<>> {
-        let unexplained = self.select(|one| one.own == OwnFault::None && one.is_settled);
+        let mut unexplained = self.select(|one| self.is_unexplained(one));
+        let roots: BTreeSet<_> = unexplained.iter().map(|one| one.root.clone()).collect();
+        unexplained.retain(|one| one.is_settled);
         let together_ms = self.together_ms;
         unexplained.iter().find_map(|first| {
             let is_near = |one: &&Failure<'_>| {
                 (0..=together_ms).contains(&one.onset.since_ms(first.onset))
                     && one.is_only_slow() == first.is_only_slow()
             };
-            let near: Vec<_> = unexplained.iter().copied().filter(is_near).collect();
-            let is_alike = likeness(&near);
-            let near: Vec<_> = near.into_iter().filter(|one| is_alike(one)).collect();
+            let mut near: Vec<_> = unexplained.iter().copied().filter(is_near).collect();
+            let crowd = Crowd::of(&near);
+            near.retain(|one| crowd.admits(one));
             let span = first.onset..=first.onset.plus_ms(2 * together_ms);
-            let fits = move |one: &Failure<'_>| {
-                one.own == OwnFault::None && span.contains(&one.onset) && is_alike(one)
-            };
-            self.are_unrelated(&near, UNNAMED_VICTIMS_MIN)
-                .then_some(fits)
+            let roots = (self.are_unrelated(&near, UNNAMED_VICTIMS_MIN)).then(|| roots.clone())?;
+            Some(move |one: &Failure<'_>| {
+                roots.contains(&one.root) && span.contains(&one.onset) && crowd.admits(one)
+            })
         })
     }
 }
 
-/// Returns a test that keeps real harm apart from a crowd that has only slowed a little.
-fn likeness(crowd: &[&Failure<'_>]) -> impl Fn(&Failure<'_>) -> bool + use<> {
-    let is_slow = 2 * crowd.iter().filter(|one| one.is_only_slow()).count() > crowd.len();
-    let mild_ms = median_delay_ms(crowd).filter(|ms| is_slow && *ms < NOTICEABLE_DELAY_MS);
-    move |one| {
-        mild_ms.is_none_or(|ms| {
-            one.is_only_slow() && one.added_delay_ms() <= Some(OUTLIER_FACTOR * ms)
-        })
+/// How most victims suffer. A cause without a name explains only harm of that kind, so that a busy
+/// cluster does not hide a real fault.
+#[derive(Copy, Clone, Debug)]
+pub(super) enum Crowd {
+    Fails,
+    Slows { by_ms: f64 },
+}
+
+impl Crowd {
+    fn of(victims: &[&Failure<'_>]) -> Self {
+        let mut slow = victims.to_vec();
+        slow.retain(|one| one.is_only_slow());
+        let delay = median_delay_ms(&slow).filter(|_| 2 * slow.len() >= victims.len());
+        delay.map_or(Self::Fails, |by_ms| Self::Slows { by_ms })
     }
+
+    pub fn admits(self, one: &Failure<'_>) -> bool {
+        let (delay, is_slow) = (one.added_delay_ms(), one.is_only_slow());
+        match self {
+            Self::Fails => !is_slow || delay >= Some(NOTICEABLE_DELAY_MS),
+            // Some of the slowest requests run into timeouts.
+            Self::Slows { by_ms } if !is_slow => {
+                by_ms >= NOTICEABLE_DELAY_MS
+                    && delay >= Some(by_ms)
+                    && !(one.fails_by_itself() || one.is_outage())
+            }
+            Self::Slows { by_ms } => {
+                delay <= Some((OUTLIER_FACTOR * by_ms).max(2.0 * NOTICEABLE_DELAY_MS))
+            }
+        }
+    }
+}
+
+fn are_alike(one: &SeenError, other: &SeenError) -> bool {
+    let letters = |e: &SeenError| e.text.replace(|c: char| !c.is_alphabetic(), "");
+    one.kind == other.kind && (one.kind != ErrorKind::Other || letters(one) == letters(other))
 }
 
 /// Says what a node lacks and which workload takes it, with the number of victims that confirms it.

@@ -133,6 +133,20 @@ fn failed_lookups_join_earlier_incidents_under_the_dns() {
 }
 
 #[test]
+fn dependency_that_dies_after_the_dns_has_recovered_gets_its_own_incident() {
+    let mut cluster = Cluster::new(true);
+    cluster.around.dns = Some(id(9, "coredns"));
+    (0..3).for_each(|team| cluster.lose_calls(team, 0));
+    cluster.around.lost_pods = [(id(9, "coredns"), at_second(0))].into();
+    assert_eq!(cluster.run(0..60), ["east/team9/coredns"]);
+    cluster.around.lost_pods = [(id(1, "api"), at_second(70))].into();
+    assert_eq!(
+        cluster.run(70..90),
+        ["east/team1/api", "east/team9/coredns"]
+    );
+}
+
+#[test]
 fn node_names_the_pod_that_takes_its_cpu_and_leaves_own_faults_apart() {
     let mut cluster = Cluster::new(true);
     let hog = PodUsage {
@@ -185,6 +199,38 @@ fn crowd_that_slows_a_little_hides_no_real_fault() {
         cluster.run(0..60),
         ["east/_/Cluster/east", "east/team8/api"]
     );
+}
+
+#[test]
+fn victim_of_a_slow_cluster_gets_its_own_incident_when_it_fails() {
+    let mut cluster = Cluster::new(true);
+    (0..8).for_each(|team| cluster.slow(team, 60.0, 0));
+    assert_eq!(cluster.run(0..60), ["east/_/Cluster/east"]);
+    cluster.add(id(2, "api"), Symptom::ErrorRateHigh, 1.0, 60);
+    assert_eq!(
+        cluster.run(60..90),
+        ["east/_/Cluster/east", "east/team2/api"]
+    );
+}
+
+#[test]
+fn simultaneous_failures_with_different_errors_stay_apart() {
+    let incidents = |texts: [&str; 3]| {
+        let mut cluster = Cluster::new(true);
+        for (team, text) in texts.into_iter().enumerate() {
+            cluster.add(id(team, "api"), Symptom::ErrorRateHigh, 1.0, 0);
+            let clues = cluster.around.clues.get_mut(&id(team, "api")).unwrap();
+            clues.errors = vec![SeenError {
+                kind: ErrorKind::Other,
+                text: text.into(),
+                first_at: at_second(0),
+                last_at: at_second(0),
+            }];
+        }
+        cluster.run(0..50).len()
+    };
+    assert_eq!(incidents(["KeyError", "disk full", "bad index"]), 3);
+    assert_eq!(incidents(["db 1 gone", "db 2 gone", "db 3 gone"]), 1);
 }
 
 #[test]
