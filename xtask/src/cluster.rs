@@ -69,10 +69,9 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
         .args(arguments)
         .arg("--needs-image")
         .status();
-    if asked.context("cannot run python3")?.success() {
-        if std::env::var_os(IMAGE_VARIABLE).is_none() {
-            run.env(IMAGE_VARIABLE, image::write(&binary, IMAGE_TAG)?);
-        }
+    if asked.context("cannot run python3")?.success() && std::env::var_os(IMAGE_VARIABLE).is_none()
+    {
+        run.env(IMAGE_VARIABLE, image::write(&binary, IMAGE_TAG)?);
     }
     run.args(arguments).env(BINARY_VARIABLE, binary);
     hand_over(run)
