@@ -100,7 +100,7 @@ pub fn self_healing_reason(
 /// Returns a reason to wait if no symptom was seen recently. Ignores OOM kills and crash loops,
 /// which are intermittent, and alerts, which are sent only once. A service that has stopped
 /// reporting may be down, so it does not count as recovered.
-fn symptoms_ended_reason(
+pub(crate) fn symptoms_ended_reason(
     incident: &Incident,
     context: &DiagnosisContext,
     settings: &EngineSettings,

@@ -6,7 +6,7 @@ use crate::catalogue::{CauseProfile, Lead};
 use crate::experience::reject_repeated_failure;
 use crate::reason::ScoredCause;
 use crate::remedy::remedy_for_lead;
-use crate::self_healing::self_healing_reason;
+use crate::self_healing::symptoms_ended_reason;
 use crate::signs::DiagnosticSignEvaluator;
 use crate::validate::validate;
 use crate::weights::DECISIVE_WEIGHT;
@@ -193,7 +193,7 @@ impl EvidenceEngine {
             Diagnosis { sentence, ..own }
         } else {
             let all = part(&|_| true);
-            let ended = self_healing_reason(&all, context, Some(&SHARED), &self.settings);
+            let ended = symptoms_ended_reason(&all, context, &self.settings);
             let why = ended.map_or(Abstention::LeftToPerson, |why| Abstention::SelfHealing {
                 why,
             });
@@ -217,12 +217,3 @@ impl EvidenceEngine {
         Ok(found)
     }
 }
-
-/// Has no reason to wait other than the end of the symptoms.
-const SHARED: CauseProfile = CauseProfile {
-    standalone: false,
-    ..CauseProfile::new(
-        picket_core::cause::Cause::named("shared_fault"),
-        "a shared fault",
-    )
-};

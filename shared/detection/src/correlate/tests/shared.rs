@@ -137,13 +137,14 @@ fn dependency_that_dies_after_the_dns_has_recovered_gets_its_own_incident() {
     let mut cluster = Cluster::new(true);
     cluster.around.dns = Some(id(9, "coredns"));
     (0..3).for_each(|team| cluster.lose_calls(team, 0));
+    for team in [3, 4] {
+        let calls = cluster.add(id(team, "api"), Symptom::DependencyErrorsHigh, 1.0, 0);
+        calls.peer = Some(id(8, "db"));
+    }
     cluster.around.lost_pods = [(id(9, "coredns"), at_second(0))].into();
     assert_eq!(cluster.run(0..60), ["east/team9/coredns"]);
-    cluster.around.lost_pods = [(id(1, "api"), at_second(70))].into();
-    assert_eq!(
-        cluster.run(70..90),
-        ["east/team1/api", "east/team9/coredns"]
-    );
+    cluster.around.lost_pods = [(id(8, "db"), at_second(70))].into();
+    assert_eq!(cluster.run(70..90), ["east/team8/db", "east/team9/coredns"]);
 }
 
 #[test]
