@@ -207,17 +207,19 @@ impl Clues {
         if !total(others, |pod| pod.recent).is_worse_than(well) {
             return None;
         }
-        let separates = |of: fn(&PodRequests) -> &Option<String>| {
-            of(first).is_some()
-                && bad_pods.iter().all(|pod| of(pod) == of(first))
-                && well_pods.iter().all(|pod| of(pod) != of(first))
-        };
-        let by = if separates(|pod| &pod.template) {
+        // After two releases in a row, the bad pods belong to both.
+        let is_of_revisions = (bad_pods.iter()).all(|bad| {
+            bad.template.is_some() && well_pods.iter().all(|pod| pod.template != bad.template)
+        });
+        let is_of_node = first.node.is_some()
+            && bad_pods.iter().all(|pod| pod.node == first.node)
+            && well_pods.iter().all(|pod| pod.node != first.node);
+        let by = if is_of_revisions {
             match well_pods.iter().any(|pod| pod.first_at < first.first_at) {
                 true => Difference::NewRevision,
                 false => Difference::OldRevision,
             }
-        } else if bad_pods.len() > 1 && separates(|pod| &pod.node) {
+        } else if bad_pods.len() > 1 && is_of_node {
             Difference::Node(first.node.clone()?)
         } else {
             Difference::Pods
@@ -301,6 +303,10 @@ mod tests {
             ),
             (
                 [("1", "a", 0), ("1", "a", 0), ("2", "a", 8)],
+                Some(D::NewRevision),
+            ),
+            (
+                [("1", "a", 0), ("2", "a", 10), ("3", "a", 12)],
                 Some(D::NewRevision),
             ),
             (
