@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Add;
 
+/// The time from the change of a Secret to the failures that it explains by itself. Its exporter may
+/// report the change later than the failures.
+pub const AFTER_SECRET_MS: std::ops::RangeInclusive<i64> = -60_000..=15 * 60_000;
 /// Fewer requests say nothing about a pod.
 const REQUESTS_MIN: f64 = 5.0;
 /// A difference in failures counts if chance would produce it less often than this. The comparison

@@ -14,7 +14,7 @@ use picket_agent_runtime::causes::{
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
-use picket_core::clues::{Difference, ErrorKind};
+use picket_core::clues::{AFTER_SECRET_MS, Difference, ErrorKind};
 use picket_core::incident::Incident;
 
 /// Harm must last this long before a restart, because a process may get over a short stall.
@@ -23,9 +23,6 @@ const HARM_BEFORE_RESTART_MS: i64 = 45_000;
 const HARM_BEFORE_RESTART_OF_DEPENDENCY_MS: i64 = 75_000;
 /// Calls that fail after this long have waited for an answer.
 const WAITING_CALL_MS: f64 = 1_000.0;
-/// Without a failed authentication, a Secret explains only failures that begin this soon after it
-/// changed. Its exporter may report the change later than the failures.
-const AFTER_SECRET_MS: std::ops::RangeInclusive<i64> = -60_000..=15 * 60_000;
 /// A process below this many cores waits more than it computes.
 const WAITING_CORES_MAX: f64 = 0.5;
 

@@ -2,16 +2,15 @@
 
 use crate::detector::NodeLoad;
 use picket_core::anomaly::{Anomaly, NOTICEABLE_DELAY_MS, Symptom};
-use picket_core::clues::{Clues, Difference, ErrorKind, RequestCounts, SeenError};
+use picket_core::clues::{AFTER_SECRET_MS, Clues, Difference, ErrorKind, RequestCounts, SeenError};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// The time from a release, and from the change of a Secret, to the harm that it explains.
+/// The time from a release to the harm that it explains.
 /// Telemetry may date the change later than the harm.
 const AFTER_RELEASE_MS: RangeInclusive<i64> = -60_000..=180_000;
-const AFTER_SECRET_MS: RangeInclusive<i64> = -60_000..=15 * 60_000;
 
 /// What is known about a cluster besides its anomalies and its calls.
 #[derive(Clone, Debug, Default)]
