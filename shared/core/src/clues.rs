@@ -11,6 +11,8 @@ use std::ops::Add;
 /// The time from the change of a Secret to the failures that it explains by itself. Its exporter may
 /// report the change later than the failures.
 pub const AFTER_SECRET_MS: std::ops::RangeInclusive<i64> = -60_000..=15 * 60_000;
+/// Requests that take this long have waited for an answer.
+pub const WAITING_MS: f64 = 1_000.0;
 /// Fewer requests say nothing about a pod.
 const REQUESTS_MIN: f64 = 5.0;
 /// A difference in failures counts if chance would produce it less often than this. The comparison
@@ -166,6 +168,8 @@ pub struct Clues {
     pub usual_ms: Option<f64>,
     /// The CPU of its busiest pod.
     pub cpu_cores: Option<f64>,
+    /// Since when its pods, which were always busy before, have used no CPU at all.
+    pub stalled_since: Option<Timestamp>,
     pub errors: Vec<SeenError>,
     /// A Secret that it reads, and the time of a change that came after the start of a pod.
     pub changed_secret: Option<(String, Timestamp)>,

@@ -140,6 +140,21 @@ fn hanging_dependency_is_blamed_instead_of_a_release_that_began_well() {
 }
 
 #[test]
+fn without_traces_a_neighbour_that_stopped_computing_gets_the_restart() {
+    let scene = |requests| {
+        let scene = IncidentScene::new(700).with_symptom("db", Symptom::CpuLow, 590);
+        with_pods(scene, "db", 2, None)
+            .with_symptom("pricing", Symptom::ErrorRateHigh, 600)
+            .edit_clues("db", |c| c.stalled_since = Some(timestamp_at_second(590)))
+            .edit_clues("pricing", |clues| {
+                (clues.pods, clues.callees_unknown) = (vec![pod("a", 0, WELL, requests)], true)
+            })
+    };
+    assert_eq!(scene(TIMING_OUT).remedy(), offer("db", RolloutRestart));
+    assert_eq!(scene(FAILING).remedy(), None);
+}
+
+#[test]
 fn release_is_rolled_back_without_approval_only_if_nothing_else_explains_it() {
     let release = |pods: &[_]| failing(680, pods).with_rollout("pricing", 580);
     let (bad, old) = (pod("new", 590, FAILING, FAILING), |now| {

@@ -20,6 +20,8 @@ use picket_core::ports::{DiagnosisContext, PortResult};
 /// asked. By then a short disturbance is over, and metrics have shown any better cause.
 const HARM_BEFORE_OFFER_MS: i64 = 60_000;
 const HARM_BEFORE_OFFER_REPORTS: i64 = 3;
+/// If the callees are unknown, one that hangs shows only in its CPU, which takes this long.
+const HARM_BEFORE_BLIND_OFFER_MS: i64 = 135_000;
 
 impl EvidenceEngine {
     /// Returns the offer, or an abstention while it is too early for it. Returns `None` if there is
@@ -75,12 +77,12 @@ impl EvidenceEngine {
         };
         let abstain = |why| self.abstain(incident, context, calibrator, weighed, why);
         let (service, harm_ms) = (&best.service, context.now.since_ms(since).max(0));
-        let needed_ms = window_for_reports_ms(
-            HARM_BEFORE_OFFER_MS,
-            HARM_BEFORE_OFFER_REPORTS,
-            service,
-            context,
-        );
+        let least_ms = match readings.and_then(|r| r.clues.as_ref()) {
+            Some(clues) if clues.callees_unknown => HARM_BEFORE_BLIND_OFFER_MS,
+            _ => HARM_BEFORE_OFFER_MS,
+        };
+        let needed_ms =
+            window_for_reports_ms(least_ms, HARM_BEFORE_OFFER_REPORTS, service, context);
         let wait = (harm_ms < needed_ms)
             .then(|| {
                 format!(

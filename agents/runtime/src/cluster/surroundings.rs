@@ -63,6 +63,7 @@ impl ClusterView {
             nodes: self.detector.node_loads(now),
             dns: self.detector.cluster_dns(&self.cluster),
             lost_pods: (lost.filter_map(|(one, since)| Some((one.clone(), (*since)?)))).collect(),
+            stalled: self.detector.stalled_workloads(now),
             releases: releases.map(|change| (change.service, change.at)).collect(),
             broken_by_change: services.iter().filter(is_broken).cloned().collect(),
         }

@@ -42,8 +42,5 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
         "keeps crashing",
     ],
     phrase_rank: 5,
-    ..CauseProfile::new(
-        Cause::CrashLoop,
-        "a new revision that does not start (crash loop)",
-    )
+    ..CauseProfile::new(Cause::CrashLoop, "a crash loop")
 };

@@ -14,22 +14,20 @@ use picket_agent_runtime::causes::{
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
-use picket_core::clues::{AFTER_SECRET_MS, Difference, ErrorKind};
+use picket_core::clues::{AFTER_SECRET_MS, Difference, ErrorKind, WAITING_MS};
 use picket_core::incident::Incident;
 
 /// Harm must last this long before a restart, because a process may get over a short stall.
 const HARM_BEFORE_RESTART_MS: i64 = 45_000;
 /// A dependency gets longer, because its callers notice its recovery only when they try again.
 const HARM_BEFORE_RESTART_OF_DEPENDENCY_MS: i64 = 75_000;
-/// Calls that fail after this long have waited for an answer.
-const WAITING_CALL_MS: f64 = 1_000.0;
 /// A process below this many cores waits more than it computes.
 const WAITING_CORES_MAX: f64 = 0.5;
 
 pub(super) const CAUSE: CauseProfile = CauseProfile {
     clause: |name| format!("the processes of {name} are stuck"),
     prior: CONFUSABLE_PRIOR_LOG_ODDS,
-    leads: &[odd_pod, old_secret, pods_hang, dependency_hangs],
+    leads: &[odd_pod, old_secret, pods_hang, dependency_hangs, stalled],
     is_ruled_out: lies_elsewhere,
     rows: &[
         symptom_weights(Symptom::LatencyHigh, MODERATE_WEIGHT, -MODERATE_WEIGHT),
@@ -206,15 +204,11 @@ fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
         let calls = *caller
             .calls
             .get(complaint.peer.as_ref().filter(|p| *p == signs.service)?)?;
-        let waits = calls.mean_ms() >= WAITING_CALL_MS || caller.has_error(ErrorKind::Timeout, now);
+        let waits = calls.mean_ms() >= WAITING_MS || caller.has_error(ErrorKind::Timeout, now);
         let is_callers_fault = caller.has_error(ErrorKind::Lookup, now)
             || caller.has_error(ErrorKind::Authentication, now);
-        let failing_min = if caller.is_amid_shared_fault {
-            0.95
-        } else {
-            0.5
-        };
-        (calls.failing_share() >= failing_min && waits && !is_callers_fault).then(|| Lead {
+        let is_clear = !is_callers_fault && !caller.is_amid_shared_fault;
+        (calls.failing_share() >= 0.5 && waits && is_clear).then(|| Lead {
             clause: format!("{name} does not answer"),
             evidence: vec![
                 format!("calls from {} wait for it: {calls}", complaint.service.name),
@@ -227,5 +221,29 @@ fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
             doubt: Some("only its callers show the fault, so it may be in the network instead"),
             advice: None,
         })
+    })
+}
+
+/// Without traces, the only sign of a hung dependency is that it stopped computing.
+fn stalled(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
+    let (since, name) = (signs.clues()?.stalled_since?, &signs.service.name);
+    if may_be_victim(signs) || !is_undisturbed(signs) || *signs.service != signs.incident.service {
+        return None;
+    }
+    let (waiting, requests) = signs.incident.services.iter().find_map(|one| {
+        let clues = signs.context.readings.get(one)?.clues.as_deref()?;
+        let waits = clues.callees_unknown && clues.recent().mean_ms() >= WAITING_MS;
+        waits.then(|| (&one.name, clues.recent()))
+    })?;
+    Some(Lead {
+        clause: format!("{name} probably hangs"),
+        evidence: vec![
+            format!("the pods of {name} were always busy, and now use no CPU at all"),
+            format!("the requests of {waiting} in the same namespace wait: {requests}"),
+        ],
+        act_from: since.plus_ms(HARM_BEFORE_RESTART_MS),
+        confidence: UNCONFIRMED_CONFIDENCE_MAX,
+        doubt: Some("Picket cannot see who calls it"),
+        advice: None,
     })
 }

@@ -3,7 +3,7 @@
 use super::failure::{Failure, OwnFault, Surroundings};
 use super::neighbours::leader;
 use super::nodes::is_node;
-use super::shared::{Search, SharedCause};
+use super::shared::{Search, SharedCause, TOGETHER_MS};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, SHARED_FAULT};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -17,8 +17,6 @@ use std::ops::RangeInclusive;
 const RECOVERY_MS: i64 = 3 * 60_000;
 /// The observer needs about this long to find the change behind a failure.
 const SETTLE_MS: i64 = 15_000;
-/// Failures that spans show began at once if they are this close. Metrics need two reports.
-const TOGETHER_MS: i64 = 30_000;
 
 pub(super) type Roots = BTreeMap<ServiceId, ServiceId>;
 
@@ -52,19 +50,24 @@ impl CommonCauses {
             || self.followers.values().any(|(leader, _)| leader == root)
     }
 
+    /// Returns true for the root of a [`SHARED_FAULT`].
+    pub fn is_shared_fault(&self, root: &ServiceId) -> bool {
+        (self.shared.iter()).any(|(cause, _)| cause.root == *root && cause.what.is_some())
+    }
+
     /// Changes `roots`, and returns an anomaly for each shared cause that has victims now.
     pub fn assign(&mut self, round: Round<'_>, roots: &mut Roots) -> Vec<Anomaly> {
         self.known
             .retain(|service, _| roots.contains_key(service) || is_root_in(roots, service));
         self.follow_neighbours(round, roots);
         let failures = self.failures(round, roots);
-        let has_only_metrics =
-            |one: &Failure<'_>| round.around.has(&one.root, |c| c.callees_unknown);
+        let lag_ms = *round.later_ms.end();
         let mut search = Search {
-            together_ms: match failures.iter().any(has_only_metrics) {
-                true => TOGETHER_MS.max(*round.later_ms.end()),
+            together_ms: match failures.iter().any(Failure::has_only_metrics) {
+                true => TOGETHER_MS.max(lag_ms),
                 false => TOGETHER_MS,
             },
+            lag_ms,
             failures,
             around: round.around,
             graph: round.graph,
@@ -74,19 +77,20 @@ impl CommonCauses {
         };
         let mut earlier = std::mem::take(&mut self.shared);
         earlier.retain(|(_, at)| round.seen.since_ms(*at) <= RECOVERY_MS);
-        let found = find_causes(&mut search, &earlier, *round.later_ms.end());
+        let found = find_causes(&mut search, &earlier);
         let mut anomalies = Vec::new();
         for (mut cause, at) in found {
-            for root in roots.values_mut().filter(|r| cause.victims.contains(*r)) {
-                root.clone_from(&cause.root);
-            }
             let mut continued: BTreeSet<_> = cause.victims.clone();
             let same = earlier.extract_if(.., |(before, _)| continues(&cause, before));
+            let mut former_roots = Vec::new();
             for (before, _) in same.collect::<Vec<_>>() {
-                cause.onset = cause.onset.min(before.onset);
-                cause.victims.extend(before.victims);
-                continued.insert(before.root);
+                former_roots.push(before.root.clone());
+                inherit(&mut cause, before, round);
             }
+            for root in roots.values_mut().filter(|r| continued.contains(*r)) {
+                root.clone_from(&cause.root);
+            }
+            continued.extend(former_roots);
             roots.extend(continued.into_iter().map(|one| (one, cause.root.clone())));
             roots.insert(cause.root.clone(), cause.root.clone());
             anomalies.extend(shared_fault(&cause, round.seen));
@@ -183,14 +187,29 @@ fn continues(cause: &SharedCause, before: &SharedCause) -> bool {
     before.root == cause.root || (!before.is_named && !before.victims.is_disjoint(&cause.victims))
 }
 
+/// Adds what an earlier form of a cause has shown.
+fn inherit(cause: &mut SharedCause, before: SharedCause, round: Round<'_>) {
+    cause.onset = cause.onset.min(before.onset);
+    cause.victims.extend(before.victims);
+    // The worst victims recover last.
+    let is_recovering = round.seen.since_ms(before.until) <= RECOVERY_MS;
+    if cause.crowd.is_mild() && !before.crowd.is_mild() && is_recovering {
+        (cause.crowd, cause.until) = (before.crowd, before.until);
+    }
+    // Each new root pages again, so a guess changes only if the harm spreads to other nodes.
+    let has_spread = round.around.nodes.len() > 1 && !is_node(&cause.root);
+    if !(cause.is_named || before.root == cause.root || has_spread) {
+        (cause.root, cause.what) = (before.root, before.what);
+    }
+}
+
 /// Returns the causes with the time of their evidence. A cause that was named keeps its victims
 /// before they count towards one without a name.
 fn find_causes(
     search: &mut Search<'_>,
     earlier: &[(SharedCause, Timestamp)],
-    later_ms: i64,
 ) -> Vec<(SharedCause, Timestamp)> {
-    let (around, now) = (search.around, search.now);
+    let (around, now, lag_ms) = (search.around, search.now, search.lag_ms);
     let mut found: Vec<(SharedCause, Timestamp)> = Vec::new();
     let mut add = |cause: Option<SharedCause>, at| {
         let Some(cause) = cause else { return };
@@ -199,21 +218,19 @@ fn find_causes(
             None => found.push((cause, at)),
         }
     };
-    let recovering = |search: &mut Search<'_>, (cause, at): &(SharedCause, Timestamp)| {
-        let (root, until) = (
-            (cause.root.clone(), cause.what.clone()),
-            at.plus_ms(later_ms),
-        );
+    let recovering = |search: &mut Search<'_>, (cause, _): &(SharedCause, Timestamp)| {
+        let root = (cause.root.clone(), cause.what.clone());
         let mut same = search.take(root, cause.is_named, |one| {
             let was_victim = (one.services().iter()).any(|one| cause.victims.contains(*one));
             // The metrics of a victim may show the harm only when it is over.
             let is_late = cause.is_named && one.own == OwnFault::None && !one.is_settled;
-            let is_over = cause.is_named && one.has_news_after(cause.until);
-            (one.onset <= until && !is_over && (cause.is_named || cause.crowd.admits(one)))
-                && ((was_victim && one.own < OwnFault::Release)
-                    || (is_late && one.onset >= cause.onset))
+            let may_follow = (was_victim && one.own < OwnFault::Release)
+                || (is_late && one.onset >= cause.onset);
+            may_follow
+                && !one.has_news_after(cause.until, lag_ms)
+                && (cause.is_named || cause.crowd.admits(one))
         })?;
-        same.until = cause.until;
+        (same.crowd, same.until) = (cause.crowd, cause.until);
         Some(same)
     };
     add(search.dns(), now);

@@ -305,6 +305,7 @@ impl Correlator {
         }
         self.monitored = monitored;
         self.attach_context_anomalies(&anomalies, graph, &mut groups);
+        let open_before = self.open.len();
         for ((root, subject), group) in groups {
             self.open_or_update_incident(
                 root,
@@ -316,6 +317,9 @@ impl Correlator {
                 now,
                 &mut events,
             );
+        }
+        if (self.open[open_before..].iter()).any(|o| o.incident.shared_fault().is_some()) {
+            self.update_roots(&mut roots, &anomalies, now, &mut events);
         }
         self.resolve_quiet_incidents(graph, facts, now, &mut events);
         self.waiting
@@ -509,6 +513,7 @@ impl Correlator {
             }
         };
         let mut joined: Vec<(GroupKey, Anomaly)> = Vec::new();
+        let is_shared = |group: &Vec<Anomaly>| group[0].symptom == SHARED_FAULT;
         for anomaly in anomalies
             .iter()
             .filter(|a| anomaly_role(a) == AnomalyRole::Context)
@@ -522,9 +527,13 @@ impl Correlator {
                 });
             if let Some((_, place)) = near.min() {
                 // The incident of a shared cause needs its room for the victims.
-                if groups[place][0].symptom != SHARED_FAULT || place.0 == anomaly.service {
+                if !is_shared(&groups[place]) || place.0 == anomaly.service {
                     joined.push((place.clone(), anomaly.clone()));
                 }
+                continue;
+            }
+            // A shared cause changes traffic everywhere, which says nothing about a past fault.
+            if groups.values().any(is_shared) {
                 continue;
             }
             let open = self

@@ -1,8 +1,10 @@
 //! One failing workload with the callers that it takes along, and what is known about it.
 
 use crate::detector::NodeLoad;
-use picket_core::anomaly::{Anomaly, NOTICEABLE_DELAY_MS, Symptom};
-use picket_core::clues::{AFTER_SECRET_MS, Clues, Difference, ErrorKind, RequestCounts, SeenError};
+use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::clues::{
+    AFTER_SECRET_MS, Clues, Difference, ErrorKind, RequestCounts, SeenError, WAITING_MS,
+};
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +24,8 @@ pub struct Surroundings {
     pub dns: Option<ServiceId>,
     /// Since when each workload that had ready pods has had none.
     pub lost_pods: BTreeMap<ServiceId, Timestamp>,
+    /// Since when each workload that was busy has used no CPU at all.
+    pub stalled: BTreeMap<ServiceId, Timestamp>,
     pub releases: Vec<(ServiceId, Timestamp)>,
     /// The workloads whose failure the change of an object explains.
     pub broken_by_change: BTreeSet<ServiceId>,
@@ -64,14 +68,17 @@ impl Surroundings {
                 && AFTER_RELEASE_MS.contains(&onset.since_ms(*at))
                 && !self.has(service, |clues| clues.good_start_since(*at).is_some())
         };
+        let own = anomalies.iter().filter(|a| &a.service == service);
+        // Old credentials are refused at once, so they explain no delay.
         let has_new_secret = |clues: &Clues| {
             let changed = clues.changed_secret.as_ref();
             changed.is_some_and(|(_, at)| AFTER_SECRET_MS.contains(&onset.since_ms(*at)))
+                && own.clone().any(|a| a.symptom == S::ErrorRateHigh)
+                && clues.recent().mean_ms() < WAITING_MS
         };
         if self.broken_by_change.contains(service) || self.has(service, has_new_secret) {
             return OwnFault::Certain;
         }
-        let own = anomalies.iter().filter(|a| &a.service == service);
         let is_new_worse =
             |clues: &Clues| (clues.contrast()).is_some_and(|one| one.by == Difference::NewRevision);
         let released = self.releases.iter().any(is_bad_release) || self.has(service, is_new_worse);
@@ -100,6 +107,23 @@ impl Failure<'_> {
     pub fn services(&self) -> BTreeSet<&ServiceId> {
         let harmed = self.harm.iter().map(|a| &a.service);
         harmed.chain([&self.root]).collect()
+    }
+
+    /// Returns when the first harm began. `onset` is that of the gravest.
+    pub fn first_onset(&self) -> Timestamp {
+        (self.harm.iter().map(|a| a.onset)).fold(self.onset, Timestamp::min)
+    }
+
+    /// Returns true if only metrics show the harm, and not whom the harmed call.
+    pub fn has_only_metrics(&self) -> bool {
+        let is_untraced = |clues: &Clues| clues.callees_unknown && !clues.pods.is_empty();
+        (self.harm.iter()).any(|a| self.around.has(&a.service, is_untraced))
+    }
+
+    /// Returns true if requests take as long as those that run into a timeout.
+    pub fn waits(&self) -> bool {
+        self.added_delay_ms() >= Some(WAITING_MS)
+            || self.clues().any(|one| one.recent().mean_ms() >= WAITING_MS)
     }
 
     pub fn added_delay_ms(&self) -> Option<f64> {
@@ -158,11 +182,6 @@ impl Failure<'_> {
         (calls.map(|(callee, calls)| (callee, *calls))).filter(|(_, calls)| calls.all >= 2.0)
     }
 
-    /// Returns true if nearly all calls to the root fail.
-    pub fn is_outage(&self) -> bool {
-        (self.calls()).any(|(callee, calls)| *callee == self.root && calls.failing_share() >= 0.9)
-    }
-
     /// Returns true if calls to the root fail while its callers reach other pods, so that the
     /// network and the DNS work for them.
     pub fn is_confined(&self) -> bool {
@@ -183,18 +202,18 @@ impl Failure<'_> {
         (clues.current_errors(now).filter(|_| is_own)).max_by_key(|error| error.first_at)
     }
 
-    /// Returns true if the root lost its pods, or an error first appeared, after this time.
-    pub fn has_news_after(&self, time: Timestamp) -> bool {
+    /// Returns true if the failure began, the root lost its pods, or an error first appeared after
+    /// this time. Metrics may date the harm `lag_ms` too late.
+    pub fn has_news_after(&self, time: Timestamp, lag_ms: i64) -> bool {
         let mut errors = self.clues().flat_map(|clues| &clues.errors);
-        self.around.lost_pods.get(&self.root) > Some(&time) || errors.any(|e| e.first_at > time)
+        self.onset.since_ms(time) > if self.has_only_metrics() { lag_ms } else { 0 }
+            || self.around.lost_pods.get(&self.root) > Some(&time)
+            || errors.any(|e| e.first_at > time)
     }
 
     /// Returns true if the root fails requests quickly, which no lack of CPU explains.
     pub fn fails_by_itself(&self) -> bool {
         let is_own = |a: &&Anomaly| a.service == self.root && a.symptom == Symptom::ErrorRateHigh;
-        self.harm.iter().any(is_own)
-            && self
-                .added_delay_ms()
-                .is_none_or(|ms| ms < 5.0 * NOTICEABLE_DELAY_MS)
+        self.harm.iter().any(is_own) && !self.waits()
     }
 }

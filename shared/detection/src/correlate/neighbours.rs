@@ -5,13 +5,13 @@ use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::ops::RangeInclusive;
 
-/// The lowest comes first: a workload that lost its pods or has a fault of its own, then one that
+/// The lowest comes first: a workload that is down or has a fault of its own, then one that
 /// changed, and among equals the fastest, because a caller's latency includes its callee's.
 type Rank<'a> = (u8, u64, &'a ServiceId);
 
 fn rank<'a>(service: &'a ServiceId, own: OwnFault, around: &Surroundings) -> Rank<'a> {
     let class = match own {
-        _ if around.lost_pods.contains_key(service) => 0,
+        _ if around.lost_pods.contains_key(service) || around.stalled.contains_key(service) => 0,
         OwnFault::Certain => 0,
         OwnFault::Release => 1,
         OwnFault::Possible if around.has(service, |clues| clues.contrast().is_some()) => 1,
@@ -40,8 +40,9 @@ pub(super) fn leader<'a>(
         other.namespace == of.root.namespace && apart_ms.contains(&since.since_ms(of.onset))
     };
     let failing = failures.iter().map(|one| (&one.root, one.onset, one.own));
-    let down =
-        (around.lost_pods.iter()).map(|(service, since)| (service, *since, OwnFault::Possible));
+    let stalled = around.stalled.iter().filter(|_| of.waits());
+    let down = (around.lost_pods.iter().chain(stalled))
+        .map(|(service, since)| (service, *since, OwnFault::Possible));
     let best = (failing.chain(down))
         .filter(|(other, since, _)| is_near(other, *since))
         .map(|(other, _, own)| rank(other, own, around))

@@ -20,6 +20,8 @@ const NODE_LOAD_MIN: f64 = 0.85;
 const HOG_SHARE: f64 = 0.4;
 /// A workload that slows this many times as much as the others has a reason of its own.
 const OUTLIER_FACTOR: f64 = 5.0;
+/// Failures that spans show began at once if they are this close. Metrics need two reports.
+pub(super) const TOGETHER_MS: i64 = 30_000;
 
 /// One thing from which several workloads suffer.
 #[derive(Clone, Debug)]
@@ -46,6 +48,8 @@ pub(super) struct Search<'a> {
     pub monitored: usize,
     /// Failures that begin within this time begin at once, as far as telemetry can tell.
     pub together_ms: i64,
+    /// Metrics may date a failure this much too late.
+    pub lag_ms: i64,
     pub now: Timestamp,
 }
 
@@ -100,7 +104,7 @@ impl<'a> Search<'a> {
         let is_victim = |one: &mut Failure<'a>| one.own < OwnFault::Certain && fits(one);
         let taken: Vec<_> = self.failures.extract_if(.., is_victim).collect();
         Some(SharedCause {
-            until: self.now,
+            until: self.now.plus_ms(TOGETHER_MS),
             crowd: Crowd::of(&taken.iter().collect::<Vec<_>>()),
             onset: taken.iter().map(|one| one.onset).min()?,
             victims: (taken.iter().flat_map(Failure::services).cloned()).collect(),
@@ -147,12 +151,12 @@ impl<'a> Search<'a> {
         let what = format!("The cluster's DNS does not answer: {why}");
         let errors = self.around.clues.values().flat_map(|clues| &clues.errors);
         let failed_at = (errors.filter(|e| e.kind == ErrorKind::Lookup)).map(|e| e.last_at);
-        let until = (failed_at.max().filter(|_| down_since.is_none()))
-            .map_or(now, |last| last.plus_ms(self.together_ms));
+        let last_at = failed_at.max().filter(|_| down_since.is_none());
+        let (until, lag_ms) = (last_at.unwrap_or(now).plus_ms(TOGETHER_MS), self.lag_ms);
         let cause = self.take((root, Some(what)), true, |one| {
             is_victim(one)
                 && (one.onset >= began || one.has_failed_lookups(now))
-                && !one.has_news_after(until)
+                && !one.has_news_after(until, lag_ms)
         })?;
         Some(SharedCause { until, ..cause })
     }
@@ -202,12 +206,17 @@ impl<'a> Search<'a> {
         let fits = self
             .half_of(&here, load.monitored)
             .filter(|_| 2 * here.len() > all.len())?;
+        let used: f64 = load.pods.iter().map(|(_, pod)| pod.cores).sum();
+        let busiest = largest(load, |pod| pod.cores).filter(|(.., pod)| 2.0 * pod.cores > used);
+        let hint = busiest.map_or(String::new(), |(_, pod, usage)| {
+            format!(". Its busiest is {pod}, with {:.1} cores", usage.cores)
+        });
         let what = format!(
             "Unrelated workloads on node {name} degrade together, and Picket cannot see what the \
-             node lacks"
+             node lacks{hint}"
         );
         self.take((self.node(name), Some(what)), false, |one| {
-            is_here(one) && fits(one)
+            one.runs_on(name) && fits(one)
         })
     }
 
@@ -220,15 +229,8 @@ impl<'a> Search<'a> {
             burst.as_ref().is_some_and(|fits| fits(one)) || wide.as_ref().is_some_and(|f| f(one))
         };
         let victims = self.select(fits);
-        let onset = median(victims.iter().map(|one| one.onset))?;
-        let is_cause = |(service, since): &(&ServiceId, &Timestamp)| {
-            (-2 * self.together_ms..=self.together_ms).contains(&since.since_ms(onset))
-                && (victims.iter().filter(|one| one.root != **service))
-                    .all(|one| self.around.has(&one.root, |clues| clues.callees_unknown))
-        };
-        let down: Vec<_> = self.around.lost_pods.iter().filter(is_cause).collect();
-        if let [(only, _)] = down[..] {
-            return self.take((only.clone(), None), true, fits);
+        if let Some(dependency) = self.lost_dependency(&victims) {
+            return self.take((dependency, None), true, fits);
         }
         let is_lost = |one: &&&Failure<'_>| one.is_between_pods() && !one.is_only_slow();
         let what = if 2 * victims.iter().filter(is_lost).count() > victims.len() {
@@ -239,6 +241,23 @@ impl<'a> Search<'a> {
              a dependency, the DNS, the network or their nodes"
         };
         self.take((self.whole_cluster(), Some(what.to_owned())), false, fits)
+    }
+
+    /// Returns the only workload that lost its pods when these began to fail, if nothing shows whom
+    /// they call. Where they merely slow down, it is one more victim, whose probes time out.
+    fn lost_dependency(&self, victims: &[&Failure<'_>]) -> Option<ServiceId> {
+        let onset = median(victims.iter().map(|one| one.first_onset()))?;
+        let is_near = |since: &Timestamp| {
+            (-2 * self.together_ms..=self.together_ms).contains(&since.since_ms(onset))
+        };
+        let mut down = (self.around.lost_pods.iter()).filter(|(_, since)| is_near(since));
+        let (only, _) = down.next().filter(|_| down.next().is_none())?;
+        let (own, others): (Vec<_>, Vec<_>) = victims.iter().partition(|one| one.root == *only);
+        let is_cause = matches!(Crowd::of(&others), Crowd::Fails)
+            && self.are_unrelated(&others, UNNAMED_VICTIMS_MIN)
+            && others.iter().all(|one| one.has_only_metrics())
+            && own.iter().all(|one| one.added_delay_ms().is_none());
+        is_cause.then(|| only.clone())
     }
 
     /// If these failures cover half of `population` services, returns the test for their victims.
@@ -271,6 +290,7 @@ impl<'a> Search<'a> {
             let is_near = |one: &&Failure<'_>| {
                 (0..=together_ms).contains(&one.onset.since_ms(first.onset))
                     && one.is_only_slow() == first.is_only_slow()
+                    && (one.is_only_slow() || one.waits() == first.waits())
             };
             let mut near: Vec<_> = unexplained.iter().copied().filter(is_near).collect();
             let crowd = Crowd::of(&near);
@@ -300,19 +320,19 @@ impl Crowd {
         delay.map_or(Self::Fails, |by_ms| Self::Slows { by_ms })
     }
 
+    pub fn is_mild(self) -> bool {
+        matches!(self, Self::Slows { by_ms } if by_ms < NOTICEABLE_DELAY_MS)
+    }
+
     pub fn admits(self, one: &Failure<'_>) -> bool {
         let (delay, is_slow) = (one.added_delay_ms(), one.is_only_slow());
         match self {
             Self::Fails => !is_slow || delay >= Some(NOTICEABLE_DELAY_MS),
-            // Some of the slowest requests run into timeouts.
-            Self::Slows { by_ms } if !is_slow => {
-                by_ms >= NOTICEABLE_DELAY_MS
-                    && delay >= Some(by_ms)
-                    && !(one.fails_by_itself() || one.is_outage())
+            Self::Slows { by_ms } if self.is_mild() => {
+                is_slow && delay <= Some((OUTLIER_FACTOR * by_ms).max(2.0 * NOTICEABLE_DELAY_MS))
             }
-            Self::Slows { by_ms } => {
-                delay <= Some((OUTLIER_FACTOR * by_ms).max(2.0 * NOTICEABLE_DELAY_MS))
-            }
+            // Delays add up along calls, until requests and probes time out.
+            Self::Slows { .. } => !one.fails_by_itself(),
         }
     }
 }
@@ -322,24 +342,23 @@ fn are_alike(one: &SeenError, other: &SeenError) -> bool {
     one.kind == other.kind && (one.kind != ErrorKind::Other || letters(one) == letters(other))
 }
 
+/// Returns the workload, the name and the usage of the pod that takes the most of something.
+fn largest(load: &NodeLoad, of: fn(&PodUsage) -> f64) -> Option<(&ServiceId, String, &PodUsage)> {
+    let using = load.pods.iter().filter(|(_, pod)| of(pod) > 0.0);
+    let (service, pod) = using.max_by(|a, b| of(&a.1).total_cmp(&of(&b.1)))?;
+    let name = format!("pod {}/{:.80}", service.namespace, pod.pod);
+    Some((service, name, pod))
+}
+
 /// Says what a node lacks and which workload takes it, with the number of victims that confirms it.
 fn shortage<'a>(name: &str, load: &'a NodeLoad) -> Option<(String, Option<&'a ServiceId>, usize)> {
-    let largest = |of: fn(&PodUsage) -> f64| {
-        let using = load.pods.iter().filter(|(_, pod)| of(pod) > 0.0);
-        let (service, pod) = using.max_by(|a, b| of(&a.1).total_cmp(&of(&b.1)))?;
-        Some((
-            service,
-            format!("pod {}/{:.80}", service.namespace, pod.pod),
-            pod,
-        ))
-    };
     if let Some(trouble) = &load.state.trouble {
         let of: fn(&PodUsage) -> f64 = match trouble.as_str() {
             "MemoryPressure" => |pod| pod.memory_bytes,
             "DiskPressure" => |pod| pod.disk_bytes,
             _ => |_| 0.0,
         };
-        let taker = largest(of).map_or(String::new(), |(_, pod, usage)| {
+        let taker = largest(load, of).map_or(String::new(), |(_, pod, usage)| {
             format!(
                 ", and {pod} takes the most, {:.0} MiB",
                 of(usage) / 1_048_576.0
@@ -348,7 +367,7 @@ fn shortage<'a>(name: &str, load: &'a NodeLoad) -> Option<(String, Option<&'a Se
         return Some((format!("Node {name} reports {trouble}{taker}"), None, 2));
     }
     let cores = Some(load.state.millicores as f64 / 1000.0).filter(|cores| *cores > 0.0)?;
-    let (service, pod, usage) = largest(|pod| pod.cores)?;
+    let (service, pod, usage) = largest(load, |pod| pod.cores)?;
     let is_full = load.pods.iter().map(|(_, pod)| pod.cores).sum::<f64>() >= NODE_LOAD_MIN * cores;
     let is_hog = usage.cores >= (HOG_SHARE * cores).max(usage.requested_cores);
     let what = format!(

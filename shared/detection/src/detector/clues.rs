@@ -109,6 +109,15 @@ impl Detector {
         names.find_map(|name| self.directory.resolve_callee(&caller, name).cloned())
     }
 
+    /// Returns the workloads that were always busy and now use no CPU, each with the time.
+    #[must_use]
+    pub fn stalled_workloads(&self, now: Timestamp) -> BTreeMap<ServiceId, Timestamp> {
+        (self.services.iter())
+            .filter_map(|(one, state)| Some((one, state.stalled_since(now, &self.settings)?)))
+            .map(|(one, since)| (one.clone(), since))
+            .collect()
+    }
+
     /// Returns the nodes that the cluster's API shows, by name.
     #[must_use]
     pub fn node_loads(&self, now: Timestamp) -> BTreeMap<String, NodeLoad> {

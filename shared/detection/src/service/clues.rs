@@ -27,9 +27,21 @@ impl ServiceState {
             callees_unknown: !self.traced.has_spans() && self.sent.is_empty(),
             usual_ms: self.tallies.usual_ms,
             cpu_cores: cores.reduce(f64::max).filter(|cores| *cores > 0.0),
+            stalled_since: self.stalled_since(now, settings),
             errors: self.errors.all().cloned().collect(),
             ..Clues::default()
         }
+    }
+
+    /// Returns since when each of its pods has had a container that uses no CPU any more.
+    pub fn stalled_since(&self, now: Timestamp, settings: &DetectionSettings) -> Option<Timestamp> {
+        let (stamped, stale_ms) = (self.arrival.sender_time(now), settings.stale_after_ms());
+        let of_pod = |pod: &Pod| {
+            let all = pod.containers.values();
+            let read = all.filter(|one| one.cpu.value_if_fresh(stamped, stale_ms).is_some());
+            read.map(|one| one.stalled_since).max()
+        };
+        self.pods.values().filter_map(of_pod).min()?
     }
 
     /// Returns true if it answers 401, 403 or 404 in place of successes.

@@ -12,6 +12,10 @@ const OOM_MEMORY_SHARE_MIN: f64 = 0.95;
 /// This many restarts within `CRASH_LOOP_WINDOW_MS` are a crash loop.
 const CRASH_LOOP_RESTARTS_MIN: usize = 3;
 const CRASH_LOOP_WINDOW_MS: i64 = 900_000;
+/// A container that has used CPU in every report for this long does not rest between jobs.
+const BUSY_MIN_MS: i64 = 5 * 60_000;
+/// Even a server without clients uses more, for its timers and probes.
+const STALLED_CORES_MAX: f64 = 1e-6;
 
 /// State of a container. Metrics of the whole pod are stored under an empty container name.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +36,9 @@ pub(super) struct Container {
     pub disk_use: LatestGaugeValue,
     /// Start time of the CPU time counter, and thus of the container.
     pub started: Option<Timestamp>,
+    busy_since: Option<Timestamp>,
+    /// Since when it has used no CPU, if it was always busy before.
+    pub stalled_since: Option<Timestamp>,
     shares: VecDeque<f64>,
     restarted: VecDeque<Timestamp>,
 }
@@ -50,6 +57,20 @@ impl Container {
 
     pub(super) fn cpu_share(&self, now: Timestamp, stale_ms: i64) -> Option<UsageShare> {
         UsageShare::from_usage_and_limit(&self.cpu, self.cpu_limit.value(), now, stale_ms)
+    }
+
+    pub(super) fn record_cpu(&mut self, at: Timestamp, cores: f64) {
+        if !self.cpu.set(at, cores) {
+            return;
+        }
+        if cores > STALLED_CORES_MAX {
+            self.busy_since.get_or_insert(at);
+            self.stalled_since = None;
+        } else if (self.busy_since.take()).is_some_and(|since| at.since_ms(since) >= BUSY_MIN_MS) {
+            // A rate spans a few reports, so the stall began before it shows.
+            let span_ms = 2 * self.cpu.reporting_interval().last_interval_ms();
+            self.stalled_since = Some(at.plus_ms(-span_ms));
+        }
     }
 
     /// Records the current memory usage as a share of the limit.

@@ -279,6 +279,7 @@ impl ServiceState {
                         == Some("CrashLoopBackOff");
                 container.looping.set(at, f64::from(u8::from(looping)));
             }
+            Measure::CpuUse => container.record_cpu(at, reading.value),
             Measure::CpuTime => self.detect_restart_from_cpu_time(context, name, point),
             measure => {
                 if let Some(latest) = container.gauge_for_measure(measure) {
@@ -553,7 +554,6 @@ impl Container {
             Measure::MemoryFree => &mut self.memory_free,
             Measure::MemoryLimit => &mut self.memory_limit,
             Measure::MemoryRequest => &mut self.memory_request,
-            Measure::CpuUse => &mut self.cpu,
             Measure::CpuThrottled => &mut self.cpu_throttled,
             Measure::CpuLimit => &mut self.cpu_limit,
             Measure::CpuRequest => &mut self.cpu_request,

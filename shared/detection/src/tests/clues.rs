@@ -143,3 +143,30 @@ fn new_version_of_a_secret_counts_for_the_older_pods_that_read_it() {
     assert_eq!(changed([7.0, 7.0], 0), None);
     assert_eq!(changed([7.0, 9.0], 70), None);
 }
+
+#[test]
+fn workload_is_stalled_only_if_it_was_always_busy_before() {
+    let is_stalled = |cores: fn(i64) -> f64| {
+        let mut detector = Detector::new(DetectionSettings::default());
+        for second in (0..=600).step_by(30) {
+            detector.observe(&Signal::Metric(MetricPoint {
+                resource: Resource {
+                    service: api(),
+                    pod: Some("a".into()),
+                    ..Resource::default()
+                },
+                name: "container.cpu.usage".into(),
+                unit: "{cpu}".into(),
+                attributes: Default::default(),
+                at: Timestamp(second * 1000),
+                value: MetricValue::Gauge {
+                    value: cores(second),
+                },
+            }));
+        }
+        !detector.stalled_workloads(Timestamp(600_000)).is_empty()
+    };
+    assert!(is_stalled(|s| if s < 540 { 0.002 } else { 0.0 }));
+    assert!(!is_stalled(|s| if s < 540 { 0.002 } else { 0.0001 }));
+    assert!(!is_stalled(|s| if s % 120 == 0 { 0.0 } else { 0.5 }));
+}

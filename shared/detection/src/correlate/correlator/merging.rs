@@ -78,8 +78,12 @@ impl Correlator {
                 merged.incident.updated_at = now;
                 events.push(IncidentEvent::Resolved(merged.incident));
             } else {
-                // `open_or_update_incident` reports the update.
-                self.open[i].incident.service = deeper;
+                // A shared cause opens an incident of its own, because that of a victim may count
+                // as repaired. `open_or_update_incident` reports the update.
+                let incident = &mut self.open[i].incident;
+                if incident.shared_fault().is_some() || !self.common.is_shared_fault(&deeper) {
+                    incident.service = deeper;
+                }
                 i += 1;
             }
         }

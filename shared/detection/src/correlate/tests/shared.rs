@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{NodeLoad, PodUsage, Surroundings};
-use picket_core::clues::{Clues, ErrorKind, SeenError};
+use picket_core::clues::{Clues, ErrorKind, PodRequests, SeenError};
 use picket_core::workload_names::NodeState;
 use std::sync::Arc;
 
@@ -29,6 +29,7 @@ impl Cluster {
             for (service, usual_ms) in [(front, 30.0), (api, 20.0)] {
                 let clues = Clues {
                     nodes: ["one".to_owned()].into(),
+                    pods: vec![PodRequests::default()],
                     callees_unknown: !is_traced,
                     usual_ms: Some(usual_ms),
                     ..Clues::default()
@@ -135,6 +136,7 @@ fn failed_lookups_join_earlier_incidents_under_the_dns() {
 #[test]
 fn dependency_that_dies_after_the_dns_has_recovered_gets_its_own_incident() {
     let mut cluster = Cluster::new(true);
+    cluster.fixture.correlator.set_reporting_interval(60_000);
     cluster.around.dns = Some(id(9, "coredns"));
     (0..3).for_each(|team| cluster.lose_calls(team, 0));
     for team in [3, 4] {
@@ -143,8 +145,9 @@ fn dependency_that_dies_after_the_dns_has_recovered_gets_its_own_incident() {
     }
     cluster.around.lost_pods = [(id(9, "coredns"), at_second(0))].into();
     assert_eq!(cluster.run(0..60), ["east/team9/coredns"]);
-    cluster.around.lost_pods = [(id(8, "db"), at_second(70))].into();
-    assert_eq!(cluster.run(70..90), ["east/team8/db", "east/team9/coredns"]);
+    cluster.around.lost_pods = [(id(8, "db"), at_second(100))].into();
+    let both = ["east/team8/db", "east/team9/coredns"];
+    assert_eq!(cluster.run(100..130), both);
 }
 
 #[test]
@@ -215,6 +218,39 @@ fn victim_of_a_slow_cluster_gets_its_own_incident_when_it_fails() {
 }
 
 #[test]
+fn victims_of_a_starved_node_stay_when_their_requests_and_probes_time_out() {
+    for is_traced in [true, false] {
+        let mut cluster = Cluster::new(is_traced);
+        let load = NodeLoad {
+            monitored: 24,
+            ..NodeLoad::default()
+        };
+        cluster.around.nodes.insert("one".into(), load);
+        (0..9).for_each(|team| cluster.slow(team, 900.0, 0));
+        cluster.slow(9, 9_000.0, 10);
+        cluster.add(id(9, "api"), Symptom::ErrorRateHigh, 1.0, 20);
+        cluster.add(id(10, "api"), Symptom::ReplicasUnavailable, 0.0, 25);
+        cluster.around.lost_pods = [(id(10, "api"), at_second(25))].into();
+        assert_eq!(cluster.run(0..60), ["east/_/Node/one"]);
+        // Most recover, but not yet those that were hit hardest.
+        let recovering = (cluster.anomalies.iter_mut()).filter(|a| a.value == 900.0);
+        recovering.for_each(|a| a.value = 60.0);
+        assert_eq!(cluster.run(60..150), ["east/_/Node/one"]);
+    }
+}
+
+#[test]
+fn shared_cause_does_not_take_over_the_incident_of_a_victim() {
+    let mut cluster = Cluster::new(true);
+    cluster.slow(0, 900.0, 0);
+    cluster.run(0..60);
+    let victim = cluster.fixture.open_incidents()[0].id.clone();
+    (1..8).for_each(|team| cluster.slow(team, 900.0, 60));
+    assert_eq!(cluster.run(60..65), ["east/_/Cluster/east"]);
+    assert_ne!(cluster.fixture.open_incidents()[0].id, victim);
+}
+
+#[test]
 fn simultaneous_failures_with_different_errors_stay_apart() {
     let incidents = |texts: [&str; 3]| {
         let mut cluster = Cluster::new(true);
@@ -257,6 +293,8 @@ fn without_calls_a_namespace_has_one_incident_that_begins_at_the_likely_callee()
     assert_eq!(root(slow_api), ["east/team0/api"]);
     let zero = |c: &mut Cluster| _ = c.around.lost_pods.insert(id(0, "db"), at_second(-10));
     assert_eq!(root(zero), ["east/team0/db"]);
+    let hung = |c: &mut Cluster| _ = c.around.stalled.insert(id(0, "db"), at_second(10));
+    assert_eq!(root(hung), ["east/team0/db"]);
     let old = |c: &mut Cluster| _ = c.around.lost_pods.insert(id(0, "db"), at_second(-900));
     assert_eq!(root(old), ["east/team0/front"]);
 }
