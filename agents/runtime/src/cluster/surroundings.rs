@@ -16,9 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Releases are passed on if they are at most this much older than the oldest symptom.
 const RELEASE_LOOKBACK_MS: i64 = 5 * 60_000;
 
-/// The workloads that have had a ready pod, each with the time since which it has had none.
+/// Metrics count a request when it ends, so they may show an outage only this long after it.
+const OUTAGE_MEMORY_MS: i64 = 2 * 60_000;
+
+/// The workloads that have had a ready pod, each with the start and end of a recent time without.
 #[derive(Debug, Default)]
-pub(super) struct PodLosses(BTreeMap<ServiceId, Option<Timestamp>>);
+pub(super) struct PodLosses(BTreeMap<ServiceId, Option<(Timestamp, Option<Timestamp>)>>);
 
 impl PodLosses {
     pub fn update(&mut self, facts: &ClusterFacts, now: Timestamp) {
@@ -26,8 +29,12 @@ impl PodLosses {
             .retain(|service, _| facts.services.contains_key(service));
         for (service, known) in &facts.services {
             match (self.0.get_mut(service), known.ready) {
-                (Some(lost), 0) => *lost = lost.or(Some(now)),
-                (Some(lost), _) => *lost = None,
+                (Some(Some((_, None))), 0) => {}
+                (Some(lost), 0) => *lost = Some((now, None)),
+                (Some(Some((_, end @ None))), _) => *end = Some(now),
+                (Some(lost), _) => {
+                    lost.take_if(|(_, end)| *end < Some(now.plus_ms(-OUTAGE_MEMORY_MS)));
+                }
                 (None, 0) => {}
                 (None, _) => drop(self.0.insert(service.clone(), None)),
             }
@@ -55,14 +62,24 @@ impl ClusterView {
                 .and_then(|known| known.failure.as_ref());
             failure.is_some_and(|failure| failure.suspects.first().is_some_and(explains))
         };
-        let lost = self.pod_losses.0.iter();
+        let lost = self
+            .pod_losses
+            .0
+            .iter()
+            .filter_map(|(one, loss)| match loss {
+                Some((since, None)) => Some((one.clone(), *since)),
+                _ => None,
+            });
+        let dns = self.detector.cluster_dns(&self.cluster);
+        let dns_outage = dns.as_ref().and_then(|dns| *self.pod_losses.0.get(dns)?);
         Surroundings {
             clues: (services.iter())
                 .map(|one| (one.clone(), self.detector.clues(one, &self.graph, now)))
                 .collect(),
             nodes: self.detector.node_loads(now),
-            dns: self.detector.cluster_dns(&self.cluster),
-            lost_pods: (lost.filter_map(|(one, since)| Some((one.clone(), (*since)?)))).collect(),
+            dns,
+            dns_outage: dns_outage.map(|(since, end)| (since, end.unwrap_or(now))),
+            lost_pods: lost.collect(),
             stalled: self.detector.stalled_workloads(now),
             releases: releases.map(|change| (change.service, change.at)).collect(),
             broken_by_change: services.iter().filter(is_broken).cloned().collect(),

@@ -22,6 +22,8 @@ pub struct Surroundings {
     pub nodes: BTreeMap<String, NodeLoad>,
     /// The workload that serves the cluster's DNS.
     pub dns: Option<ServiceId>,
+    /// The start and the end so far of a recent time in which it had no ready pod.
+    pub dns_outage: Option<(Timestamp, Timestamp)>,
     /// Since when each workload that had ready pods has had none.
     pub lost_pods: BTreeMap<ServiceId, Timestamp>,
     /// Since when each workload that was busy has used no CPU at all.

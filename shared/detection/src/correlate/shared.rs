@@ -134,14 +134,14 @@ impl<'a> Search<'a> {
         let lookups = self.select(|one| one.own < OwnFault::Certain && one.has_failed_lookups(now));
         let settled: Vec<_> = lookups.iter().copied().filter(|f| f.is_settled).collect();
         let server = self.failures.iter().find(|one| Some(&one.root) == dns);
-        let down_since = dns.and_then(|dns| self.around.lost_pods.get(dns)).copied();
+        let (down_since, down_until) = self.around.dns_outage.unzip();
         let near_server = down_since.or(server.map(|one| one.onset)).map(|since| {
             self.select(|one| is_victim(one) && one.onset.since_ms(since).abs() <= SPREAD_MS)
         });
         let (witnesses, why) = match near_server {
             _ if self.are_unrelated(&settled, 2) => (lookups, "lookups of names fail"),
             Some(near) if self.are_unrelated(&near, 2 - lookups.len().min(1)) => {
-                (near, "its server is unhealthy")
+                (near, "its server became unhealthy")
             }
             _ => return None,
         };
@@ -151,7 +151,7 @@ impl<'a> Search<'a> {
         let what = format!("The cluster's DNS does not answer: {why}");
         let errors = self.around.clues.values().flat_map(|clues| &clues.errors);
         let failed_at = (errors.filter(|e| e.kind == ErrorKind::Lookup)).map(|e| e.last_at);
-        let last_at = failed_at.max().filter(|_| down_since.is_none());
+        let last_at = failed_at.max().max(down_until);
         let (until, lag_ms) = (last_at.unwrap_or(now).plus_ms(TOGETHER_MS), self.lag_ms);
         let cause = self.take((root, Some(what)), true, |one| {
             is_victim(one)

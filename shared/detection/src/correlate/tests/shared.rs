@@ -143,7 +143,7 @@ fn dependency_that_dies_after_the_dns_has_recovered_gets_its_own_incident() {
         let calls = cluster.add(id(team, "api"), Symptom::DependencyErrorsHigh, 1.0, 0);
         calls.peer = Some(id(8, "db"));
     }
-    cluster.around.lost_pods = [(id(9, "coredns"), at_second(0))].into();
+    cluster.around.dns_outage = Some((at_second(0), at_second(55)));
     assert_eq!(cluster.run(0..60), ["east/team9/coredns"]);
     cluster.around.lost_pods = [(id(8, "db"), at_second(100))].into();
     let both = ["east/team8/db", "east/team9/coredns"];
