@@ -214,13 +214,24 @@ impl ClusterView {
         if let (Some(seen), [anomaly]) = (self.findings.anomaly_of(reported), &mut anomalies[..]) {
             anomaly.last_seen = seen.last_seen;
         }
-        for anomaly in &mut anomalies {
-            let changes = || self.changes_since(&reported.services, reported.onset);
-            self.worsenings.redate(anomaly, changes);
-        }
+        self.redate(&mut anomalies);
         Incident {
             anomalies,
             ..reported.clone()
+        }
+    }
+
+    fn redate(&self, anomalies: &mut [Anomaly]) {
+        let worse = anomalies
+            .iter()
+            .filter(|a| self.worsenings.step(a).is_some());
+        let Some(onset) = worse.map(|a| a.onset).min() else {
+            return;
+        };
+        let services = BTreeSet::from_iter(anomalies.iter().map(|a| a.service.clone()));
+        let changes = self.changes_since(&Vec::from_iter(services), onset);
+        for anomaly in anomalies {
+            self.worsenings.redate(anomaly, &changes, &self.graph);
         }
     }
 
@@ -381,6 +392,7 @@ impl ClusterView {
         let seen = self.detector.metrics_complete_until(now);
         self.degraded = degraded_services(&deviations, seen);
         self.worsenings.observe(&deviations, seen);
+        self.redate(&mut deviations);
         // Telemetry that shows the same symptom also names the pod and the container.
         let known = self.facts_cache.readings.iter();
         let mut crashes: Vec<_> = known

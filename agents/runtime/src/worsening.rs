@@ -2,6 +2,7 @@
 //! that is a suspect, although the first symptom is older than the release.
 
 use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::graph::ServiceGraph;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind};
 use picket_core::time::Timestamp;
@@ -63,19 +64,26 @@ impl Worsenings {
         }
     }
 
-    /// Dates an anomaly from its step, if a rollout of its service lies between the two.
-    pub fn redate(&self, anomaly: &mut Anomaly, changes: impl FnOnce() -> Vec<ChangeEvent>) {
-        let level = self.0.get(&(anomaly.service.clone(), anomaly.symptom));
-        let Some(step) = level.and_then(|level| level.worsened_at) else {
+    /// Returns when the anomaly last became much worse.
+    pub fn step(&self, anomaly: &Anomaly) -> Option<Timestamp> {
+        let level = self.0.get(&(anomaly.service.clone(), anomaly.symptom))?;
+        level.worsened_at
+    }
+
+    /// Dates an anomaly from its step, if a rollout of its service or of a dependency lies between
+    /// the two.
+    pub fn redate(&self, anomaly: &mut Anomaly, changes: &[ChangeEvent], graph: &ServiceGraph) {
+        let Some(step) = self.step(anomaly) else {
             return;
         };
         let is_between = |change: &ChangeEvent| {
-            change.service == anomaly.service
-                && change.kind == ChangeKind::Deployment
+            change.kind == ChangeKind::Deployment
                 && change.at > anomaly.onset
                 && (0..=ROLLOUT_TO_STEP_MS_MAX).contains(&step.since_ms(change.at))
+                && (change.service == anomaly.service
+                    || (graph.dependencies(&anomaly.service)).contains_key(&change.service))
         };
-        if changes().iter().any(is_between) {
+        if changes.iter().any(is_between) {
             anomaly.onset = step;
             anomaly.last_seen = anomaly.last_seen.max(step);
         }
@@ -117,7 +125,7 @@ mod tests {
             what: String::new(),
         };
         let mut last = anomaly(300);
-        levels.redate(&mut last, || vec![rollout]);
+        levels.redate(&mut last, &[rollout], &ServiceGraph::default());
         last.onset.0 / 1000
     }
 

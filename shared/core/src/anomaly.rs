@@ -72,6 +72,8 @@ pub const SHARED_FAULT: Symptom = Symptom::named("shared_fault");
 
 /// Users notice requests that take this much longer than usual.
 pub const NOTICEABLE_DELAY_MS: f64 = 200.0;
+/// If many workloads slow by this much, some of their calls and probes time out.
+pub const STARVED_DELAY_MS: f64 = 500.0;
 
 /// The direction in which a value left its baseline.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -60,6 +60,11 @@ impl RequestCounts {
         self.total_ms / self.all.max(1.0)
     }
 
+    #[must_use]
+    pub fn show_waiting(self) -> bool {
+        self.mean_ms() >= WAITING_MS
+    }
+
     /// Returns true if the one who answers these calls is as good as gone.
     #[must_use]
     pub fn show_outage(self) -> bool {
@@ -175,6 +180,8 @@ pub struct Clues {
     pub changed_secret: Option<(String, Timestamp)>,
     /// True while unrelated workloads suffer from a cause that this one is exposed to as well.
     pub is_amid_shared_fault: bool,
+    /// True if that cause is so severe that calls and probes time out.
+    pub is_amid_shared_outage: bool,
 }
 
 fn total<'a>(

@@ -1,8 +1,8 @@
 //! Incidents. Correlation creates them, and diagnosis explains them.
 
-use crate::anomaly::{Anomaly, SHARED_FAULT, Symptom};
+use crate::anomaly::{Anomaly, SHARED_FAULT, STARVED_DELAY_MS, Symptom};
 use crate::ids::{AgentKind, IncidentId, ServiceId};
-use crate::severity::Severity;
+use crate::severity::{Severity, has_impact};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -77,6 +77,18 @@ impl Incident {
         self.shared_fault().is_some()
             && root != workload
             && (root.kind() != Some("Node") || nodes.contains(root.workload_name()))
+    }
+
+    /// Returns true if a quarter of the harmed services fail, or are so slow that calls and probes
+    /// may time out.
+    #[must_use]
+    pub fn is_severe(&self) -> bool {
+        let harmed = |least_ms: f64| {
+            let harm = self.anomalies.iter().filter(|a| has_impact(a.symptom));
+            let enough = harm.filter(|a| a.added_delay_ms().is_none_or(|ms| ms >= least_ms));
+            BTreeSet::from_iter(enough.map(|a| &a.service)).len()
+        };
+        4 * harmed(STARVED_DELAY_MS) >= harmed(f64::MIN)
     }
 
     /// Returns true if the only harm is a delay that users would not notice.

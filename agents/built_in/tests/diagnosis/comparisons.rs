@@ -135,6 +135,9 @@ fn hanging_dependency_is_blamed_instead_of_a_release_that_began_well() {
         None,
         "it answers, with errors"
     );
+    let starved =
+        scene(680, WELL, TIMING_OUT).edit_clues("pricing", |c| c.is_amid_shared_outage = true);
+    assert_eq!(starved.remedy(), None);
     let without_dns = scene(680, WELL, TIMING_OUT).with_error("pricing", ErrorKind::Lookup, "");
     assert_eq!(without_dns.remedy(), None);
 }

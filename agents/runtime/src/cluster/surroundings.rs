@@ -89,9 +89,11 @@ impl ClusterView {
     pub(super) fn clues(&self, service: &ServiceId, now: Timestamp) -> Clues {
         let mut clues = self.detector.clues(service, &self.graph, now);
         let correlators = self.correlators.iter();
-        let mut open = correlators.flat_map(|(_, correlator)| correlator.open_incidents());
-        clues.is_amid_shared_fault =
-            open.any(|one| !one.is_mild() && one.exposes(service, &clues.nodes));
+        let open = correlators.flat_map(|(_, correlator)| correlator.open_incidents());
+        for shared in open.filter(|one| one.exposes(service, &clues.nodes) && !one.is_mild()) {
+            clues.is_amid_shared_fault = true;
+            clues.is_amid_shared_outage |= shared.is_severe();
+        }
         clues
     }
 }

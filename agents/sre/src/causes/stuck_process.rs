@@ -14,7 +14,7 @@ use picket_agent_runtime::causes::{
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
-use picket_core::clues::{AFTER_SECRET_MS, Difference, ErrorKind, WAITING_MS};
+use picket_core::clues::{AFTER_SECRET_MS, Difference, ErrorKind};
 use picket_core::incident::Incident;
 
 /// Harm must last this long before a restart, because a process may get over a short stall.
@@ -72,14 +72,19 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
 
 /// On a starved node, processes wait and probes time out as they do in a deadlock.
 fn may_be_victim(signs: &DiagnosticSignEvaluator<'_>) -> bool {
-    signs.clues().is_some_and(|c| c.is_amid_shared_fault) || signs.follows_neighbour()
+    signs.clues().is_some_and(|c| c.is_amid_shared_outage) || signs.follows_neighbour()
 }
 
 fn lies_elsewhere(signs: &DiagnosticSignEvaluator<'_>) -> bool {
     let contrast = signs.clues().and_then(|clues| clues.contrast());
     let is_of_node_or_release =
         contrast.is_some_and(|one| matches!(one.by, Difference::Node(_) | Difference::NewRevision));
-    is_of_node_or_release || may_be_victim(signs) || signs.dependency_outage().is_some()
+    let is_like_others = (signs.clues())
+        .is_some_and(|clues| clues.is_amid_shared_fault && !clues.recent().show_waiting());
+    is_of_node_or_release
+        || is_like_others
+        || may_be_victim(signs)
+        || signs.dependency_outage().is_some()
 }
 
 /// Slow requests alone fit any cause. Something must show that the processes wait.
@@ -204,10 +209,10 @@ fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
         let calls = *caller
             .calls
             .get(complaint.peer.as_ref().filter(|p| *p == signs.service)?)?;
-        let waits = calls.mean_ms() >= WAITING_MS || caller.has_error(ErrorKind::Timeout, now);
+        let waits = calls.show_waiting() || caller.has_error(ErrorKind::Timeout, now);
         let is_callers_fault = caller.has_error(ErrorKind::Lookup, now)
             || caller.has_error(ErrorKind::Authentication, now);
-        let is_clear = !is_callers_fault && !caller.is_amid_shared_fault;
+        let is_clear = !is_callers_fault && !caller.is_amid_shared_outage;
         (calls.failing_share() >= 0.5 && waits && is_clear).then(|| Lead {
             clause: format!("{name} does not answer"),
             evidence: vec![
@@ -232,7 +237,7 @@ fn stalled(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     }
     let (waiting, requests) = signs.incident.services.iter().find_map(|one| {
         let clues = signs.context.readings.get(one)?.clues.as_deref()?;
-        let waits = clues.callees_unknown && clues.recent().mean_ms() >= WAITING_MS;
+        let waits = clues.callees_unknown && clues.recent().show_waiting();
         waits.then(|| (&one.name, clues.recent()))
     })?;
     Some(Lead {

@@ -93,11 +93,12 @@ impl DiscoveredMetrics {
 }
 
 /// Returns a query for the number of samples in five minutes: the 10th percentile among the series
-/// that existed throughout, or 0 if all are newer.
+/// that existed before and after them, or 0 if all are newer. A series that ended has few samples,
+/// and would make every metric slow.
 fn samples_per_window_query(source: &str) -> String {
     format!(
-        "quantile(0.1, count_over_time({source}{{}}[5m]) and {source}{{}} offset 5m) or 0 * \
-         count({source}{{}})"
+        "quantile(0.1, count_over_time({source}{{}}[5m] offset 5m) and {source}{{}} offset 10m \
+         and count_over_time({source}{{}}[5m])) or 0 * count({source}{{}})"
     )
 }
 

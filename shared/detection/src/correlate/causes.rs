@@ -226,9 +226,7 @@ fn find_causes(
             let is_late = cause.is_named && one.own == OwnFault::None && !one.is_settled;
             let may_follow = (was_victim && one.own < OwnFault::Release)
                 || (is_late && one.onset >= cause.onset);
-            may_follow
-                && !one.has_news_after(cause.until, lag_ms)
-                && (cause.is_named || cause.crowd.admits(one))
+            may_follow && !one.has_news_after(cause.until, lag_ms) && cause.crowd.admits(one)
         })?;
         (same.crowd, same.until) = (cause.crowd, cause.until);
         Some(same)

@@ -76,7 +76,7 @@ impl Surroundings {
             let changed = clues.changed_secret.as_ref();
             changed.is_some_and(|(_, at)| AFTER_SECRET_MS.contains(&onset.since_ms(*at)))
                 && own.clone().any(|a| a.symptom == S::ErrorRateHigh)
-                && clues.recent().mean_ms() < WAITING_MS
+                && !clues.recent().show_waiting()
         };
         if self.broken_by_change.contains(service) || self.has(service, has_new_secret) {
             return OwnFault::Certain;
@@ -125,7 +125,7 @@ impl Failure<'_> {
     /// Returns true if requests take as long as those that run into a timeout.
     pub fn waits(&self) -> bool {
         self.added_delay_ms() >= Some(WAITING_MS)
-            || self.clues().any(|one| one.recent().mean_ms() >= WAITING_MS)
+            || self.clues().any(|one| one.recent().show_waiting())
     }
 
     pub fn added_delay_ms(&self) -> Option<f64> {
@@ -213,9 +213,10 @@ impl Failure<'_> {
             || errors.any(|e| e.first_at > time)
     }
 
-    /// Returns true if the root fails requests quickly, which no lack of CPU explains.
+    /// Returns true if requests fail quickly, which no lack of CPU explains while the root has pods.
     pub fn fails_by_itself(&self) -> bool {
-        let is_own = |a: &&Anomaly| a.service == self.root && a.symptom == Symptom::ErrorRateHigh;
-        self.harm.iter().any(is_own) && !self.waits()
+        let has_pods = !self.around.lost_pods.contains_key(&self.root);
+        let fails = |a: &&Anomaly| a.symptom == Symptom::ErrorRateHigh;
+        has_pods && self.harm.iter().any(fails) && !self.waits()
     }
 }

@@ -3,7 +3,7 @@
 use super::failure::{Failure, OwnFault, Surroundings};
 use crate::detector::NodeLoad;
 use crate::service::PodUsage;
-use picket_core::anomaly::NOTICEABLE_DELAY_MS;
+use picket_core::anomaly::{NOTICEABLE_DELAY_MS, STARVED_DELAY_MS};
 use picket_core::clues::{ErrorKind, SeenError};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -105,7 +105,10 @@ impl<'a> Search<'a> {
         let taken: Vec<_> = self.failures.extract_if(.., is_victim).collect();
         Some(SharedCause {
             until: self.now.plus_ms(TOGETHER_MS),
-            crowd: Crowd::of(&taken.iter().collect::<Vec<_>>()),
+            crowd: match is_named {
+                true => Crowd::Any,
+                false => Crowd::of(&taken.iter().collect::<Vec<_>>()),
+            },
             onset: taken.iter().map(|one| one.onset).min()?,
             victims: (taken.iter().flat_map(Failure::services).cloned()).collect(),
             root,
@@ -176,6 +179,14 @@ impl<'a> Search<'a> {
                 && taker.is_none_or(|taker| !one.services().contains(taker))
         };
         let exposed = self.select(|one| is_exposed(one) && one.own < OwnFault::Release);
+        // One slow victim confirms a full node, but one that fails while the others are well does not.
+        let harmed: usize = exposed.iter().map(|one| one.services().len()).sum();
+        let is_alone = 2 * harmed < load.monitored && !self.are_unrelated(&exposed, 2);
+        let crowd = match Crowd::of(&exposed) {
+            Crowd::Fails if is_alone => return None,
+            slow @ Crowd::Slows { .. } if load.state.trouble.is_none() => slow,
+            _ => Crowd::Any,
+        };
         if !self.are_unrelated(&exposed, victims_min) {
             return None;
         }
@@ -187,11 +198,13 @@ impl<'a> Search<'a> {
         let is_like_others = |one: &Failure<'_>| {
             one.is_only_slow() && one.added_delay_ms() <= Some(OUTLIER_FACTOR * usual_ms)
         };
-        self.take((self.node(name), Some(what)), true, |one| {
+        let cause = self.take((self.node(name), Some(what)), true, |one| {
             is_exposed(one)
                 && one.onset >= began
+                && crowd.admits(one)
                 && (one.own < OwnFault::Release || is_like_others(one))
-        })
+        })?;
+        Some(SharedCause { crowd, ..cause })
     }
 
     /// Blames a node if half of the workloads on it degrade.
@@ -304,10 +317,11 @@ impl<'a> Search<'a> {
     }
 }
 
-/// How most victims suffer. A cause without a name explains only harm of that kind, so that a busy
-/// cluster does not hide a real fault.
+/// How most victims suffer. A busy node, or a cause without a name, explains only harm of that kind,
+/// so that it does not hide a real fault.
 #[derive(Copy, Clone, Debug)]
 pub(super) enum Crowd {
+    Any,
     Fails,
     Slows { by_ms: f64 },
 }
@@ -321,15 +335,18 @@ impl Crowd {
     }
 
     pub fn is_mild(self) -> bool {
-        matches!(self, Self::Slows { by_ms } if by_ms < NOTICEABLE_DELAY_MS)
+        matches!(self, Self::Slows { by_ms } if by_ms < STARVED_DELAY_MS)
     }
 
     pub fn admits(self, one: &Failure<'_>) -> bool {
         let (delay, is_slow) = (one.added_delay_ms(), one.is_only_slow());
         match self {
+            Self::Any => true,
             Self::Fails => !is_slow || delay >= Some(NOTICEABLE_DELAY_MS),
             Self::Slows { by_ms } if self.is_mild() => {
-                is_slow && delay <= Some((OUTLIER_FACTOR * by_ms).max(2.0 * NOTICEABLE_DELAY_MS))
+                let may_time_out = by_ms >= NOTICEABLE_DELAY_MS && delay >= Some(by_ms);
+                (is_slow || (may_time_out && !one.fails_by_itself()))
+                    && delay <= Some((OUTLIER_FACTOR * by_ms).max(2.0 * NOTICEABLE_DELAY_MS))
             }
             // Delays add up along calls, until requests and probes time out.
             Self::Slows { .. } => !one.fails_by_itself(),

@@ -68,8 +68,8 @@ impl Container {
             self.stalled_since = None;
         } else if (self.busy_since.take()).is_some_and(|since| at.since_ms(since) >= BUSY_MIN_MS) {
             // A rate spans a few reports, so the stall began before it shows.
-            let span_ms = 2 * self.cpu.reporting_interval().last_interval_ms();
-            self.stalled_since = Some(at.plus_ms(-span_ms));
+            let every_ms = self.cpu.reporting_interval().last_interval_ms();
+            self.stalled_since = Some(at.plus_ms(every_ms.saturating_mul(-2)));
         }
     }
 

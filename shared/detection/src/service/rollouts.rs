@@ -53,7 +53,8 @@ impl ServiceState {
             );
         }
         if let Some(template) = pod_template_hash(resource) {
-            self.observe_template(template, at, changes);
+            // A query over a long window can bring back a pod that has gone.
+            self.observe_template(template, at, is_new.then_some(changes));
         }
     }
 
@@ -74,7 +75,7 @@ impl ServiceState {
             .strip_prefix(SCALED_UP_EVENT_PREFIX)
             .and_then(|rest| rest.split_whitespace().next());
         if let Some(template) = set.and_then(replica_set_template_hash) {
-            self.observe_template(template, log.at, changes);
+            self.observe_template(template, log.at, Some(changes));
         }
     }
 
@@ -98,7 +99,7 @@ impl ServiceState {
             && appeared.any(|at| stamped.since_ms(at) < POD_STARTUP_MAX_MS)
     }
 
-    fn observe_template(&mut self, template: &str, at: Timestamp, changes: &mut ChangeLog) {
+    fn observe_template(&mut self, template: &str, at: Timestamp, changes: Option<&mut ChangeLog>) {
         let timeout_ms = self.cadence.timeout_ms(REPORT_TIMEOUT_MS);
         if let Some(last_report) = self.templates.get_mut(template)
             && at.since_ms(*last_report) <= timeout_ms
@@ -114,7 +115,8 @@ impl ServiceState {
             Some(*last_report) == newest || at.since_ms(*last_report) <= timeout_ms
         });
         let is_back = self.templates.insert(template.to_owned(), at).is_some();
-        if self.have_all_pods_reported(at) && !is_first && !is_back {
+        let is_rollout = self.have_all_pods_reported(at) && !is_first && !is_back;
+        if let Some(changes) = changes.filter(|_| is_rollout) {
             changes.push_rollout(&self.id, self.arrival.local_time(at), template);
         }
     }

@@ -57,6 +57,11 @@ fn a_pod_of_another_template_is_a_rollout() {
         "a return to the old template must count as a second rollout"
     );
     assert_eq!(
+        detected_rollout_seconds(&[(old, 0..600), (new, 600..2_000), (old, 1_000..1_100)]),
+        [600],
+        "late samples of a pod that has gone must not count as a rollout"
+    );
+    assert_eq!(
         detected_rollout_seconds(&[(old, 0..600), (same, 600..2_000)]),
         NO_ROLLOUTS,
         "a new pod with the same template must not count as a rollout"

@@ -206,6 +206,30 @@ fn crowd_that_slows_a_little_hides_no_real_fault() {
 }
 
 #[test]
+fn busy_node_does_not_hide_a_dependency_that_hangs() {
+    for cores in [0.1, 1.8] {
+        let mut cluster = Cluster::new(true);
+        let pod = PodUsage {
+            cores,
+            ..PodUsage::default()
+        };
+        let mut load = NodeLoad {
+            pods: vec![(id(11, "batch"), pod)],
+            monitored: 24,
+            ..NodeLoad::default()
+        };
+        load.state.millicores = 2_000;
+        cluster.around.nodes.insert("one".into(), load);
+        (0..9).for_each(|team| cluster.slow(team, 260.0, 0));
+        assert_eq!(cluster.run(0..60), ["east/_/Node/one"]);
+        let own = (cluster.anomalies.iter_mut()).filter(|a| a.service.namespace == "team8");
+        own.for_each(|a| a.value = 2_000.0);
+        cluster.add(id(8, "api"), Symptom::ErrorRateHigh, 1.0, 60);
+        assert_eq!(cluster.run(60..90), ["east/_/Node/one", "east/team8/api"]);
+    }
+}
+
+#[test]
 fn victim_of_a_slow_cluster_gets_its_own_incident_when_it_fails() {
     let mut cluster = Cluster::new(true);
     (0..8).for_each(|team| cluster.slow(team, 60.0, 0));
