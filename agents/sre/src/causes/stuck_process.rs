@@ -198,7 +198,9 @@ fn dependency_hangs(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     if answers || signs.readings?.pods?.ready() == 0 || !is_undisturbed(signs) {
         return None;
     }
-    let mut complaints = signs.incident.anomalies.iter();
+    // On a busy node, the calls were slow long before they failed.
+    let anomalies = signs.incident.anomalies.iter();
+    let mut complaints = anomalies.filter(|a| a.symptom == Symptom::DependencyErrorsHigh);
     complaints.find_map(|complaint| {
         let caller = signs
             .context

@@ -221,10 +221,9 @@ fn find_causes(
     let recovering = |search: &mut Search<'_>, (cause, _): &(SharedCause, Timestamp)| {
         let root = (cause.root.clone(), cause.what.clone());
         let mut same = search.take(root, cause.is_named, |one| {
-            let was_victim = (one.services().iter()).any(|one| cause.victims.contains(*one));
             // The metrics of a victim may show the harm only when it is over.
             let is_late = cause.is_named && one.own == OwnFault::None && !one.is_settled;
-            let may_follow = (was_victim && one.own < OwnFault::Release)
+            let may_follow = (cause.has_victim(one) && one.own < OwnFault::Release)
                 || (is_late && one.onset >= cause.onset);
             may_follow && !one.has_news_after(cause.until, lag_ms) && cause.crowd.admits(one)
         })?;
@@ -235,6 +234,7 @@ fn find_causes(
     for (name, load) in &around.nodes {
         add(search.named_node(name, load), now);
     }
+    add(search.dependency(earlier), now);
     for before in earlier.iter().filter(|(cause, _)| cause.is_named) {
         add(recovering(search, before), before.1);
     }

@@ -3,12 +3,12 @@
 use super::failure::{Failure, OwnFault, Surroundings};
 use crate::detector::NodeLoad;
 use crate::service::PodUsage;
-use picket_core::anomaly::{NOTICEABLE_DELAY_MS, STARVED_DELAY_MS};
+use picket_core::anomaly::{Anomaly, NOTICEABLE_DELAY_MS, STARVED_DELAY_MS};
 use picket_core::clues::{ErrorKind, SeenError};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::time::Timestamp;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A cause that nothing else shows needs this many unrelated victims.
 const UNNAMED_VICTIMS_MIN: usize = 3;
@@ -36,6 +36,12 @@ pub(super) struct SharedCause {
     pub onset: Timestamp,
     /// What first goes wrong after this time has another cause.
     pub until: Timestamp,
+}
+
+impl SharedCause {
+    pub fn has_victim(&self, failure: &Failure<'_>) -> bool {
+        (failure.services().iter()).any(|one| self.victims.contains(*one))
+    }
 }
 
 /// The failures that no shared cause explains yet.
@@ -207,6 +213,64 @@ impl<'a> Search<'a> {
         Some(SharedCause { crowd, ..cause })
     }
 
+    /// Where nothing shows who calls whom, blames the only workload that went down when unrelated
+    /// ones began to fail.
+    pub fn dependency(&mut self, earlier: &[(SharedCause, Timestamp)]) -> Option<SharedCause> {
+        let down = self.around.lost_pods.iter().chain(&self.around.stalled);
+        let suspects = down.filter(|(one, _)| Some(*one) != self.around.dns.as_ref());
+        let mut causes: BTreeMap<_, _> = suspects
+            .filter_map(|(one, since)| Some((one, self.victims_of(one, *since, earlier)?)))
+            .collect();
+        let is_known = |one: &ServiceId| earlier.iter().any(|(cause, _)| cause.root == *one);
+        if causes.len() > 1 {
+            causes.retain(|one, _| is_known(one));
+        }
+        let (root, victims) = causes.pop_first()?;
+        self.take((root.clone(), None), true, |one| {
+            one.root == *root || victims.contains(&one.root)
+        })
+    }
+
+    /// Returns the roots of the failures that the outage of `down` explains, if they are enough.
+    fn victims_of(
+        &self,
+        down: &ServiceId,
+        since: Timestamp,
+        earlier: &[(SharedCause, Timestamp)],
+    ) -> Option<BTreeSet<ServiceId>> {
+        // A victim may go from one outage to the next without a good report between them.
+        let goes_on = |one: &Failure<'_>, cause: &SharedCause| {
+            let is_over = cause.until < since && self.now.since_ms(cause.until) > self.lag_ms;
+            (cause.root == *down || is_over) && cause.has_victim(one)
+        };
+        let span = -self.together_ms..=2 * self.together_ms;
+        let mut near = self.select(|one| {
+            let is_near = span.contains(&one.first_onset().since_ms(since))
+                || earlier.iter().any(|(cause, _)| goes_on(one, cause));
+            is_near && one.root != *down && one.own == OwnFault::None && one.has_only_metrics()
+        });
+        // Where workloads merely slow down, this one is one more victim, whose probes time out.
+        let own = self.failures.iter().find(|one| one.root == *down);
+        let is_slow = |a: &&Anomaly| a.service == *down && a.added_delay_ms().is_some();
+        if own.is_some_and(|own| own.harm.iter().any(is_slow))
+            || matches!(Crowd::of(&near), Crowd::Slows { .. })
+        {
+            return None;
+        }
+        let has_lost_pods = self.around.lost_pods.contains_key(down);
+        near.retain(|one| {
+            let is_down_too = self.around.stalled.contains_key(&one.root);
+            !one.is_only_slow() && !is_down_too && (has_lost_pods || one.waits())
+        });
+        // Two suffice if they are refused at once, and nobody else misses the workload.
+        let is_plain =
+            near.iter().all(|one| !one.waits()) && own.is_none_or(|own| own.services().len() == 1);
+        let roots = near.iter().map(|one| one.root.clone()).collect();
+        near.retain(|one| one.is_settled);
+        let needed = if is_plain { 2 } else { UNNAMED_VICTIMS_MIN };
+        self.are_unrelated(&near, needed).then_some(roots)
+    }
+
     /// Blames a node if half of the workloads on it degrade.
     pub fn busy_node(&mut self, name: &str, load: &NodeLoad) -> Option<SharedCause> {
         // If there is no other node, failed requests say nothing about this one.
@@ -242,9 +306,6 @@ impl<'a> Search<'a> {
             burst.as_ref().is_some_and(|fits| fits(one)) || wide.as_ref().is_some_and(|f| f(one))
         };
         let victims = self.select(fits);
-        if let Some(dependency) = self.lost_dependency(&victims) {
-            return self.take((dependency, None), true, fits);
-        }
         let is_lost = |one: &&&Failure<'_>| one.is_between_pods() && !one.is_only_slow();
         let what = if 2 * victims.iter().filter(is_lost).count() > victims.len() {
             "Calls between unrelated pods get lost on their way, so the network or the DNS is the \
@@ -254,23 +315,6 @@ impl<'a> Search<'a> {
              a dependency, the DNS, the network or their nodes"
         };
         self.take((self.whole_cluster(), Some(what.to_owned())), false, fits)
-    }
-
-    /// Returns the only workload that lost its pods when these began to fail, if nothing shows whom
-    /// they call. Where they merely slow down, it is one more victim, whose probes time out.
-    fn lost_dependency(&self, victims: &[&Failure<'_>]) -> Option<ServiceId> {
-        let onset = median(victims.iter().map(|one| one.first_onset()))?;
-        let is_near = |since: &Timestamp| {
-            (-2 * self.together_ms..=self.together_ms).contains(&since.since_ms(onset))
-        };
-        let mut down = (self.around.lost_pods.iter()).filter(|(_, since)| is_near(since));
-        let (only, _) = down.next().filter(|_| down.next().is_none())?;
-        let (own, others): (Vec<_>, Vec<_>) = victims.iter().partition(|one| one.root == *only);
-        let is_cause = matches!(Crowd::of(&others), Crowd::Fails)
-            && self.are_unrelated(&others, UNNAMED_VICTIMS_MIN)
-            && others.iter().all(|one| one.has_only_metrics())
-            && own.iter().all(|one| one.added_delay_ms().is_none());
-        is_cause.then(|| only.clone())
     }
 
     /// If these failures cover half of `population` services, returns the test for their victims.

@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The point by which a converter reports a new version of the Secret in [`SECRET_ATTRIBUTE`].
 pub(crate) const SECRET_CHANGED_METRIC: &str = "k8s.secret.changed";
 pub(crate) const SECRET_ATTRIBUTE: &str = "k8s.secret.name";
+/// A server's metrics show refusals for this long after its client has got the new value.
+const REFUSALS_LAG_MS: i64 = 120_000;
 const SECRETS_MAX: usize = 10_000;
 /// The Services of the cluster's DNS: that of Kubernetes, OpenShift and RKE2.
 const DNS_SERVICES: [&str; 3] = [
@@ -86,8 +88,12 @@ impl Detector {
             let has_client = |secret: &String| {
                 let mut others = self.directory.in_namespace_of(service);
                 others.any(|other| {
+                    let mut created = other.pods.values().filter_map(|pod| pod.created);
+                    let is_new = created.any(|at| now.since_ms(at) < REFUSALS_LAG_MS);
                     let changed = self.changed_secret(other);
-                    other.workload != *service && changed.is_some_and(|(name, _)| name == *secret)
+                    other.workload != *service
+                        && other.secrets.contains(secret)
+                        && (is_new || changed.is_some_and(|(name, _)| name == *secret))
                 })
             };
             let changed = self.changed_secret(names);

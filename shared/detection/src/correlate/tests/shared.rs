@@ -326,9 +326,16 @@ fn without_calls_a_namespace_has_one_incident_that_begins_at_the_likely_callee()
 #[test]
 fn without_calls_a_workload_that_lost_its_pods_explains_other_namespaces() {
     let mut cluster = Cluster::new(false);
+    cluster.around.dns = Some(id(8, "coredns"));
+    cluster.around.dns_outage = Some((at_second(0), at_second(30)));
     for team in 0..3 {
         cluster.add(id(team, "api"), Symptom::ErrorRateHigh, 1.0, 20);
     }
-    cluster.around.lost_pods.insert(id(9, "db"), at_second(0));
-    assert_eq!(cluster.run(0..60), ["east/team9/db"]);
+    assert_eq!(cluster.run(0..120), ["east/team8/coredns"]);
+    // One victim of the DNS goes on failing, two recover, and one more begins.
+    cluster.around.dns_outage = None;
+    cluster.anomalies.truncate(1);
+    cluster.around.lost_pods.insert(id(9, "db"), at_second(120));
+    cluster.add(id(3, "api"), Symptom::ErrorRateHigh, 1.0, 140);
+    assert_eq!(cluster.run(120..600), ["east/team9/db"]);
 }
