@@ -159,7 +159,8 @@ pub fn reason_to_wait_for_load_to_fall(inputs: WaitInputs<'_>) -> Option<String>
         // The latest metrics already show more load, but the detector needs a few more measurement
         // windows to confirm it.
         let has_peaked = |service| has_unconfirmed_load_peak(service, incident, context);
-        return (has_cause || incident.services.iter().any(has_peaked))
+        let is_crashing = (incident.symptoms_of(&incident.service)).contains(&Symptom::CrashLoop);
+        return (has_cause || (!is_crashing && incident.services.iter().any(has_peaked)))
             .then(|| "the load has only just risen and may fall again".to_owned());
     };
     let name = &loaded.service.name;
