@@ -15,6 +15,8 @@ use picket_core::time::Timestamp;
 /// The figures of a service with few requests include those of the last half minute, and proxies
 /// follow a Service late. Until then, failures may be those of the fault.
 const FAULT_SHOWS_FOR_MS: i64 = 45_000;
+/// The kubelet takes up to this long to update the files of a mounted ConfigMap.
+const MOUNT_UPDATE_MS: i64 = 90_000;
 /// A revert has no effect if nothing is healthy for this long. An autoscaler, or a pod that waits
 /// for its next restart, needs a few minutes.
 const NO_EFFECT_AFTER_MS: i64 = 3 * 60_000;
@@ -68,8 +70,13 @@ impl WatchedAction {
             let ratios = then.error_ratio.zip(now.error_ratio);
             ratios.is_some_and(|(then, now)| now < then * IMPROVEMENT_RATIO)
         });
-        let can_tell = now.target.at.since_ms(self.effective_at(rollout)) >= FAULT_SHOWS_FOR_MS;
-        let harm = (can_tell && !has_helped).then(|| find_harm(rollout, before, now));
+        let waited_ms = now.target.at.since_ms(self.effective_at(rollout));
+        let can_tell = waited_ms >= FAULT_SHOWS_FOR_MS;
+        let is_mounted = (self.revert.as_ref())
+            .is_some_and(|one| one.object.kind == "ConfigMap" && !one.needs_restart);
+        let has_arrived = !is_mounted || waited_ms >= MOUNT_UPDATE_MS + FAULT_SHOWS_FOR_MS;
+        let harm =
+            (can_tell && has_arrived && !has_helped).then(|| find_harm(rollout, before, now));
         let (harm, report) = match harm.flatten() {
             Some((why, report)) => (Some(why), report),
             None => (None, report),

@@ -1,6 +1,7 @@
 //! Tests the grades of reverts, whose target is silent while the fault lasts.
 
 use super::*;
+use picket_core::change::ChangedObject;
 use picket_core::cluster_problem::Impact;
 
 const DOWN: ApiHealth = ApiHealth::Problem(Impact::Down);
@@ -31,7 +32,16 @@ fn with_api(at_s: i64, api: ApiHealth) -> HealthSample {
 
 /// Returns the second of the first grade and the grade.
 fn first_grade(before: HealthSample, after: impl Fn(i64) -> HealthSample) -> (i64, &'static str) {
+    first_grade_of(None, before, after)
+}
+
+fn first_grade_of(
+    revert: Option<Revert>,
+    before: HealthSample,
+    after: impl Fn(i64) -> HealthSample,
+) -> (i64, &'static str) {
     let mut watch = WatchedAction {
+        revert,
         kind: RemediationKind::RevertChange,
         revert_for: Some(BTreeSet::new()),
         symptoms: Vec::new(),
@@ -65,6 +75,26 @@ fn late_failures_of_the_fault_are_no_regression() {
     };
     let after = |at| with_caller(at, at, if at < 40 { 0.6 } else { 0.0 });
     assert_eq!(first_grade(before, after), (55, "recovered"));
+}
+
+#[test]
+fn mounted_config_map_gets_time_to_reach_the_pods() {
+    let revert = Revert {
+        object: ChangedObject {
+            kind: "ConfigMap".into(),
+            namespace: "shop".into(),
+            name: "flags".into(),
+            uid: String::new(),
+        },
+        state: String::new(),
+        fields: Vec::new(),
+        needs_restart: false,
+    };
+    for (fails_until_s, expected) in [(100, "recovered"), (600, "regressed")] {
+        let after = |at| with_caller(at, at, if at < fails_until_s { 0.9 } else { 0.0 });
+        let (_, grade) = first_grade_of(Some(revert.clone()), with_caller(0, 0, 0.55), after);
+        assert_eq!(grade, expected);
+    }
 }
 
 #[test]
