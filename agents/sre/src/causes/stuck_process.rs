@@ -246,7 +246,7 @@ fn stalled(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
         clause: format!("{name} probably hangs"),
         evidence: vec![
             format!("the pods of {name} were always busy, and now use no CPU at all"),
-            format!("the requests of {waiting} in the same namespace wait: {requests}"),
+            format!("the requests of {waiting} wait: {requests}"),
         ],
         act_from: since.plus_ms(HARM_BEFORE_RESTART_MS),
         confidence: UNCONFIRMED_CONFIDENCE_MAX,
