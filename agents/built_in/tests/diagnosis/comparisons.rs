@@ -246,6 +246,18 @@ fn slowness_gets_no_remedy_if_it_is_slight_or_nothing_shows_its_cause() {
     assert_eq!(slow(1_500.0).remedy(), offer("index", RolloutRestart));
     assert_eq!(slow(167.0).remedy(), None);
     assert_eq!(slow(167.0).with_rollout("index", 590).remedy(), None);
+    let logging = |text| slow(1_500.0).with_error("index", ErrorKind::Timeout, text);
+    assert_eq!(
+        logging("GET https://api.stripe.com/v1: timeout").remedy(),
+        None
+    );
+    for own in [
+        "github.com/jackc/pgx: timeout",
+        "java.net.SocketTimeoutException",
+        "db.shop.svc.cluster.local",
+    ] {
+        assert_eq!(logging(own).remedy(), offer("index", RolloutRestart));
+    }
     let unmeasured = slow(1_500.0).edit_readings("index", |r| r.cpu_utilization = None);
     assert_eq!(unmeasured.remedy(), None);
 }

@@ -23,6 +23,11 @@ const HARM_BEFORE_RESTART_MS: i64 = 45_000;
 const HARM_BEFORE_RESTART_OF_DEPENDENCY_MS: i64 = 75_000;
 /// A process below this many cores waits more than it computes.
 const WAITING_CORES_MAX: f64 = 0.5;
+/// An error belongs to the harm if it first appeared at most this long before it.
+const NEW_ERROR_LEAD_MS: i64 = 120_000;
+const PUBLIC_DOMAINS: [&str; 9] = [
+    "com", "net", "org", "io", "ai", "co", "dev", "cloud", "example",
+];
 
 pub(super) const CAUSE: CauseProfile = CauseProfile {
     clause: |name| format!("the processes of {name} are stuck"),
@@ -85,6 +90,26 @@ fn lies_elsewhere(signs: &DiagnosticSignEvaluator<'_>) -> bool {
         || is_like_others
         || may_be_victim(signs)
         || signs.dependency_outage().is_some()
+        || blames_outside_host(signs)
+}
+
+/// Calls to a third party often have no spans, and only the errors tell of them.
+fn blames_outside_host(signs: &DiagnosticSignEvaluator<'_>) -> bool {
+    let is_outside = |word: &str| {
+        let (name, domain) = word.trim_matches('.').rsplit_once('.').unwrap_or_default();
+        // With two labels, it is more often a module of Go, and with capitals a class of Java.
+        name.contains('.') && !name.contains(char::is_uppercase) && PUBLIC_DOMAINS.contains(&domain)
+    };
+    let Some((clues, since)) = (signs.clues()).zip(signs.readings.and_then(|r| r.degraded_since))
+    else {
+        return false;
+    };
+    (clues.current_errors(signs.context.now))
+        .filter(|error| since.since_ms(error.first_at) <= NEW_ERROR_LEAD_MS)
+        .flat_map(|error| {
+            (error.text).split(|c: char| !c.is_alphanumeric() && !".-".contains(c))
+        })
+        .any(is_outside)
 }
 
 /// Slow requests alone fit any cause. Something must show that the processes wait.

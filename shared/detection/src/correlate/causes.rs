@@ -4,6 +4,7 @@ use super::failure::{Failure, OwnFault, Surroundings};
 use super::neighbours::leader;
 use super::nodes::is_node;
 use super::shared::{Search, SharedCause, TOGETHER_MS};
+use crate::detector::NodeLoad;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, SHARED_FAULT};
 use picket_core::graph::ServiceGraph;
 use picket_core::ids::{ClusterName, ServiceId};
@@ -225,7 +226,14 @@ fn find_causes(
             let is_late = cause.is_named && one.own == OwnFault::None && !one.is_settled;
             let may_follow = (cause.has_victim(one) && one.own < OwnFault::Release)
                 || (is_late && one.onset >= cause.onset);
-            may_follow && !one.has_news_after(cause.until, lag_ms) && cause.crowd.admits(one)
+            // A node does not explain a new workload whose pods on other nodes do as badly.
+            let is_exposed = !is_node(&cause.root)
+                || cause.victims.contains(&one.root)
+                || one.suffers_only_on(cause.root.workload_name());
+            is_exposed
+                && may_follow
+                && !one.has_news_after(cause.until, lag_ms)
+                && cause.crowd.admits(one)
         })?;
         (same.crowd, same.until) = (cause.crowd, cause.until);
         Some(same)
@@ -233,6 +241,13 @@ fn find_causes(
     add(search.dns(), now);
     for (name, load) in &around.nodes {
         add(search.named_node(name, load), now);
+    }
+    // Telemetry also names nodes that the cluster's API does not show.
+    let bad_nodes = search.failures.iter().filter_map(Failure::only_bad_node);
+    for name in bad_nodes.cloned().collect::<BTreeSet<_>>() {
+        if !around.nodes.contains_key(&name) {
+            add(search.named_node(&name, &NodeLoad::default()), now);
+        }
     }
     add(search.dependency(earlier), now);
     for before in earlier.iter().filter(|(cause, _)| cause.is_named) {

@@ -175,6 +175,11 @@ impl Failure<'_> {
         }
     }
 
+    pub fn suffers_only_on(&self, node: &str) -> bool {
+        let is_spread = self.around.has(&self.root, |clues| clues.nodes.len() > 1);
+        self.runs_on(node) && (!is_spread || self.only_bad_node().is_some())
+    }
+
     fn clues(&self) -> impl Iterator<Item = &Clues> {
         (self.services().into_iter()).filter_map(|one| self.around.clues.get(one))
     }

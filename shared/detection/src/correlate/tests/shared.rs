@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{NodeLoad, PodUsage, Surroundings};
-use picket_core::clues::{Clues, ErrorKind, PodRequests, SeenError};
+use picket_core::clues::{Clues, ErrorKind, PodRequests, RequestCounts, SeenError};
 use picket_core::workload_names::NodeState;
 use std::sync::Arc;
 
@@ -179,6 +179,27 @@ fn node_names_the_pod_that_takes_its_cpu_and_leaves_own_faults_apart() {
             .shared_fault()
             .contains("short of CPU, and pod team11/batch-1")
     );
+}
+
+#[test]
+fn node_whose_pods_do_badly_takes_no_workload_that_fails_everywhere() {
+    let mut cluster = Cluster::new(true);
+    let pod = |node: &str, ms: f64| PodRequests {
+        node: Some(node.into()),
+        recent: RequestCounts {
+            all: 30.0,
+            failed: 0.0,
+            total_ms: 30.0 * ms,
+        },
+        ..PodRequests::default()
+    };
+    for (team, elsewhere_ms, onset_s) in [(0, 20.0, 0), (1, 20.0, 0), (2, 900.0, 60)] {
+        let clues = cluster.around.clues.get_mut(&id(team, "api")).unwrap();
+        clues.pods = vec![pod("one", 900.0), pod("two", elsewhere_ms)];
+        clues.nodes.insert("two".into());
+        cluster.slow(team, 900.0, onset_s);
+    }
+    assert_eq!(cluster.run(0..120), ["east/_/Node/one", "east/team2/api"]);
 }
 
 #[test]
