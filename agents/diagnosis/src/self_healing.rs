@@ -233,6 +233,16 @@ fn has_unconfirmed_load_peak(
         && peak_ratio.is_some_and(|ratio| ratio >= HIGH_TRAFFIC_RATIO)
 }
 
+/// Returns true if the service's latest requests went well. Its symptoms take longer to end.
+pub(crate) fn has_recovered(service: &ServiceId, context: &DiagnosisContext) -> bool {
+    let clues = context.readings.get(service).and_then(|r| r.clues.as_ref());
+    clues.is_some_and(|clues| {
+        let recent = clues.recent();
+        let is_fast = clues.usual_ms.is_some_and(|ms| recent.mean_ms() < 2.0 * ms);
+        recent.all >= 1.0 && is_fast && clues.is_well(recent)
+    })
+}
+
 /// Returns true if the service's own requests have failed or been slow, severely and without a
 /// break, for longer than new pods need to warm up. Its baseline shows that the old pods did
 /// better.
@@ -243,6 +253,10 @@ pub fn has_lasting_severe_harm(
     context: &DiagnosisContext,
 ) -> bool {
     let since = context.readings.get(service).and_then(|r| r.degraded_since);
+    // Harm that has ended still shows until the next report.
+    let lag_ms =
+        reporting_interval_ms(service, context).filter(|_| reports_rarely(service, context));
+    let needed_ms = SEVERE_HARM_PATIENCE_MS + lag_ms.unwrap_or(0);
     let mut own = incident.anomalies.iter().filter(|a| &a.service == service);
     own.any(|a| {
         let is_severe = match a.symptom {
@@ -252,7 +266,8 @@ pub fn has_lasting_severe_harm(
         };
         is_severe
             && a.alert_level().is_none()
-            && since.is_some_and(|since| a.last_seen.since_ms(since) >= SEVERE_HARM_PATIENCE_MS)
+            && !has_recovered(service, context)
+            && since.is_some_and(|since| a.last_seen.since_ms(since) >= needed_ms)
     })
 }
 

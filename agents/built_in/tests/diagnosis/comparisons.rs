@@ -110,6 +110,10 @@ fn one_failing_pod_is_restarted_unless_its_node_is_the_difference() {
         Some(("pricing".into(), RolloutRestart, false))
     );
     assert!(scene.diagnose().sentence.contains("pod c: 30 of 30 failed"));
+    let some = [pods[0].clone(), pod("c", 0, WELL, requests(10.0, 20.0))];
+    let at = |share| failing(650, &some).edit_readings("pricing", |r| r.receding.errors = share);
+    assert_eq!(at(Some(0.9)).remedy(), offer("pricing", RolloutRestart));
+    assert_eq!(at(Some(0.2)).remedy(), None, "the errors come and go");
     pods[1].recent = FAILING;
     (pods[1].node, pods[2].node) = (Some("two".into()), Some("two".into()));
     assert_eq!(failing(650, &pods).remedy(), None);
@@ -258,6 +262,15 @@ fn slowness_gets_no_remedy_if_it_is_slight_or_nothing_shows_its_cause() {
     ] {
         assert_eq!(logging(own).remedy(), offer("index", RolloutRestart));
     }
+    let recovered = slow(1_500.0).edit_clues("index", |clues| {
+        (clues.pods, clues.usual_ms) = (vec![pod("a", 0, WELL, WELL)], Some(15.0))
+    });
+    assert_eq!(recovered.remedy(), None);
+    assert_eq!(
+        failing(800, &[pod("a", 0, WELL, FAILING)]).remedy(),
+        None,
+        "nothing waits"
+    );
     let unmeasured = slow(1_500.0).edit_readings("index", |r| r.cpu_utilization = None);
     assert_eq!(unmeasured.remedy(), None);
 }

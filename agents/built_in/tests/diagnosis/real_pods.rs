@@ -131,24 +131,24 @@ fn release_during_the_first_slow_report_is_its_cause() {
 }
 
 #[test]
-fn release_with_severe_harm_needs_no_minutes() {
+fn release_with_severe_harm_is_rolled_back_once_a_second_report_shows_it() {
     let release = |now| {
         slow_index(now)
             .with_rollout("index", 45)
             .edit_readings("index", |r| r.receding = PeakRatios::default())
     };
-    assert!(is_waiting(&release(100)));
+    assert!(is_waiting(&release(160)));
     let rollback = Remediation::Rollback { to_revision: 3 };
     assert_eq!(
-        remedy(&release(110)),
+        remedy(&release(170)),
         Some((Cause::BadDeployment, rollback))
     );
-    let mut after_hiccup = release(110);
+    let mut after_hiccup = release(170);
     for of_caller in &mut after_hiccup.anomalies[1..] {
         of_caller.onset = timestamp_at_second(-60);
     }
     assert_eq!(remedy(&after_hiccup).unwrap().0, Cause::BadDeployment);
-    let mut mild = release(110);
+    let mut mild = release(170);
     mild.anomalies[0].value = 1.6 * mild.anomalies[0].expected;
     assert!(is_waiting(&mild));
 }
@@ -277,7 +277,7 @@ fn release_is_not_blamed_for_blocked_calls_before_the_observer_has_looked() {
         IncidentScene::new(now)
             .with_symptom("search", Symptom::ErrorRateHigh, 60)
             .with_symptom("search", Symptom::DependencyErrorsHigh, 60)
-            .edit_last_anomaly(|a| (a.peer, a.value) = (Some(service_id("index")), 1.0))
+            .edit_last_anomaly(|a| (a.peer, a.value) = (Some(service_id("index")), 0.6))
             .with_rollout("index", 20)
             .edit_readings("index", |r| r.receding = PeakRatios::default())
     };

@@ -8,7 +8,7 @@ use crate::experience::reject_repeated_failure;
 use crate::intervals::window_for_reports_ms;
 use crate::reason::ScoredCause;
 use crate::remedy::choose_remedy;
-use crate::self_healing::self_healing_reason;
+use crate::self_healing::{has_recovered, self_healing_reason};
 use crate::validate::{check_no_competing_cause, validate};
 use crate::weights::MODERATE_WEIGHT;
 use picket_core::action::RemediationKind;
@@ -90,6 +90,10 @@ impl EvidenceEngine {
                     service.name,
                     harm_ms / 1000
                 )
+            })
+            .or_else(|| {
+                has_recovered(service, context)
+                    .then(|| format!("the latest requests to {} went well", service.name))
             })
             .or_else(|| self_healing_reason(incident, context, Some(best.profile), &self.settings));
         if let Some(why) = wait {

@@ -46,7 +46,7 @@ fn best_suspect(readings: &Readings) -> Option<(&SuspectedFailure, &Suspect)> {
 }
 
 /// Returns the callee, if nearly all calls to it fail.
-pub(super) fn unreached_callee(anomaly: &Anomaly) -> Option<&ServiceId> {
+fn unreached_callee(anomaly: &Anomaly) -> Option<&ServiceId> {
     let fail = anomaly.symptom == Symptom::DependencyErrorsHigh;
     (anomaly.peer.as_ref()).filter(|_| fail && anomaly.value >= UNREACHED_SHARE_MIN)
 }

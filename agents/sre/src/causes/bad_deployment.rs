@@ -1,6 +1,5 @@
 //! A new revision made errors or latency worse.
 
-use super::bad_change::unreached_callee;
 use crate::releases::{
     late_failure, observe_revisions, reason_to_doubt_release, served_until_dependency_failed,
 };
@@ -111,7 +110,10 @@ fn reason_to_wait_for_suspects(inputs: WaitInputs<'_>) -> Option<String> {
         let mut own = incident.anomalies.iter().filter(|a| &a.service == service);
         own.any(|a| has_impact(a.symptom) || a.symptom == Symptom::ErrorLogsHigh)
     };
-    let mut callees = incident.anomalies.iter().filter_map(unreached_callee);
+    // The first reports still count the calls from before the block, so any share may show one.
+    let complaints =
+        (incident.anomalies.iter()).filter(|a| a.symptom == Symptom::DependencyErrorsHigh);
+    let mut callees = complaints.filter_map(|a| a.peer.as_ref());
     let callee = callees.find(|callee| !has_symptom(callee))?;
     let has_suspects = context.readings.values().any(|one| one.failure.is_some());
     (!has_suspects && context.now.since_ms(incident.opened_at) < SUSPECTS_WAIT_MS).then(|| {

@@ -23,6 +23,7 @@ const HARM_BEFORE_RESTART_MS: i64 = 45_000;
 const HARM_BEFORE_RESTART_OF_DEPENDENCY_MS: i64 = 75_000;
 /// A process below this many cores waits more than it computes.
 const WAITING_CORES_MAX: f64 = 0.5;
+const STEADY_SHARE_OF_PEAK: f64 = 0.5;
 /// An error belongs to the harm if it first appeared at most this long before it.
 const NEW_ERROR_LEAD_MS: i64 = 120_000;
 const PUBLIC_DOMAINS: [&str; 9] = [
@@ -104,22 +105,25 @@ fn blames_outside_host(signs: &DiagnosticSignEvaluator<'_>) -> bool {
     else {
         return false;
     };
-    (clues.current_errors(signs.context.now))
+    (clues.errors.iter())
         .filter(|error| since.since_ms(error.first_at) <= NEW_ERROR_LEAD_MS)
-        .flat_map(|error| {
-            (error.text).split(|c: char| !c.is_alphanumeric() && !".-".contains(c))
-        })
+        .flat_map(|error| (error.text).split(|c: char| !c.is_alphanumeric() && !".-".contains(c)))
         .any(is_outside)
 }
 
-/// Slow requests alone fit any cause. Something must show that the processes wait.
+/// Slow requests alone fit any cause, and those that fail at once do not wait. Something must show
+/// that the processes wait.
 fn is_seen_waiting(target: RemedyTarget<'_>, incident: &Incident) -> bool {
     let symptoms = incident.symptoms_of(target.service);
     let cores = (target.readings).and_then(|r| r.clues.as_ref()?.cpu_cores);
+    let is_slow = (incident.anomalies.iter()).any(|a| {
+        a.added_delay_ms().is_some() && a.peer.as_ref().unwrap_or(&a.service) == target.service
+    });
+    let is_idle = target.readings.is_some_and(|r| r.cpu_utilization.is_some())
+        || cores.is_some_and(|cores| cores < WAITING_CORES_MAX);
     symptoms.contains(&Symptom::ConnectionsSaturated)
         || symptoms.contains(&Symptom::CpuLow)
-        || target.readings.is_some_and(|r| r.cpu_utilization.is_some())
-        || cores.is_some_and(|cores| cores < WAITING_CORES_MAX)
+        || (is_slow && is_idle)
 }
 
 /// Returns true if the pods run as they were started: no crash, shortage or rollout explains them.
@@ -145,7 +149,11 @@ fn odd_pod(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     let contrast =
         (clues.contrast()).filter(|one| one.by == Difference::Pods && is_undisturbed(signs))?;
     let fails = contrast.bad.failing_share() >= 0.5;
-    if clues.is_amid_shared_fault && !fails {
+    // Pods report at different times, so they differ while errors come and go in all of them.
+    let of_peak = signs.readings?.receding.errors;
+    let is_wavering = of_peak.is_some_and(|share| share < STEADY_SHARE_OF_PEAK)
+        && (signs.anomalies_of(signs.service)).any(|a| a.symptom == Symptom::ErrorRateHigh);
+    if (clues.is_amid_shared_fault || is_wavering) && !fails {
         return None;
     }
     let name = &signs.service.name;
