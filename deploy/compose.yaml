@@ -30,9 +30,9 @@ services:
   agent-finops: { <<: *role, command: ["agent", "--kind", "finops"] }
   agent-secops: { <<: *role, command: ["agent", "--kind", "secops"] }
   recorder: { <<: *role, command: ["recorder"] }
-  # Sends nothing until picket.yaml names a channel (docs/chatops.md).
+  # Sends nothing until picket.yaml names a channel (docs/guides/chatops.md).
   notifier: { <<: *role, command: ["notifier"] }
-  # Sign-in is off, so the dashboard is published only on the host's loopback address. To turn it on, see docs/operations.md.
+  # Sign-in is off, so the dashboard is published only on the host's loopback address. To turn it on, see docs/guides/operations.md.
   dashboard: { <<: *role, command: ["dashboard"], ports: ["127.0.0.1:8080:8080"] }
 
 volumes:

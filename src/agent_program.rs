@@ -1,7 +1,8 @@
-//! The command line of an agent that is a program of its own (docs/writing-an-agent.md).
+//! The command line of an agent that is a program of its own (docs/guides/writing-an-agent.md).
 
-use crate::startup::{self, GlobalOptions, LOG_LEVEL};
-use crate::{roles, scan};
+use crate::commands::scan;
+use crate::process::startup::{self, GlobalOptions, LOG_LEVEL};
+use crate::roles;
 use clap::{Parser, Subcommand};
 use picket_agent_runtime::AgentProfile;
 use std::process::ExitCode;

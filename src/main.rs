@@ -4,16 +4,17 @@
 #![recursion_limit = "256"]
 
 use clap::{CommandFactory as _, Parser, Subcommand};
+use picket::commands::local_mesh::DEFAULT_USER;
 use picket::commands::{
     account, act, advice, agent, ask, audit, backup, cluster, config, db, doctor, finding, gitops,
     hold, incident, kb, lease, login, mcp, member, model, openapi, phase, pki, policy, reference,
     replay, role, savings, shadow, support_bundle, top, uninstall,
 };
-use picket::lab::{self, LabCommand};
-use picket::local_mesh::DEFAULT_USER;
+use picket::commands::{scan, up};
+use picket::process::lab::{self, LabCommand};
+use picket::process::startup::{self, GlobalOptions, LOG_LEVEL};
+use picket::roles;
 use picket::roles::gateway::GatewayOptions;
-use picket::startup::{self, GlobalOptions, LOG_LEVEL};
-use picket::{roles, scan, up};
 use picket_core::ids::AgentKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -133,7 +134,7 @@ enum Command {
     /// Prometheus and advises on the requests of each container.
     Savings(advice::SavingsOptions),
     /// Show what clusters, namespaces, workloads or labels cost, and how much capacity is idle.
-    Cost(picket::cost::CostOptions),
+    Cost(picket::commands::cost::CostOptions),
     /// Save configuration, checks, open incidents and recent actions for a bug report.
     SupportBundle(support_bundle::SupportBundleOptions),
     /// Show and change the autonomy phase that limits what each agent may do.
@@ -350,7 +351,7 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::SignIn => roles::sign_in::run(&wiring()?).await?,
         Command::Up(options) => up::run(&options).await?,
         Command::Scan(options) => return scan::run(&options).await,
-        Command::Cost(cost) => picket::cost::run(&cost, options).await?,
+        Command::Cost(cost) => picket::commands::cost::run(&cost, options).await?,
         Command::Uninstall(options) => uninstall::run(&options).await?,
         Command::Gitops(command) => gitops::run(command).await?,
         Command::Config(command) => return config::run(&command, options),

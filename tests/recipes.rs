@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-const TELEMETRY_MANUAL: &str = include_str!("../docs/telemetry.md");
+const TELEMETRY_MANUAL: &str = include_str!("../docs/guides/telemetry.md");
 
 /// Settings of the exporter `otlphttp`, which is called `otlp_http` since version 0.144.
 const OTLP_EXPORTER_KEYS: &[&str] = &[

@@ -1,8 +1,8 @@
 //! `picket user add | ls | rm` and `picket token create | ls | revoke`.
 
 use super::{current_user, print_json, table};
-use crate::login::{Login, read_json, send};
-use crate::wiring::Wiring;
+use crate::commands::login::session::{Login, read_json, send};
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator::tls::TlsIdentity;
 use picket_core::config::Span;
@@ -91,7 +91,7 @@ fn request(wiring: &Wiring, method: Method, path: &str) -> anyhow::Result<Reques
     let sign_in = &wiring.config.sign_in;
     anyhow::ensure!(
         sign_in.is_on(),
-        "sign-in is off: set sign_in.enabled and start `picket sign-in` (docs/sign-in.md)"
+        "sign-in is off: set sign_in.enabled and start `picket sign-in` (docs/guides/sign-in.md)"
     );
     let tls = TlsIdentity::read(wiring.pki_dir(), &current_user())?.client_config()?;
     let request = SignInClient::new(&sign_in.address, tls)?.request(method, path);

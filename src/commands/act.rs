@@ -2,7 +2,7 @@
 //! actions.
 
 use super::user_client;
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::coordination::{Answer, Command, Decision, LedgerEntry, Resolution, StopView};
 use picket_core::ids::EntryId;
@@ -278,7 +278,7 @@ async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Resul
             message = now;
         }
         if !stop.stopping {
-            crate::stop_report::print_read_only_namespaces(
+            crate::roles::actuator::stop_report::print_read_only_namespaces(
                 wiring,
                 &stop.fences_confirmed,
                 stop.epoch,
@@ -288,7 +288,12 @@ async fn print_stop_progress(wiring: &Wiring, keep_undos: bool) -> anyhow::Resul
         }
         if tokio::time::Instant::now() > until {
             println!("STOP is set but not confirmed; `picket doctor` shows any actuator errors");
-            crate::stop_report::print_obstacles(wiring, &stop.fences_missing, stop.epoch).await;
+            crate::roles::actuator::stop_report::print_obstacles(
+                wiring,
+                &stop.fences_missing,
+                stop.epoch,
+            )
+            .await;
             return Ok(());
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -1,8 +1,8 @@
 //! `picket agent register | ls`.
 
 use super::table;
-use crate::wiring::Wiring;
-use crate::yaml_file;
+use crate::setup::wiring::Wiring;
+use crate::setup::yaml_file;
 use anyhow::{Context as _, ensure};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, CoordinatorStatus};

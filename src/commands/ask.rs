@@ -1,7 +1,7 @@
 //! `picket ask`.
 
-use crate::login::Login;
-use crate::wiring::Wiring;
+use crate::commands::login::session::Login;
+use crate::setup::wiring::Wiring;
 use picket_dashboard_api::ask::{Answer, Investigation, Question, Step};
 use picket_dashboard_api::routes;
 

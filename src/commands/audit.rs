@@ -1,6 +1,6 @@
 //! `picket audit verify | export`.
 
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_core::ports::AuditLog as _;
 use picket_sqlite::SqliteAuditLog;

@@ -2,8 +2,9 @@
 //! coordinator group from it.
 
 use super::{current_user, user_client};
-use crate::wiring::Wiring;
-use crate::{backup_series, roles};
+use crate::roles;
+use crate::roles::coordinator::backup_series;
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_coordinator::backup::{self, Backup, NewGroupOptions};
 use picket_coordinator::pki;

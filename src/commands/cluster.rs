@@ -1,10 +1,10 @@
 //! `picket cluster add | join | ls | cap | limit | remove | retire | reset`.
 
 use super::table;
-use crate::link::{HubDescription, join_or_renew};
-use crate::login::{self, Login};
-use crate::relay;
-use crate::wiring::{Wiring, read_secret};
+use crate::commands::login::session::{self, Login};
+use crate::roles::dashboard::relay;
+use crate::roles::hub::link::{HubDescription, join_or_renew};
+use crate::setup::wiring::{Wiring, read_secret};
 use anyhow::Context as _;
 use picket_core::cluster_status::ALLOW_REPAIRS;
 use picket_core::config::Span;
@@ -223,7 +223,7 @@ async fn add(
     let hub: HubDescription = match Login::active() {
         Some(active) => {
             let path = format!("{}{}", relay::PREFIX, relay::HUB);
-            login::read_json(active.request(reqwest::Method::GET, &path)).await?
+            session::read_json(active.request(reqwest::Method::GET, &path)).await?
         }
         None => HubDescription::of(wiring)?,
     };

@@ -1,7 +1,7 @@
 //! `picket config validate | schema | reference`.
 
-use crate::startup::GlobalOptions;
-use crate::{config_file, side_files};
+use crate::process::startup::GlobalOptions;
+use crate::setup::{config_file, side_files};
 use picket_core::config::{Config, render_reference_page};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

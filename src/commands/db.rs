@@ -4,7 +4,7 @@ mod history;
 
 use super::table;
 use crate::roles::store;
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::bail;
 use picket_core::config::Span;
 use picket_store::{

@@ -2,9 +2,9 @@
 
 use super::incident::{ACCEPT_CHECK_INTERVAL, ACCEPT_CHECKS_MAX, parse_reason};
 use super::table;
-use crate::records::{RecordQuery, RecordSource};
-use crate::scan::{Listed, describe_groups, patch_command, printable};
-use crate::wiring::Wiring;
+use crate::commands::records::{RecordQuery, RecordSource};
+use crate::commands::scan::{Listed, describe_groups, patch_command, printable};
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_core::config::Span;

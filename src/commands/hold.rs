@@ -1,7 +1,7 @@
 //! `picket hold start | ls | lift` and `picket quarantine ls | lift`.
 
 use super::{print_json, submit_with_client, table, user_client};
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::RemediationKind;

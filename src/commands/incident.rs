@@ -1,10 +1,10 @@
 //! `picket incident ls | show | silence | accept | judge`.
 
 use super::table;
-use crate::login::Login;
-use crate::records::{RecordQuery, RecordSource};
-use crate::relay;
-use crate::wiring::Wiring;
+use crate::commands::login::session::Login;
+use crate::commands::records::{RecordQuery, RecordSource};
+use crate::roles::dashboard::relay;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::cause::Cause;
 use picket_core::config::Span;

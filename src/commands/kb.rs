@@ -6,9 +6,9 @@ mod files;
 
 use super::db::{connect_and_query_store, unexpected_response_error};
 use super::table;
-use crate::search_models::load_retriever;
-use crate::team_library::StoreRunbookLibrary;
-use crate::wiring::Wiring;
+use crate::setup::search_models::load_retriever;
+use crate::setup::team_library::StoreRunbookLibrary;
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_coordinator::tls::TlsIdentity;
 use picket_core::action::RemediationKind;

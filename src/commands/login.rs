@@ -1,11 +1,13 @@
 //! `picket login | logout`.
 
-use crate::login::{self, Login, SavedLogin};
+pub mod session;
+
 use anyhow::Context as _;
 use picket_sign_in::api::{self, Session};
 use picket_sign_in::secret;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
+use session::{Login, SavedLogin};
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -66,7 +68,7 @@ async fn open_session(login: &Login, hash: &str, user: Option<&str>) -> anyhow::
             .request(Method::POST, &path)
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(format!("name={name}&password={password}"));
-        login::send(request).await?;
+        session::send(request).await?;
     } else {
         eprintln!(
             "Open this link, and check that the page shows the code {}:\n\n    {}{path}\n",
@@ -88,7 +90,7 @@ async fn open_session(login: &Login, hash: &str, user: Option<&str>) -> anyhow::
 }
 
 async fn read_session(login: &Login) -> anyhow::Result<Option<Session>> {
-    let answer = login::exchange(login.request(Method::GET, api::SESSION)).await?;
+    let answer = session::exchange(login.request(Method::GET, api::SESSION)).await?;
     let no_sign_in = "there is no dashboard with sign-in at this address";
     match answer.status {
         200 => serde_json::from_slice(&answer.body)
@@ -96,7 +98,7 @@ async fn read_session(login: &Login) -> anyhow::Result<Option<Session>> {
             .context(no_sign_in),
         401 => Ok(None),
         404 => anyhow::bail!(no_sign_in),
-        _ => anyhow::bail!(login::describe_refusal(&answer)),
+        _ => anyhow::bail!(session::describe_refusal(&answer)),
     }
 }
 
@@ -117,14 +119,14 @@ fn read_password() -> anyhow::Result<String> {
 /// Returns an error if the file cannot be removed, or the session could not be ended.
 pub async fn logout(json: bool) -> anyhow::Result<()> {
     let saved = SavedLogin::read();
-    if let Some(file) = login::file().filter(|file| file.exists()) {
+    if let Some(file) = session::file().filter(|file| file.exists()) {
         std::fs::remove_file(&file)
             .with_context(|| format!("{}: cannot be removed", file.display()))?;
     }
     let saved = saved.ok().flatten();
     let login = saved.as_ref().map(Login::new).transpose()?;
     if let Some(login) = &login {
-        let ended = login::send(login.request(Method::POST, api::SIGN_OUT)).await;
+        let ended = session::send(login.request(Method::POST, api::SIGN_OUT)).await;
         ended.with_context(|| {
             format!(
                 "the session is forgotten here, but stays valid at {} until it expires",

@@ -1,8 +1,8 @@
 //! `picket mcp`: offers the dashboard's read-only tools to an assistant, over the Model Context
 //! Protocol on standard input and output. The dashboard decides what the user may see.
 
-use crate::login::{Login, read_json};
-use crate::wiring::Wiring;
+use crate::commands::login::session::{Login, read_json};
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_dashboard_api::ask::{self, ToolResult};
 use picket_dashboard_api::routes;
@@ -80,7 +80,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
         anyhow::ensure!(
             session.is_read_only,
             "this login can change things, so an assistant must not have it: run `picket token \
-             create NAME --read-only`, and set PICKET_URL and PICKET_TOKEN (docs/mcp.md)"
+             create NAME --read-only`, and set PICKET_URL and PICKET_TOKEN (docs/guides/mcp.md)"
         );
     }
     let tools: Vec<ask::Tool<JsonObject>> =

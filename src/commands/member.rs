@@ -2,7 +2,7 @@
 //! nodes.
 
 use super::{current_user, new_request_id, table, user_client};
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_coordinator::membership::LAG_ENTRIES_MAX;
 use picket_coordinator_client::CoordinatorClient;

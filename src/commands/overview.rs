@@ -1,7 +1,7 @@
 //! Reads the coordinator's status, actions and open incidents for commands such as `picket top`.
 
-use crate::records::{RecordQuery, RecordSource};
-use crate::wiring::Wiring;
+use crate::commands::records::{RecordQuery, RecordSource};
+use crate::setup::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{CoordinatorStatus, LedgerEntry};
 use picket_core::incident::IncidentStatus;

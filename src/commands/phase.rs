@@ -1,7 +1,7 @@
 //! `picket phase show | promote | demote | restart | grant | revoke | restore`.
 
 use super::table;
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::access::AccessChange;
 use picket_core::coordination::{Command, PhaseView};

@@ -66,7 +66,7 @@ fn parse_copy(text: &str) -> Result<RoleSecret, String> {
 /// # Errors
 /// Returns an error if the API server or the hub refuses, or if another run writes at the same time.
 pub async fn run(options: &SecretsOptions) -> anyhow::Result<()> {
-    let (objects, namespace) = crate::in_cluster::connect().await?;
+    let (objects, namespace) = crate::setup::in_cluster::connect().await?;
     let written = update_secrets(&objects, &namespace, options).await?;
     if options.json {
         return super::print_json(&serde_json::json!({ "written": written }));
@@ -159,7 +159,7 @@ async fn issue_certificates(
     let uid = system["metadata"]["uid"].as_str().unwrap_or_default();
     let token = options.token.as_deref().map(str::trim);
     let token = token.filter(|token| !token.is_empty());
-    crate::link::join_or_renew(folder, hub, cluster, token, uid).await
+    crate::roles::hub::link::join_or_renew(folder, hub, cluster, token, uid).await
 }
 
 fn read_folder(folder: &Path) -> anyhow::Result<Files> {

@@ -4,7 +4,7 @@
 use super::agent::check_registered;
 use super::policy_file::read;
 use super::{policy_history, rules};
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_coordinator_client::CoordinatorClient;

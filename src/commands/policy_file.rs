@@ -6,7 +6,7 @@
 mod limits;
 mod schedule;
 
-use crate::yaml_file::{self, Mistake, NamedSections, Parsed};
+use crate::setup::yaml_file::{self, Mistake, NamedSections, Parsed};
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_core::action::RemediationKind;

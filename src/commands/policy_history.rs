@@ -2,8 +2,8 @@
 //! changes did.
 
 use super::{print_json, table};
-use crate::records::{RecordQuery, RecordSource};
-use crate::wiring::Wiring;
+use crate::commands::records::{RecordQuery, RecordSource};
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Span;

@@ -1,11 +1,11 @@
-//! `picket reference`: generates `docs/cli.md` from the help texts.
+//! `picket reference`: generates `docs/reference/cli.md` from the help texts.
 
 use clap::{Arg, Command};
 
 const INTRODUCTION: &str = "\
 # Command line
 
-<!-- Generated: picket reference > docs/cli.md -->
+<!-- Generated: picket reference > docs/reference/cli.md -->
 
 Commands print results to standard output and errors to standard error. The exit status is 0 for success, 1 for a
 failure and 2 for wrong usage. `PICKET_AS` names the user whose certificate a command uses.

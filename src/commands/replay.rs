@@ -2,7 +2,7 @@
 //! agent can only observe.
 
 use crate::roles::agent::{agent_profile, load_shared_retriever};
-use crate::roles::pager::Pager;
+use crate::roles::notifier::pager::Pager;
 use picket_adapters::clock::RunClock;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};

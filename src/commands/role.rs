@@ -1,7 +1,7 @@
 //! `picket role`: bindings, second admins, and what users have done.
 
 use super::{print_json, submit_with_client, table};
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, ensure};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::access::{
@@ -160,7 +160,7 @@ pub async fn run(wiring: &Wiring, command: &RoleCommand) -> anyhow::Result<()> {
             (revocations(named, &client.roles().await?), json)
         }
         RoleCommand::Set { file, json } => {
-            let written: BindingsFile = crate::config_file::parse_referenced_file(file)?;
+            let written: BindingsFile = crate::setup::config_file::parse_referenced_file(file)?;
             let wanted = BTreeSet::from_iter(written.bindings);
             let agents = wanted.iter().flat_map(|one| &one.scope.agents);
             let agents: Vec<AgentKind> = agents.copied().collect();

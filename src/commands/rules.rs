@@ -2,7 +2,7 @@
 //! force.
 
 use super::table;
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::AgentKind;

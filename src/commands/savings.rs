@@ -2,8 +2,8 @@
 
 use super::overview::{MeshOverview, OverviewReader};
 use super::table;
-use crate::records::{RecordQuery, RecordSource};
-use crate::wiring::Wiring;
+use crate::commands::records::{RecordQuery, RecordSource};
+use crate::setup::wiring::Wiring;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, IncidentId, ServiceId};
 use picket_core::requests::Requested;

@@ -1,8 +1,8 @@
 //! `picket shadow report`.
 
 use super::table;
-use crate::records::{RecordQuery, RecordSource};
-use crate::wiring::Wiring;
+use crate::commands::records::{RecordQuery, RecordSource};
+use crate::setup::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;

@@ -2,7 +2,7 @@
 //! confirmation over the bus, because the notifier calls the Alertmanager.
 
 use super::table;
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail};
 use picket_chatops::answers::silence::SilenceProposal;
 use picket_chatops::answers::silence_requests::SilenceRequest;
@@ -24,8 +24,9 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
     let bus = wiring.connect_bus().await?;
     let topic = format!("{}{incident}", SilenceProposal::TOPIC_PREFIX);
     let seen = latest_value(&bus, &topic, 0).await?;
-    let seen = seen
-        .with_context(|| format!("no silence is proposed for `{incident}` (see docs/alerts.md)"))?;
+    let seen = seen.with_context(|| {
+        format!("no silence is proposed for `{incident}` (see docs/guides/alerts.md)")
+    })?;
     let proposal: SilenceProposal = serde_json::from_slice(&seen.value)?;
     if !json {
         let rows: Vec<_> = proposal

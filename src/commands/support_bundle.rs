@@ -3,8 +3,8 @@
 use super::doctor::{self, with_timeout};
 use super::overview::fetch_open_incidents;
 use super::user_client;
-use crate::records::RecordSource;
-use crate::wiring::Wiring;
+use crate::commands::records::RecordSource;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::config::Config;
 use picket_core::coordination::LedgerEntry;

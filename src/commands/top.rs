@@ -2,7 +2,7 @@
 
 use super::overview::{MeshOverview, OverviewReader};
 use super::table;
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::phase::Phase;
 use picket_core::words::{IncidentWords, describe_decision, describe_state};

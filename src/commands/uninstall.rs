@@ -1,7 +1,7 @@
 //! `picket uninstall`: lists and reverts what Picket's actions have left in a cluster.
 
 use super::table;
-use crate::scan::parse_namespace;
+use crate::commands::scan::parse_namespace;
 use anyhow::{Context as _, bail, ensure};
 use picket_core::outcome::ObjectRef;
 use picket_inventory::pluralise;
@@ -86,7 +86,7 @@ pub async fn run(options: &UninstallOptions) -> anyhow::Result<()> {
         context: options.context.clone(),
     };
     let cluster = format!("the cluster of context {}", access.context_name()?);
-    let server = ApiObjects::new(access.client().await?, crate::up::CALL_TIMEOUT_MS);
+    let server = ApiObjects::new(access.client().await?, crate::commands::up::CALL_TIMEOUT_MS);
     let searched = server.find_leftovers(&options.namespace).await;
     let leftovers = searched.with_context(|| cluster.clone())?;
     let mut rows = Vec::from_iter(leftovers.found.into_iter().map(|(object, leftover)| Row {

@@ -1,15 +1,18 @@
 //! `picket actuator`: carries out permitted actions in one cluster. It is the only role with write
 //! credentials.
 
+pub mod cluster_executor;
+pub mod outer_lock;
+pub(crate) mod stop_report;
+
 use super::rest::{AWAKE_WATCH_MS, REST_MAX, RestingClient};
 use super::write_access::WriteAccessReporter;
-use crate::cluster_executor::ClusterExecutor;
-use crate::counted::InstrumentedPort;
-use crate::outer_lock;
-use crate::parts;
-use crate::wiring::{Wiring, build_kubernetes_executor};
+use crate::process::counted::InstrumentedPort;
+use crate::process::parts;
+use crate::setup::wiring::{Wiring, build_kubernetes_executor};
+use cluster_executor::ClusterExecutor;
+use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings, WriteGate};
 use picket_adapters::journal::FileJournal;
-use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings, WriteGate};
 use picket_coordinator::pki;
 use picket_core::config::{Span, Timing};
 use picket_core::ids::Principal;
@@ -70,7 +73,7 @@ pub async fn run_with_wrapped_ports<
     wrap: impl FnOnce(ProductionActuatorPorts) -> ActuatorPorts<C, X, A, J>,
 ) -> anyhow::Result<()> {
     let known = wiring.cluster_config(cluster)?;
-    crate::sandbox::check_cluster_matches_ca(wiring, known)?;
+    crate::setup::sandbox::check_cluster_matches_ca(wiring, known)?;
     let cluster_executor = ClusterExecutor::new(wiring, known)?;
     let timing = &Timing {
         write_timeout: Span::from_ms(cluster_executor.write_timeout_ms),
@@ -119,7 +122,7 @@ pub async fn run_with_wrapped_ports<
     tracing::info!(cluster, "actuator is up");
     let (stop_reports, to_publish) = tokio::sync::watch::channel(None);
     let (gate, displaced) = (actuator.write_gate(), tokio::sync::Notify::new());
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     let step = async || {
         let result = actuator.step(&*clock, AWAKE_WATCH_MS).await;
         if let Some(report) = actuator.take_stop_report() {
@@ -137,7 +140,7 @@ pub async fn run_with_wrapped_ports<
         () = displaced.notified() => anyhow::bail!(
             "another actuator has registered for {cluster}, so this one can no longer act; run only one"
         ),
-        () = crate::stop_report::publish_reports(wiring, cluster, to_publish) => {}
+        () = stop_report::publish_reports(wiring, cluster, to_publish) => {}
         () = Box::pin(supply_previews(previewer, &ledger, &routing)) => {}
         () = reporter.poll_credentials(&credentials) => {}
         () = super::store::copy_audit_log(wiring, cluster) => {}

@@ -7,20 +7,21 @@ mod history;
 mod investigations;
 mod lag;
 mod prices;
+pub mod tool_sources;
+pub mod unattributed;
 mod vectors;
 
-pub use crate::search_models::{load_retriever_with_fallback, load_shared_retriever};
+pub use crate::setup::search_models::{load_retriever_with_fallback, load_shared_retriever};
 
-use super::pager::Pager;
+use super::notifier::pager::Pager;
 use super::rest::Rest;
-use crate::bus_marker::BusMarker;
-use crate::counted::InstrumentedPort;
-use crate::election::Candidate;
-use crate::parts;
-use crate::search_models;
-use crate::team_library::{self, StoreRunbookLibrary};
-use crate::unattributed::UnattributedPublisher;
-use crate::wiring::Wiring;
+use crate::process::bus_marker::BusMarker;
+use crate::process::counted::InstrumentedPort;
+use crate::process::election::Candidate;
+use crate::process::parts;
+use crate::setup::search_models;
+use crate::setup::team_library::{self, StoreRunbookLibrary};
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use clusters::WatchedClusters;
 use duty::ReporterOnDuty;
@@ -43,6 +44,7 @@ use picket_rules::AgentSideRuleCheck;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
+use unattributed::UnattributedPublisher;
 
 /// Real time between two checks for new rules and settings.
 const RULES_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -185,7 +187,7 @@ fn with_models(
     let models = if replay { &[] } else { &panel.models[..] };
     let investigators = investigations::investigators(wiring, bus, models);
     let advised = ModelAssistedEngine::new(evidence.clone(), panel)
-        .with_cache(crate::models::build_answer_cache(&wiring.config));
+        .with_cache(crate::setup::models::build_answer_cache(&wiring.config));
     InvestigatingEngine::new(advised, evidence, investigators)
 }
 
@@ -239,7 +241,7 @@ async fn run_together(
     let mut term = Term::begin(&bus, live_kinds);
     let (mut fleet, mut policy, mut read_at) = (Vec::new(), None, None::<Instant>);
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);
-    let mut exploits = crate::exploit_files::ExploitFeed::new(&wiring.config.security);
+    let mut exploits = crate::setup::exploit_files::ExploitFeed::new(&wiring.config.security);
     let step = async || {
         // The first step waits for the settings, or it would report what they exclude.
         let must_read = read_at.is_none_or(|at| at.elapsed() >= RULES_REFRESH_INTERVAL);
@@ -327,12 +329,12 @@ async fn run_together(
     };
     let rest = Rest::until_news_or_message(coordinator.clone(), bus.clone(), WAKING_TOPICS, true);
     let pager = Pager::new(&wiring.config.mesh.page_url);
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     let (voter, speed) = ((&coordinator, &mut candidate), wiring.clock.speed());
     tokio::select! {
         () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => {}
         () = duty::renew(&lease, voter, &fleet_changed, speed), if !replay => {}
-        () = crate::cap_pages::forward(coordinator.clone(), pager), if !replay => {}
+        () = crate::roles::notifier::cap_pages::forward(coordinator.clone(), pager), if !replay => {}
         _ = futures::future::join_all(rule_updates) => {}
     }
     let resigned = futures::future::join(lease.resign(&coordinator), candidate.resign());
@@ -380,9 +382,10 @@ fn model_panel(wiring: &Wiring, bus: &JetStreamBus) -> anyhow::Result<ModelPanel
     // Convert the agent's interval from the mesh's clock to real time, in which model calls are
     // timed.
     let interval_ms = (wiring.config.mesh.look_interval.ms() as f64 / wiring.clock.speed()) as u64;
-    let mut panel = crate::models::build_model_panel(&wiring.config, bus, interval_ms, |name| {
-        std::env::var(name).ok()
-    })?;
+    let mut panel =
+        crate::setup::models::build_model_panel(&wiring.config, bus, interval_ms, |name| {
+            std::env::var(name).ok()
+        })?;
     if !panel.models.is_empty() {
         panel.compressor = search_models::build_compressor(&wiring.config.diagnostics.rag)?;
     }

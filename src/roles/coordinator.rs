@@ -1,7 +1,10 @@
 //! `picket coordinator`: one Raft node of the coordinator.
 
-use crate::wiring::Wiring;
-use crate::{backup_series, in_cluster, metrics_endpoint};
+pub mod backup_series;
+
+use crate::process::metrics_endpoint;
+use crate::setup::in_cluster;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_adapters::work_report::record_last_success;
@@ -238,7 +241,7 @@ async fn record_founding(wiring: &Wiring, founder: &str, epoch: u64) -> anyhow::
     anyhow::ensure!(
         claim_founding(&server, &namespace, &lease, founder).await?,
         "every coordinator has lost its data, and a second group would forget what the first did: \
-         restore a backup with a restore epoch above all earlier ones (docs/operations.md), or \
+         restore a backup with a restore epoch above all earlier ones (docs/guides/operations.md), or \
          allow a new start with `kubectl -n {namespace} delete lease {lease}`"
     );
     Ok(())

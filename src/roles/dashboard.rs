@@ -1,10 +1,12 @@
 //! `picket dashboard`: serves the dashboard, and submits its users' commands to the coordinator.
 
+pub mod relay;
+
 use super::embedded::EmbeddedRoles;
 use super::site_phase;
 use super::store::client::query_store;
-use crate::parts;
-use crate::wiring::Wiring;
+use crate::process::parts;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
@@ -44,7 +46,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         person: person.to_owned(),
         proxy_authenticates: settings.dashboard_proxy_authenticates,
         gate: wiring.config.gate_rule(),
-        sandbox: crate::sandbox::is_sandbox(wiring)?,
+        sandbox: crate::setup::sandbox::is_sandbox(wiring)?,
         runbooks: picket_built_in_agents::built_in_documents(),
         ..DashboardConfig::default()
     };
@@ -63,8 +65,8 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
     }
     let bus = wiring.start_bus().await?;
     if let Some(sign_in) = sign_in {
-        let hub = crate::link::HubDescription::of(wiring)?;
-        let relay = crate::relay::router(sign_in, reader.clone(), bus.clone(), hub);
+        let hub = crate::roles::hub::link::HubDescription::of(wiring)?;
+        let relay = relay::router(sign_in, reader.clone(), bus.clone(), hub);
         dashboard = dashboard.with_routes(relay);
     }
     let health = parts::watch_health_reports(wiring, bus.clone(), reader.clone());
@@ -78,7 +80,7 @@ pub async fn run(wiring: &Wiring, person: &str) -> anyhow::Result<()> {
         .with_model(super::questions::model(&wiring.config, &bus))
         .with_component_health(health.clone(), Arc::new(reporter))
         .run(mesh, wiring.clock_fn(), super::shutdown_signal());
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     let (page, embedded) = tokio::join!(page, embedded.run(wiring, bus, health));
     page?;
     embedded

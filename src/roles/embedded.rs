@@ -1,9 +1,9 @@
 //! Runs the store and chat inside the dashboard's process, unless they have processes of their own.
 
-use super::chat::{self, ChatService};
+use super::notifier::chat::{self, ChatService};
 use super::{site_phase, store};
-use crate::side_files;
-use crate::wiring::Wiring;
+use crate::setup::side_files;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_chatops::approver::ClientsByPerson;
 use picket_coordinator::tls::TlsIdentity;
@@ -91,7 +91,7 @@ async fn open_chat(wiring: &Wiring) -> anyhow::Result<Option<ChatService>> {
             .coordinator_client(&Principal::Human(person.to_string()))
             .context(
                 "chatops: every chat approver needs a certificate on this machine, unless \
-                 `picket notifier` runs chat (docs/chatops.md)",
+                 `picket notifier` runs chat (docs/guides/chatops.md)",
             )?;
         clients.push((person.to_string(), client));
     }
@@ -99,7 +99,7 @@ async fn open_chat(wiring: &Wiring) -> anyhow::Result<Option<ChatService>> {
         approver_keys = clients.len(),
         "chat inside the dashboard is deprecated: it needs the key of every chat approver, and \
          stops with the dashboard; add `notifier` to mesh.separate_roles and run `picket notifier` \
-         (docs/chatops.md)"
+         (docs/guides/chatops.md)"
     );
     let approvers = ClientsByPerson::new(clients);
     Ok(Some(chat::open(wiring, &settings, approvers).await?))
@@ -111,7 +111,7 @@ fn warn_of_foreign_keys(pki_dir: &Path) {
         tracing::warn!(
             keys = keys.join(", "),
             "the dashboard can read keys that it does not need, so whoever takes it over could act \
-             without signing in; give it a mesh.pki_dir with only its own key (docs/operations.md)"
+             without signing in; give it a mesh.pki_dir with only its own key (docs/guides/operations.md)"
         );
     }
 }

@@ -57,7 +57,7 @@ pub async fn run(options: FlowsOptions) -> anyhow::Result<ExitCode> {
         cgroups: options.cgroup,
     };
     let probe = Probe::start(program, filter)?;
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     tracing::info!(node, "probe is up");
     let stop = super::shutdown_signal();
     report_until(probe, gateway, node, REPORT_INTERVAL, stop).await?;

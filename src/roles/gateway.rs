@@ -1,8 +1,8 @@
 //! `picket gateway`: receives OTLP and webhooks, and publishes them on JetStream.
 
-use crate::link::ClusterBus;
-use crate::parts;
-use crate::wiring::Wiring;
+use crate::process::parts;
+use crate::roles::hub::link::ClusterBus;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_core::config::ProbeDepth;
 use picket_core::ids::Principal;
@@ -131,7 +131,7 @@ pub async fn run(wiring: &Wiring, options: &GatewayOptions) -> anyhow::Result<()
              (flows.enabled in the chart), or send the flows of OBI or Beyla to this gateway"
         );
     }
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     tracing::info!(grpc = %gateway.grpc_addr, http = %gateway.http_addr, tls = options.tls_cert.is_some(), "gateway is up");
     let rejections = gateway.rejections();
     tokio::select! {

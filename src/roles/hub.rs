@@ -1,10 +1,13 @@
 //! `picket hub`: the one port to which joined clusters connect.
 
+pub mod endpoint;
+pub mod link;
+
 use super::rest::{REST_MAX, Rest};
-use crate::hub::{self, Hub};
-use crate::parts;
-use crate::wiring::Wiring;
+use crate::process::parts;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
+use endpoint::Hub;
 use picket_coordinator::pki::{self, ClusterIssuer};
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
@@ -30,10 +33,10 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let rest = Rest::until_news(coordinator.clone());
     let endpoint = Hub::new(wiring, bus, coordinator);
     tracing::info!(listen, "the hub's endpoint is up");
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     let step = async || endpoint.follow_fleet().await.map(|()| REST_MAX);
     tokio::select! {
         () = rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, step) => Ok(()),
-        ended = hub::serve(endpoint.clone(), listener) => ended,
+        ended = endpoint::serve(endpoint.clone(), listener) => ended,
     }
 }

@@ -3,7 +3,6 @@
 pub mod actuator;
 pub mod agent;
 pub mod bus;
-mod chat;
 pub mod coordinator;
 pub mod dashboard;
 mod embedded;
@@ -12,7 +11,6 @@ pub mod gateway;
 pub mod hub;
 pub mod notifier;
 pub mod observer;
-pub mod pager;
 mod questions;
 pub mod recorder;
 mod rest;
@@ -21,7 +19,7 @@ pub(crate) mod site_phase;
 pub mod store;
 mod write_access;
 
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::Principal;

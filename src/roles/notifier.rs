@@ -1,13 +1,17 @@
 //! `picket notifier`: runs chat and paging. It vouches for chat users with its own certificate, and
 //! holds no user's key.
 
+pub mod cap_pages;
+pub(crate) mod chat;
 mod duty;
 mod handover;
+pub mod pager;
+pub mod pages;
 
-use super::chat;
-use crate::election::Candidate;
-use crate::wiring::{Wiring, read_secret};
-use crate::{parts, side_files};
+use crate::process::election::Candidate;
+use crate::process::parts;
+use crate::setup::side_files;
+use crate::setup::wiring::{Wiring, read_secret};
 use futures::FutureExt as _;
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::settings::ChatOpsSettings;
@@ -30,7 +34,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let settings = side_files::read_chat_settings(&wiring.config)?;
     if settings.is_off() {
         tracing::info!("orchestration.chatops has no channel, so there is nothing to send");
-        crate::metrics_endpoint::set_ready(true);
+        crate::process::metrics_endpoint::set_ready(true);
         super::shutdown_signal().await;
         return Ok(());
     }
@@ -42,7 +46,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let client = super::client_for_role(wiring, &Principal::Notifier)?;
     let mut candidate = Candidate::new(client.clone(), &Principal::Notifier);
     let (announce, on_duty) = watch::channel(false);
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     let ended = tokio::select! {
         () = duty::follow_election(&mut candidate, &folder, &announce) => Ok(()),
         ended = send_while_on_duty(wiring, &settings, &client, on_duty) => ended,

@@ -1,21 +1,25 @@
 //! `picket observer`: publishes the service graph and the current state of one cluster, and grades
 //! the results of actions there.
 
-use super::pager::Pager;
+pub mod history_file;
+pub mod observer_reader;
+
+use super::notifier::pager::Pager;
 use super::rest::Rest;
-use crate::bus_marker::BusMarker;
-use crate::counted::InstrumentedPort;
-use crate::link::ClusterBus;
-use crate::observer_reader::ObserverReader;
-use crate::prometheus::PrometheusConnection;
-use crate::wiring::Wiring;
-use crate::{pages, parts};
-use picket_cluster_control::observer::{Observer, ObserverSettings};
+use crate::process::bus_marker::BusMarker;
+use crate::process::counted::InstrumentedPort;
+use crate::process::parts;
+use crate::roles::hub::link::ClusterBus;
+use crate::roles::notifier::pages;
+use crate::setup::prometheus::PrometheusConnection;
+use crate::setup::wiring::Wiring;
+use observer_reader::ObserverReader;
 use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::topics;
 use picket_detection::exporters::raw_queried_series_names;
 use picket_inventory::activity::ActivitySource;
+use picket_observer::{Observer, ObserverSettings};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -33,7 +37,7 @@ const BACKLOG_TIME: Duration = Duration::from_secs(1);
 /// Returns an error if it cannot start.
 pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let configured = wiring.cluster_config(cluster)?;
-    crate::sandbox::check_cluster_matches_ca(wiring, configured)?;
+    crate::setup::sandbox::check_cluster_matches_ca(wiring, configured)?;
     let config = &wiring.config;
     let settings = ObserverSettings {
         cluster: cluster.into(),
@@ -91,7 +95,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     } else {
         0
     };
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     tracing::info!(cluster, "observer is up");
     rest.run_steps_until_shutdown(STEP_INTERVAL_MS, &reporter, async || {
         if marker.shows_loss(&bus).await? {

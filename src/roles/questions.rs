@@ -32,7 +32,7 @@ pub(super) fn model(config: &Config, bus: &JetStreamBus) -> Option<Arc<dyn Quest
     limits.deadline = limits
         .deadline
         .min(Span::from_ms(ANSWER_TIME_MAX.as_millis() as i64));
-    let models = crate::models::build_models(config, bus, |name| std::env::var(name).ok())
+    let models = crate::setup::models::build_models(config, bus, |name| std::env::var(name).ok())
         .inspect_err(|error| tracing::warn!("questions get only a search: {error:#}"));
     Some(Arc::new(ConfiguredModel(Investigator {
         model: models.ok()?.into_iter().next()?,

@@ -1,8 +1,8 @@
 //! `picket recorder`: runs the store apart from the dashboard.
 
 use super::store;
-use crate::parts;
-use crate::wiring::Wiring;
+use crate::process::parts;
+use crate::setup::wiring::Wiring;
 use picket_coordinator::tls::TlsIdentity;
 use picket_core::config::SeparableRole;
 use picket_core::ids::Principal;
@@ -24,7 +24,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let identity = TlsIdentity::read(wiring.pki_dir(), &Principal::Recorder)?;
     let bus = wiring.start_bus().await?;
     let reporter = parts::health_reporter(wiring, Part::Recorder, Some(bus.clone()));
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     store::run(wiring, place, identity, &bus, &ledger, &reporter).await;
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! `picket sign-in`: checks who users are, and signs their Picket tokens.
 
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_adapters::clock::wall_clock;
 use picket_coordinator::pki;
@@ -19,7 +19,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let sign_in = &wiring.config.sign_in;
     anyhow::ensure!(
         sign_in.is_on(),
-        "sign-in is off: set sign_in.enabled or sign_in.provider (docs/sign-in.md)"
+        "sign-in is off: set sign_in.enabled or sign_in.provider (docs/guides/sign-in.md)"
     );
     let tls = TlsIdentity::read(wiring.pki_dir(), &Principal::SignIn)?.server_config()?;
     let address = match sign_in.listen.as_str() {
@@ -41,7 +41,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let coordinator = wiring.coordinator_client(&Principal::SignIn)?;
     let service = Arc::new(SignInService::open(settings, coordinator)?);
     tracing::info!(address, "sign-in is up");
-    crate::metrics_endpoint::set_ready(true);
+    crate::process::metrics_endpoint::set_ready(true);
     let identify: Identify = |certificate| principal_of(certificate).ok();
     tokio::select! {
         () = super::shutdown_signal() => Ok(()),

@@ -1,6 +1,6 @@
 //! Applies `orchestration.phased_rollout.current_phase` to the policy of a running coordinator.
 
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::Config;

@@ -1,4 +1,4 @@
-//! Runs the [store](docs/store.md). Other processes reach it only over the bus.
+//! Runs the [store](docs/guides/store.md). Other processes reach it only over the bus.
 
 mod audit_copy;
 pub(crate) mod client;
@@ -6,7 +6,7 @@ pub(crate) mod client;
 pub(super) use audit_copy::copy_audit_log;
 
 use super::rest::{REST_MAX, Rest};
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::Context as _;
 use futures::StreamExt as _;
 use picket_coordinator::tls::TlsIdentity;
@@ -65,7 +65,7 @@ pub fn resolve_location(wiring: &Wiring) -> anyhow::Result<StoreLocation> {
     if !settings.url.is_empty() {
         let password = Some(&settings.password_file)
             .filter(|file| !file.is_empty())
-            .map(|file| crate::wiring::read_secret(file))
+            .map(|file| crate::setup::wiring::read_secret(file))
             .transpose()?;
         let ca_file =
             Some(Path::new(&settings.ca_file)).filter(|file| !file.as_os_str().is_empty());

@@ -473,8 +473,12 @@ fn replays_spreadsheet_export() {
 #[test]
 fn command_line_page_is_up_to_date() {
     let generated = picket().arg("reference").output().unwrap().stdout;
-    let page = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/cli.md")).unwrap();
-    assert!(generated == page, "run `picket reference > docs/cli.md`");
+    let page =
+        std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/cli.md")).unwrap();
+    assert!(
+        generated == page,
+        "run `picket reference > docs/reference/cli.md`"
+    );
 }
 
 #[test]

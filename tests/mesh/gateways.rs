@@ -1,8 +1,8 @@
 //! Tests two gateways on one bus, up to its capacity.
 
 use crate::run::{free_port, program_path};
-use picket::local_mesh::Supervisor;
-use picket::wiring::{CLOCK_VARIABLE, Wiring};
+use picket::commands::local_mesh::Supervisor;
+use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::{RunClock, wall_clock};
 use picket_adapters::work_report::failure_topic;
 use picket_core::parts::{Part, PartReport};

@@ -4,8 +4,8 @@ mod copies;
 mod isolation;
 
 use crate::run::{assert_fails, free_port, picket, run_successfully};
-use picket::link::{ClusterBus, join_or_renew};
-use picket::wiring::Wiring;
+use picket::roles::hub::link::{ClusterBus, join_or_renew};
+use picket::setup::wiring::Wiring;
 use picket_adapters::conformance::gauge_batch;
 use picket_coordinator::pki::{self, ClusterIssuer, PublicKeys, cluster_roles};
 use picket_core::action::Digest;

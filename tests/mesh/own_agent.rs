@@ -1,7 +1,7 @@
 //! Tests the example agent, a program of its own, in a running mesh.
 
 use crate::run::{DemoRun, program_path, run_successfully};
-use picket::wiring::{CLOCK_VARIABLE, Wiring};
+use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_core::action::Remediation;
 use picket_core::coordination::{Answer, Command as Request, Decision, LedgerEntry};
 use picket_core::ids::{AgentKind, Principal};

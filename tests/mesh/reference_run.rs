@@ -6,8 +6,8 @@ use crate::postgres::PostgresServer;
 use crate::run::{picket, run_successfully};
 use crate::scripted::ScriptedServers;
 use nix::sys::signal::{Signal, kill};
-use picket::local_mesh::{PortAllocator, Supervisor, wait_for_leader};
-use picket::wiring::{CLOCK_VARIABLE, Wiring};
+use picket::commands::local_mesh::{PortAllocator, Supervisor, wait_for_leader};
+use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::{RunClock, wall_clock};
 use picket_adapters::outer_lock::server_child::{ServerChild, ServerProgram};
 use picket_coordinator_client::CoordinatorClient;
@@ -165,7 +165,7 @@ impl ReferenceRun {
         );
         std::fs::write(path.join("picket.yaml"), format!("{config:#}")).unwrap();
         let wiring = Wiring {
-            config: picket::config_file::load(&path.join("picket.yaml")).unwrap(),
+            config: picket::setup::config_file::load(&path.join("picket.yaml")).unwrap(),
             clock: RunClock::new(wall_clock(), CLOCK_SPEEDUP),
         };
         let clock = (CLOCK_VARIABLE, wiring.clock.to_env_string());

@@ -1,7 +1,7 @@
 //! Runs a demo as a child process and gives tests access to it.
 
 use nix::sys::signal::Signal;
-use picket::wiring::Wiring;
+use picket::setup::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::Principal;

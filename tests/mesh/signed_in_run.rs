@@ -6,8 +6,8 @@
 use crate::reference_run::{CLOCK_SPEEDUP, simulate_oom_fault};
 use crate::run::{picket, run_successfully};
 use nix::sys::signal::{Signal, kill};
-use picket::local_mesh::{PortAllocator, Supervisor, wait_for_leader};
-use picket::wiring::{CLOCK_VARIABLE, Wiring};
+use picket::commands::local_mesh::{PortAllocator, Supervisor, wait_for_leader};
+use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::{RunClock, wall_clock};
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;

@@ -5,7 +5,7 @@ use crate::run::DemoRun;
 use nix::sys::signal::Signal;
 use picket::commands::db::connect_and_query_store;
 use picket::roles::actuator::audit_log_file_name;
-use picket::wiring::Wiring;
+use picket::setup::wiring::Wiring;
 use picket_core::audit::AuditEntry;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident_record::IncidentRecord;
@@ -63,7 +63,7 @@ async fn fills_and_uses_postgresql_store() {
     let address = server.create_database("mesh");
     server.run_sql("mesh", "CREATE EXTENSION vector; CREATE USER writer");
     let run = start_demo_in_observe_phase().await;
-    // A demo always starts on SQLite, so migrate it to PostgreSQL as docs/store.md describes.
+    // A demo always starts on SQLite, so migrate it to PostgreSQL as docs/guides/store.md describes.
     let has_baselines = async || stored_baselines(&run, None).await;
     run.wait_until("baselines are stored", 3 * MINUTE, has_baselines)
         .await;

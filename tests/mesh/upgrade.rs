@@ -1,7 +1,7 @@
 //! Tests that this version opens what released versions stored.
 
 use crate::run::{free_port, picket};
-use picket::wiring::Wiring;
+use picket::setup::wiring::Wiring;
 use picket_core::config::{Config, Span};
 use picket_core::ports::Bus as _;
 use serde_json::Value;
@@ -97,7 +97,7 @@ fn relocate_config(folder: &Path) -> Config {
     if let Some(before) = pki.unwrap().strip_suffix("/pki") {
         std::fs::write(&file, text.replace(before, &folder.display().to_string())).unwrap();
     }
-    let mut config = picket::config_file::load(&file).unwrap();
+    let mut config = picket::setup::config_file::load(&file).unwrap();
     config.mesh.nats_url = format!("nats://127.0.0.1:{}", free_port());
     config
         .mesh

@@ -68,7 +68,7 @@ def manual(fleet: Fleet) -> None:
     joined, link, _ = fleet.add_node(JOINED)
     for release in (hub, joined):
         provide_registry_and_storage(release)
-    for command in commands("getting-started.md", "2. Install") + commands("getting-started.md", "3. Sign in"):
+    for command in commands("tutorials/getting-started.md", "2. Install") + commands("tutorials/getting-started.md", "3. Sign in"):
         if command.startswith("picket login"):
             # The reader would use a browser.
             admin.sign_in()
@@ -78,20 +78,20 @@ def manual(fleet: Fleet) -> None:
     threading.Thread(target=provide_load_balancer, args=(hub, link.hub_address), daemon=True).start()
     kubeconfig = Path(joined.node.folder / "admin.kubeconfig")
     run(["kubectl", f"--kubeconfig={kubeconfig}", "config", "rename-context", joined.node.name, JOINED])
-    for command in commands("clusters.md", "From a hub to a repair in another cluster"):
+    for command in commands("guides/clusters.md", "From a hub to a repair in another cluster"):
         if " cap " in command:
             break
         output = reader.type(hub, command.replace("hub.example.com", link.hub_address))
         if printed := re.search(r"(?m)^ *(helm .*)$", output.replace("\\\n", " ")):
             reader.type(joined, printed[1])
 
-    page = (ROOT / "docs/getting-started.md").read_text()
+    page = (ROOT / "docs/tutorials/getting-started.md").read_text()
     # This node has no registry from which it could pull.
     trial = page.split("```yaml\n# trial.yaml: ")[1].split("```")[0].replace("image: busybox", "image: busybox:local")
     command, _, manifest = trial.partition("\n")
     reader.type(joined, command.replace("trial.yaml", "-"), manifest)
     waiting = fleet.wait_for_request(joined, "trial")
-    top, approve, pods = commands("getting-started.md", "5. Approve a repair")
+    top, approve, pods = commands("tutorials/getting-started.md", "5. Approve a repair")
     fleet.check(waiting["id"] in reader.type(hub, top), "`picket top` does not show the action that waits")
     reader.type(hub, approve.replace("ID", waiting["id"]))
     fleet.check_repair(joined, "trial")

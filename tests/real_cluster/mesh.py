@@ -1,4 +1,4 @@
-"""Runs a Prometheus and a sandbox mesh in the node's network, as docs/sandbox.md describes."""
+"""Runs a Prometheus and a sandbox mesh in the node's network, as docs/guides/sandbox.md describes."""
 
 import http.server
 import json

@@ -1,4 +1,4 @@
-"""The first admin of a hub, who reaches it as docs/getting-started.md describes: by a forwarded port and a login."""
+"""The first admin of a hub, who reaches it as docs/tutorials/getting-started.md describes: by a forwarded port and a login."""
 
 import http.client
 import json

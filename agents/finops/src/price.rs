@@ -11,7 +11,7 @@ use std::fmt;
 
 pub const HOURS_PER_MONTH: u32 = 730;
 
-// US dollars a month, roughly the on-demand prices of a large cloud in 2025. docs/cost.md states them.
+// US dollars a month, roughly the on-demand prices of a large cloud in 2025. docs/guides/cost.md states them.
 const CORE_MONTH_USD: f64 = 16.0;
 const GIB_MONTH_USD: f64 = 2.1;
 const GPU_MONTH_USD: f64 = 700.0;

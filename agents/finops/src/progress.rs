@@ -1,4 +1,4 @@
-//! Follows each saving from found to applied and realised (docs/findings.md). It reads what was
+//! Follows each saving from found to applied and realised (docs/concepts/findings.md). It reads what was
 //! applied from the cluster's objects, so it does not matter who applied it.
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Decides whether a user's role allows a command (docs/roles.md).
+//! Decides whether a user's role allows a command (docs/guides/roles.md).
 
 use crate::planted::{Fault, is_planted};
 use crate::state::State;

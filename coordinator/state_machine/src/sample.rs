@@ -1,5 +1,5 @@
 //! Selects diagnoses that an operator must judge. A hash of the incident id decides, which prevents
-//! cherry-picking. A diagnosis that is not judged in time counts as wrong (docs/autonomy.md).
+//! cherry-picking. A diagnosis that is not judged in time counts as wrong (docs/concepts/autonomy.md).
 
 use crate::data::phases::PendingJudgement;
 use crate::state::State;

@@ -453,7 +453,7 @@ fn format_percent(ratio: f64) -> String {
     }
 }
 
-/// Explains why the entry needs approval. Reasons are checked in the order given in PROTOCOL.md.
+/// Explains why the entry needs approval. Reasons are checked in the order given in docs/internals/protocol.md.
 /// The agent's autonomy phase is the fallback reason, because the entry does not record it.
 fn approval_reason(entry: &LedgerEntry) -> String {
     if let Some(oscillation) = entry

@@ -1,4 +1,4 @@
-//! The sign-in process, and the client with which the dashboard reaches it (docs/sign-in.md).
+//! The sign-in process, and the client with which the dashboard reaches it (docs/guides/sign-in.md).
 //!
 //! Architecture invariant: a confirmation never leaves this process except to the coordinator, and
 //! no cookie or token is enough to get one.

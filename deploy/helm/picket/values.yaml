@@ -1,4 +1,4 @@
-# docs/helm.md explains these values.
+# docs/guides/helm.md explains these values.
 
 image:
   # Required. No image is published: `cargo xtask image` builds one.
@@ -41,13 +41,13 @@ join:
 
 # The URL that receives pages by HTTP POST.
 pageUrl: ""
-# Keys of picket.yaml (docs/configuration-reference.md). They override those that the chart sets.
+# Keys of picket.yaml (docs/reference/configuration-reference.md). They override those that the chart sets.
 config: {}
 # Further files, by name. Every pod of Picket has them in /etc/picket/config.
 files: {}
-# A policy (docs/policy.md), without `version`. The dashboard then shows it read-only.
+# A policy (docs/guides/policy.md), without `version`. The dashboard then shows it read-only.
 policy: {}
-# All role bindings (docs/roles.md), such as {subject: "group:sre", role: approver, scope: {clusters: [main]}}.
+# All role bindings (docs/guides/roles.md), such as {subject: "group:sre", role: approver, scope: {clusters: [main]}}.
 # If there are any, each upgrade revokes the others.
 roleBindings: []
 
@@ -66,7 +66,7 @@ persistence:
   keep: true
 
 restore:
-  # A file in /backups, or s3://BUCKET/KEY (docs/operations.md).
+  # A file in /backups, or s3://BUCKET/KEY (docs/guides/operations.md).
   from: ""
   # Raise it for each further restore.
   epoch: 1
@@ -155,7 +155,7 @@ keys:
   # When the certificates are checked and renewed.
   schedule: "41 3 * * *"
 
-# The probe that reports TCP connections (docs/flows.md), on each node. It takes nothing from `pods`.
+# The probe that reports TCP connections (docs/guides/flows.md), on each node. It takes nothing from `pods`.
 flows:
   enabled: false
   # By default, the release's namespace with the suffix -flows.
@@ -206,7 +206,7 @@ signIn:
 recorder:
   storage: 8Gi
 notifier:
-  # The channels file (docs/chatops.md). For Slack's buttons, set slack.listen to "[::]:8088".
+  # The channels file (docs/guides/chatops.md). For Slack's buttons, set slack.listen to "[::]:8088".
   channels: {}
   service: { type: ClusterIP }
 hub:

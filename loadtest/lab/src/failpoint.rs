@@ -6,8 +6,8 @@
 
 use anyhow::{Context as _, ensure};
 use picket::roles::actuator;
-use picket::wiring::Wiring;
-use picket_cluster_control::actuator::ActuatorPorts;
+use picket::setup::wiring::Wiring;
+use picket_actuator::ActuatorPorts;
 use picket_core::audit::{AuditEntry, AuditRecord};
 use picket_core::claim::ClaimedAction;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry, WatchPage};

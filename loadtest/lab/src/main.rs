@@ -1,7 +1,7 @@
 //! The program `picket-lab`. `picket` starts it for the commands that it does not run itself.
 
 use clap::{Parser, Subcommand};
-use picket::startup::{self, GlobalOptions, LOG_LEVEL};
+use picket::process::startup::{self, GlobalOptions, LOG_LEVEL};
 use picket_lab::simulator::SimulatorOptions;
 use picket_lab::{bench, demo, eval, failpoint, sim, simulator};
 use std::process::ExitCode;

@@ -4,7 +4,7 @@
 use crate::demo::DemoLayout;
 use anyhow::Context as _;
 use picket::roles::shutdown_signal;
-use picket::wiring::{Wiring, read_secret};
+use picket::setup::wiring::{Wiring, read_secret};
 use picket_core::ids::ClusterName;
 use picket_loadtest::kubernetes_api::ApiTokens;
 use picket_loadtest::parameters::SimParameters;

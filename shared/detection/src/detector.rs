@@ -4,6 +4,7 @@ mod attribution;
 mod clues;
 mod flows;
 mod history;
+pub(crate) mod learned;
 mod recovery;
 mod services;
 
@@ -12,21 +13,21 @@ pub(crate) use clues::{SECRET_ATTRIBUTE, SECRET_CHANGED_METRIC};
 pub use recovery::Acceptance;
 pub(crate) use services::ServiceTable;
 
-use crate::alerts::AlertTracker;
-use crate::changes::ChangeLog;
-use crate::connections::ConnectionWatch;
-use crate::directory::{
+use crate::attribution::directory::{
     UnattributedCounter, UnattributedReason, UnattributedSignals, WorkloadDirectory,
     described_resource,
 };
-use crate::idleness::Idleness;
-use crate::learned::LearnedServiceState;
-use crate::series::{Series, SeriesView};
+use crate::detector::learned::LearnedServiceState;
+use crate::intake::alerts::AlertTracker;
+use crate::intake::changes::ChangeLog;
+use crate::methods::connections::ConnectionWatch;
+use crate::methods::idleness::Idleness;
+use crate::methods::series::{Series, SeriesView};
+use crate::methods::use_summary::UsageSummary;
 use crate::service::{
     DetectedAnomaly, HighestNoveltyScores, ServiceState, TelemetryTiming, median,
 };
 use crate::settings::DetectionSettings;
-use crate::use_summary::UsageSummary;
 use attribution::Attributions;
 use picket_core::anomaly::Anomaly;
 use picket_core::facts::ClusterFacts;

@@ -1,6 +1,16 @@
 //! Reads telemetry from the bus in order, and tracks how current it is.
 
-use crate::exporters::PrometheusSampleConverter;
+pub(crate) mod alerts;
+pub(crate) mod cadence;
+pub(crate) mod changes;
+pub(crate) mod counter;
+pub(crate) mod distribution;
+pub mod exporters;
+pub(crate) mod keys;
+pub mod measure;
+pub(crate) mod processes;
+
+use crate::intake::exporters::PrometheusSampleConverter;
 use picket_core::config::OwnRequestMetric;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortResult, Subscription};

@@ -24,56 +24,33 @@
 //! | `alerts` | tracks the user's own alerts until they are resolved |
 //! | `idleness` | measures time without requests; missing data never counts as idle |
 //! | `correlate` | one incident per cause: along the service graph, then by what victims share |
-//!
-//! Each file names the source of its method.
 
-mod alerts;
-mod baseline;
-mod cadence;
-mod call_edges;
-mod changes;
-mod connections;
+mod attribution;
 mod correlate;
-mod counter;
 mod detector;
-mod directory;
-mod distribution;
-pub mod edges;
-pub mod exporters;
-mod flow_ends;
-mod forecast;
-mod idleness;
+mod graph;
 pub mod intake;
-mod isolation_forest;
-mod joint;
-mod keys;
-mod learned;
-pub mod measure;
-mod outage;
-mod probe_edges;
-mod processes;
-mod refusals;
-mod seasonal;
-mod series;
+mod methods;
 mod service;
 mod settings;
-mod stream;
-mod suppress;
-mod use_summary;
 
-pub use baseline::Baseline;
+pub use attribution::directory::{
+    EndKind, FlowEnd, UnattributedReason, UnattributedSignals, WorkloadDirectory,
+};
+pub use attribution::flow_ends::FlowEnds;
 pub use correlate::{CorrelationSettings, Correlator, IncidentEvent, Surroundings};
+pub use detector::learned::LearnedServiceState;
 pub use detector::{Acceptance, Detector, NodeLoad};
-pub use directory::{EndKind, FlowEnd, UnattributedReason, UnattributedSignals, WorkloadDirectory};
-pub use flow_ends::FlowEnds;
-pub use idleness::Idleness;
-pub use isolation_forest::IsolationForest;
-pub use learned::LearnedServiceState;
-pub use series::SeriesView;
+pub use graph::edges;
+pub use intake::{exporters, measure};
+pub use methods::baseline::Baseline;
+pub use methods::idleness::Idleness;
+pub use methods::isolation_forest::IsolationForest;
+pub use methods::series::SeriesView;
+pub use methods::stream::{StreamDetector, StreamProfile, StreamScore};
+pub use methods::use_summary::UsageSummary;
 pub use service::PodUsage;
 pub use settings::DetectionSettings;
-pub use stream::{StreamDetector, StreamProfile, StreamScore};
-pub use use_summary::UsageSummary;
 
 #[cfg(test)]
 mod tests;

@@ -2,10 +2,11 @@
 
 mod report;
 
-use crate::cost::PriceFiles;
-use crate::prometheus::PrometheusConnection;
-use crate::scan::{parse_namespace, printable};
-use crate::up::{CALL_TIMEOUT_MS, prometheus::search};
+use crate::commands::cost::PriceFiles;
+use crate::commands::scan::{parse_namespace, printable};
+use crate::commands::up::CALL_TIMEOUT_MS;
+use crate::commands::up::prometheus::search;
+use crate::setup::prometheus::PrometheusConnection;
 use anyhow::{Context as _, anyhow, ensure};
 use indicatif::{ProgressBar, ProgressStyle};
 use picket_agent_finops::cost::note_on_spot_nodes;
@@ -167,7 +168,8 @@ async fn advise(options: &SavingsOptions) -> anyhow::Result<()> {
     let mut listed = None;
     if let Some(server) = &server {
         let kinds = [sizing::KINDS, &[Kind::Node]].concat();
-        let objects = crate::scan::cluster::read(server, &kinds, &options.namespace).await;
+        let objects =
+            crate::commands::scan::cluster::read(server, &kinds, &options.namespace).await;
         listed = Some(objects.context("the cluster")?);
     }
     let nothing = ClusterObjects::default();

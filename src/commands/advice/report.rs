@@ -1,7 +1,7 @@
 //! Prints advice as a table, as JSON or as CSV.
 
+use crate::commands::scan::printable;
 use crate::commands::table;
-use crate::scan::printable;
 use picket_agent_finops::price::Prices;
 use picket_agent_finops::sizing::Coverage;
 use picket_core::advice::{RequestAdvice, TargetAdvice, WorkloadAdvice};

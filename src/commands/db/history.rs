@@ -3,7 +3,7 @@
 use super::unexpected_response_error;
 use crate::commands::{print_json, table};
 use crate::roles::store::client::query_store;
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::ServiceId;
 use picket_store::{

@@ -4,8 +4,8 @@
 
 use super::report::CheckResult;
 use super::with_timeout;
-use crate::prometheus::{AUTOMATIC_URL, PrometheusConnection};
-use crate::wiring;
+use crate::setup::prometheus::{AUTOMATIC_URL, PrometheusConnection};
+use crate::setup::wiring;
 use picket_core::config::Cluster;
 use picket_core::ports::ClusterReader as _;
 use picket_kubernetes::FenceEnforcement;

@@ -2,8 +2,8 @@
 //! repair through git.
 
 use super::report::CheckResult;
-use crate::side_files::read_gitops_settings;
-use crate::wiring::{Wiring, build_kubernetes_executor};
+use crate::setup::side_files::read_gitops_settings;
+use crate::setup::wiring::{Wiring, build_kubernetes_executor};
 use picket_core::config::Cluster;
 use picket_gitops::{GitOpsExecutor, RoutingExecutor, Survey};
 use std::path::Path;
@@ -24,7 +24,8 @@ pub async fn check_gitops(wiring: &Wiring, cluster: &Cluster) -> Vec<CheckResult
             advice,
         )];
     }
-    let advice = "correct the address or the credentials in the GitOps file (docs/gitops.md)";
+    let advice =
+        "correct the address or the credentials in the GitOps file (docs/guides/gitops.md)";
     let Survey {
         servers,
         workloads,

@@ -4,8 +4,8 @@
 use super::report::CheckResult;
 use super::with_timeout;
 use crate::commands::{current_user, db};
-use crate::unattributed::{self, UnattributedSender};
-use crate::wiring::Wiring;
+use crate::roles::agent::unattributed::{self, UnattributedSender};
+use crate::setup::wiring::Wiring;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::graph::GraphSnapshot;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
@@ -194,8 +194,7 @@ pub async fn check_bus(connected: &Result<JetStreamBus, String>) -> CheckResult 
 
 /// Checks the store. Without it, Picket works but cannot show past decisions and incidents.
 pub async fn check_store(wiring: &Wiring) -> CheckResult {
-    let advice =
-        "run `picket db status` for details; docs/store.md describes the effects of an outage";
+    let advice = "run `picket db status` for details; docs/guides/store.md describes the effects of an outage";
     match with_timeout(db::connect_and_query_store(wiring, &StoreRequest::Status)).await {
         Ok(StoreResponse::Status { status }) => match status.trouble {
             None => CheckResult::ok("store", status.place),
@@ -272,7 +271,7 @@ pub async fn check_service_graphs(bus: &JetStreamBus) -> Vec<CheckResult> {
             CheckResult::warning(
                 format!("{cluster}: service graph"),
                 "nothing shows the calls between services, so the blast radius is unknown",
-                "Send traces, or run `picket flows` (docs/flows.md). Until then, actions that \
+                "Send traces, or run `picket flows` (docs/guides/flows.md). Until then, actions that \
                  callers would notice need approval.",
             )
         })

@@ -10,7 +10,7 @@ mod report;
 mod requests;
 mod roles;
 
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use report::CheckResult;
 use std::future::Future;
 use std::process::ExitCode;

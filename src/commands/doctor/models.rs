@@ -1,7 +1,7 @@
 //! Tests each configured language model with one small call.
 
 use super::report::CheckResult;
-use crate::models::{ConfiguredModel, configured_models};
+use crate::setup::models::{ConfiguredModel, configured_models};
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
 use picket_core::config::Config;

@@ -4,8 +4,8 @@ use super::report::CheckResult;
 use super::with_timeout;
 use crate::commands::current_user;
 use crate::roles::site_phase;
-use crate::side_files;
-use crate::wiring::Wiring;
+use crate::setup::side_files;
+use crate::setup::wiring::Wiring;
 use picket_chatops::settings::ChatOpsSettings;
 use picket_core::access::{Bindings, Permission, User, UserKind};
 use picket_core::config::{Mesh, SeparableRole};
@@ -31,7 +31,7 @@ fn check_exposure(mesh: &Mesh) -> Option<CheckResult> {
         CheckResult::warning(
             "sign-in",
             format!("off, so whoever reaches {listen} can approve actions"),
-            "turn it on (docs/sign-in.md), or set mesh.dashboard_proxy_authenticates if a proxy \
+            "turn it on (docs/guides/sign-in.md), or set mesh.dashboard_proxy_authenticates if a proxy \
              checks who users are",
         )
     })
@@ -66,7 +66,7 @@ async fn check_chat(wiring: &Wiring) -> Option<CheckResult> {
         return Some(CheckResult::warning(
             "notifier",
             "chat runs inside the dashboard, which is deprecated",
-            "add `notifier` to mesh.separate_roles and run `picket notifier` (docs/chatops.md)",
+            "add `notifier` to mesh.separate_roles and run `picket notifier` (docs/guides/chatops.md)",
         ));
     }
     let client = wiring.coordinator_client(&current_user()).ok()?;

@@ -68,7 +68,7 @@ fn check_coverage(coverage: &TelemetryCoverage, names: &[WorkloadNames]) -> Opti
         format!("not seen for {} of {all} services: {list}", unseen.len()),
         "Picket does not notice if these fail requests or become slow, unless their callers report \
          it. Let Prometheus scrape their pods with the labels `namespace` and `pod`, and name a \
-         metric that docs/prometheus.md does not list in detection.request_metrics; or send \
+         metric that docs/guides/prometheus.md does not list in detection.request_metrics; or send \
          OpenTelemetry. Databases, and services without a request so far, are listed too.",
     ))
 }

@@ -3,8 +3,8 @@
 use super::report::CheckResult;
 use super::with_timeout;
 use crate::commands::current_user;
-use crate::parts;
-use crate::wiring::Wiring;
+use crate::process::parts;
+use crate::setup::wiring::Wiring;
 use picket_adapters::clock::wall_clock;
 use picket_core::config::{Config, SeparableRole};
 use picket_core::parts::{

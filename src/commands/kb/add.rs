@@ -3,8 +3,8 @@
 use super::download;
 use super::files::{self, RunbookFile};
 use crate::commands::db::{connect_and_query_store, unexpected_response_error};
-use crate::search_models::load_embedder;
-use crate::wiring::Wiring;
+use crate::setup::search_models::load_embedder;
+use crate::setup::wiring::Wiring;
 use anyhow::{Context as _, bail, ensure};
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder;

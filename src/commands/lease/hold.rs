@@ -2,7 +2,7 @@
 //! leases.
 
 use crate::commands::{new_request_id, user_client};
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use anyhow::bail;
 use picket_core::config::Span;
 use picket_core::coordination::{Answer, Command, LeasePriority};

@@ -4,7 +4,7 @@ mod hold;
 mod watch;
 
 use crate::commands::table;
-use crate::wiring::Wiring;
+use crate::setup::wiring::Wiring;
 use hold::HoldCommand;
 use picket_core::coordination::LeaseView;
 use picket_core::ports::Coordinator as _;

@@ -1,6 +1,6 @@
 //! Reads the schedule of a freeze, and refuses one that would never be active.
 
-use crate::yaml_file::Mistake;
+use crate::setup::yaml_file::Mistake;
 use picket_core::config::Span;
 use picket_core::freeze::{FreezeTime, Weekday};
 use picket_core::time::Timestamp;

@@ -1,6 +1,8 @@
 //! Keeps this replica's lease on its share of the clusters.
 
-use crate::election::{CALL_DEADLINE, CAMPAIGN_INTERVAL, Candidate, LEASE_TTL_MS, Standing};
+use crate::process::election::{
+    CALL_DEADLINE, CAMPAIGN_INTERVAL, Candidate, LEASE_TTL_MS, Standing,
+};
 use picket_agent_runtime::ReplicaLease;
 use picket_core::ports::{Coordinator, HealthReporter, PortError};
 use picket_core::scope::FencingToken;

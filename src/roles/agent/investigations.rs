@@ -1,7 +1,7 @@
 //! Runs the agents' investigations in the background.
 
-use crate::tool_sources::BusSources;
-use crate::wiring::Wiring;
+use crate::roles::agent::tool_sources::BusSources;
+use crate::setup::wiring::Wiring;
 use picket_core::ports::ModelClient as _;
 use picket_diagnosis::investigating::StartInvestigation;
 use picket_investigation::{Investigator, Scope, Task, investigate};

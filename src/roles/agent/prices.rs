@@ -1,6 +1,6 @@
 //! Keeps the FinOps agent's prices current, from the files in the configuration.
 
-use crate::cost::PriceFiles;
+use crate::commands::cost::PriceFiles;
 use picket_agent_finops::cost::{Bill, PriceSources, RecentJumps};
 use picket_agent_finops::price::Prices;
 use picket_agent_runtime::ObjectsMirror;

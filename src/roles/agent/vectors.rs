@@ -1,7 +1,7 @@
 //! Rebuilds the stored vectors of the team's runbooks that another embedding model has made.
 
 use crate::roles::store::client::query_store;
-use crate::search_models::SharedEmbedder;
+use crate::setup::search_models::SharedEmbedder;
 use anyhow::bail;
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder as _;

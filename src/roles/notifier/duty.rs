@@ -1,7 +1,7 @@
 //! Decides when a notifier sends. The elected one does, and all do while the coordinator cannot
 //! elect one, because a duplicate is better than silence.
 
-use crate::election::{CAMPAIGN_INTERVAL, Candidate, Standing};
+use crate::process::election::{CAMPAIGN_INTERVAL, Candidate, Standing};
 use picket_chatops::service::SENT_LOG_FILES;
 use picket_core::ports::Coordinator;
 use std::path::Path;

@@ -1,9 +1,9 @@
 //! Copies an actuator's audit log to the store.
 
 use super::client::{retry, split_into_messages};
-use crate::link::ClusterBus;
 use crate::roles::actuator::audit_log_file_name;
-use crate::wiring::Wiring;
+use crate::roles::hub::link::ClusterBus;
+use crate::setup::wiring::Wiring;
 use picket_core::ids::Principal;
 use picket_core::ports::AuditLog as _;
 use picket_sqlite::SqliteAuditLog;

@@ -2,8 +2,8 @@
 
 use super::{TestHub, observer, within_a_minute};
 use crate::run::free_port;
-use picket::link::ClusterBus;
-use picket::wiring::Wiring;
+use picket::roles::hub::link::ClusterBus;
+use picket::setup::wiring::Wiring;
 use picket_adapters::conformance::gauge_batch;
 use picket_core::action::Digest;
 use picket_core::ids::Principal;

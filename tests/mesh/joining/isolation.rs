@@ -1,7 +1,7 @@
 //! What one cluster's real certificates cannot do to another cluster.
 
 use super::{TestHub, observer};
-use picket::link::ClusterBus;
+use picket::roles::hub::link::ClusterBus;
 use picket_adapters::conformance::{gauge_batch, gauge_value};
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::Digest;

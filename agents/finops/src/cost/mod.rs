@@ -1,4 +1,4 @@
-//! What nodes cost, and who uses them (docs/cost.md). The caller opens the files.
+//! What nodes cost, and who uses them (docs/guides/cost.md). The caller opens the files.
 
 mod allocation;
 mod bill;

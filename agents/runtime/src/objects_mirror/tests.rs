@@ -2,9 +2,9 @@
 
 use super::*;
 use picket_adapters::in_memory::InMemoryBus;
-use picket_cluster_control::observer::ObjectPublisher;
 use picket_core::ports::TopicValue;
 use picket_inventory::published::{ObjectSource, ObjectTexts, REQUEST_AGE_MS_MAX};
+use picket_observer::ObjectPublisher;
 use serde_json::json;
 use std::sync::{Arc, Mutex};
 

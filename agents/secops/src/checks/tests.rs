@@ -103,7 +103,7 @@ fn verdicts_agree_with_the_cases_of_kubescape() {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn manual_lists_every_control_as_checked_or_not() {
-    let manual = include_str!("../../../../docs/controls.md");
+    let manual = include_str!("../../../../docs/reference/controls.md");
     let (checked, unchecked) = manual
         .split_once("## Controls that Picket does not check")
         .unwrap();

@@ -5,7 +5,7 @@ use reqwest::Url;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Replies to Alertmanager and Grafana alerts with Picket's diagnosis (docs/alerts.md).
+/// Replies to Alertmanager and Grafana alerts with Picket's diagnosis (docs/guides/alerts.md).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AnswerSettings {

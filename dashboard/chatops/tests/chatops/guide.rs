@@ -1,11 +1,11 @@
-//! Checks docs/chatops.md: its example settings are valid, and its list of metrics is correct.
+//! Checks docs/guides/chatops.md: its example settings are valid, and its list of metrics is correct.
 
 use picket_chatops::settings::ChatOpsSettings;
 use picket_chatops::slack::interaction::OPEN_ACTION_ID;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-const GUIDE: &str = include_str!("../../../../docs/chatops.md");
+const GUIDE: &str = include_str!("../../../../docs/guides/chatops.md");
 
 #[test]
 fn example_settings_are_valid() {
@@ -25,7 +25,7 @@ fn example_settings_are_valid() {
 
 #[test]
 fn example_answer_settings_are_valid() {
-    let guide = include_str!("../../../../docs/alerts.md");
+    let guide = include_str!("../../../../docs/guides/alerts.md");
     let block = guide
         .split("```yaml\n")
         .find(|block| block.starts_with("answers:"))

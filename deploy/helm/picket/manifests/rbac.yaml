@@ -1,4 +1,4 @@
-# Picket's service accounts and permissions. It grants only what the requests in docs/kubernetes-api.md need.
+# Picket's service accounts and permissions. It grants only what the requests in docs/reference/kubernetes-api.md need.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, anyhow};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use picket::wiring::Wiring;
+use picket::setup::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::{Answer, Command};
 use picket_core::ids::{ClusterName, Principal};

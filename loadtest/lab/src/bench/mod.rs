@@ -12,7 +12,7 @@ mod observer;
 mod policy;
 mod process;
 
-use picket::wiring::Wiring;
+use picket::setup::wiring::Wiring;
 
 /// Measure speed.
 #[derive(Clone, Debug, clap::Subcommand)]

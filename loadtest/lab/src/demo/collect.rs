@@ -3,7 +3,7 @@
 use super::layout::DemoLayout;
 use super::recorder::{IncidentRecorder, read_ground_truth};
 use crate::adjudicator::AgentAutonomyReport;
-use picket::wiring::Wiring;
+use picket::setup::wiring::Wiring;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::invariants::Invariant;
 use picket_core::ports::Coordinator as _;

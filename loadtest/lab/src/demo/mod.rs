@@ -14,9 +14,9 @@ pub use layout::DemoLayout;
 
 use crate::failpoint;
 use anyhow::{Context as _, bail};
-use picket::local_mesh::{DEFAULT_USER, Supervisor, set_default_mesh, wait_for_leader};
-use picket::programs::PICKET;
-use picket::wiring::{CLOCK_VARIABLE, Wiring};
+use picket::commands::local_mesh::{DEFAULT_USER, Supervisor, set_default_mesh, wait_for_leader};
+use picket::process::programs::PICKET;
+use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::RunClock;
 use picket_core::config::Timing;
 use picket_core::coordination::Command;
@@ -155,7 +155,7 @@ pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoRepor
     let listen = options.listen.to_string();
     let layout = DemoLayout::prepare(options.dir.clone(), &names, &listen, is_attended)?;
     let wiring = Wiring {
-        config: picket::config_file::load(&layout.config_file)?,
+        config: picket::setup::config_file::load(&layout.config_file)?,
         clock: RunClock::new(EVENT_START, options.speed),
     };
     // An agent that is a program of its own needs this value in `PICKET_CLOCK`.

@@ -6,7 +6,7 @@ use super::layout::DemoLayout;
 use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
-use picket::wiring::Wiring;
+use picket::setup::wiring::Wiring;
 use picket_adapters::clock::RunClock;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::coordination::Command;

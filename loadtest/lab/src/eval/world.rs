@@ -10,16 +10,15 @@ use crate::history::IncidentHistory;
 use crate::simulator::WARMUP_S;
 use ed25519_dalek::SigningKey;
 use on_call::SimOnCall;
-use picket::observer_reader::ClusterApiReader;
 use picket::roles::agent::agent_profile;
 use picket::roles::coordinator::set_day_length;
+use picket::roles::observer::observer_reader::ClusterApiReader;
+use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
 use picket_built_in_agents::built_in_catalogue;
-use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
-use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::Digest;
 use picket_core::config::{Config, Span};
 use picket_core::coordination::Command;
@@ -45,6 +44,7 @@ use picket_loadtest::scenario::{
 };
 use picket_loadtest::truth::TruthRecord;
 use picket_mesh_simulation::inspection;
+use picket_observer::{Observer, ObserverSettings};
 use picket_otlp::{
     normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
 };

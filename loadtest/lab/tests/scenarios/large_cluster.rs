@@ -2,11 +2,11 @@
 
 use ed25519_dalek::SigningKey;
 use picket_adapters::in_memory::InMemoryBus;
-use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::ids::Principal;
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_kubernetes::{InMemoryObjects, ObjectReader};
+use picket_observer::{Observer, ObserverSettings};
 use picket_state_machine::{InMemoryCoordinator, InMemoryHandle, Settings};
 use serde_json::json;
 use std::sync::Arc;

@@ -2,7 +2,6 @@
 
 use ed25519_dalek::SigningKey;
 use picket_adapters::in_memory::InMemoryBus;
-use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::RemediationKind;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{Principal, ServiceId};
@@ -21,6 +20,7 @@ use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::kubernetes_api::{ApiTokens, router};
 use picket_loadtest::scenario::Scenario;
 use picket_loadtest::store::ObjectKey;
+use picket_observer::{Observer, ObserverSettings};
 use picket_state_machine::{InMemoryCoordinator, Settings};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,5 @@
 //! The GitOps executor, which commits changes to a git repository instead of writing to the
-//! Kubernetes API (docs/gitops.md).
+//! Kubernetes API (docs/guides/gitops.md).
 //!
 //! The merge is the effect. The branch's head is used as the object's version, a push from exactly
 //! that head is the compare-and-set, and trailers in commit messages are the stamp and the fence.

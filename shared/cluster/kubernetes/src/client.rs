@@ -1,6 +1,17 @@
 //! Builds clients of a cluster's API server with deadlines and without automatic retries.
 
-use super::proxy::choose_proxy;
+pub(crate) mod account;
+pub(crate) mod api;
+pub(crate) mod error;
+pub(crate) mod founding;
+pub(crate) mod in_memory;
+pub(crate) mod objects;
+pub(crate) mod prober;
+pub(crate) mod proxy;
+pub(crate) mod secret_files;
+pub(crate) mod service_proxy;
+
+use crate::client::proxy::choose_proxy;
 use kube::config::{AuthInfo, ExecAuthCluster, KubeconfigError, NamedAuthInfo};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;

@@ -139,12 +139,12 @@ pub struct Cluster {
     /// File with the actuator's bearer token.
     pub write_token_file: String,
     /// `NAMESPACE/NAME` of the ServiceAccount in which the actuator keeps the cluster's fence
-    /// (docs/kubernetes-api.md); empty for `picket/actuator-fence`.
+    /// (docs/reference/kubernetes-api.md); empty for `picket/actuator-fence`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub fence_account: String,
     /// File with the token that authenticates this cluster's telemetry.
     pub ingest_token_file: String,
-    /// URL of a Prometheus-compatible server that the observer queries (docs/prometheus.md); `auto`
+    /// URL of a Prometheus-compatible server that the observer queries (docs/guides/prometheus.md); `auto`
     /// to search the cluster's Services from inside it; empty for none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prometheus_url: String,
@@ -163,15 +163,15 @@ pub struct Cluster {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub prometheus_headers: Vec<String>,
     /// File that maps namespaces to the git repositories through which the actuator changes them
-    /// (docs/gitops.md); empty for none.
+    /// (docs/guides/gitops.md); empty for none.
     pub gitops_file: String,
     /// File that lists the services that run on AWS or Azure, with separate credentials for the
-    /// observer and the actuator (docs/clouds.md); empty for none.
+    /// observer and the actuator (docs/guides/clouds.md); empty for none.
     pub clouds_file: String,
     /// True for a simulated cluster. Its actuator accepts permits issued under the demo CA.
     pub simulated: bool,
     /// True for a staging cluster in which agents may act without first meeting the promotion
-    /// requirements (docs/sandbox.md).
+    /// requirements (docs/guides/sandbox.md).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub sandbox: bool,
 }

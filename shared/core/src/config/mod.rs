@@ -122,7 +122,7 @@ section! {
         /// Share of normal points that the Isolation Forest flags, 0..0.5.
         isolation_forest_contamination: f64 = 0.05,
         /// Observed time without requests after which a workload counts as idle. The time must also
-        /// reach three times the workload's longest earlier pause (docs/savings.md).
+        /// reach three times the workload's longest earlier pause (docs/guides/savings.md).
         idle_window: Span = Span::from_s(14 * 86_400),
         /// Prometheus metrics of served requests, in addition to those that Picket knows.
         #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -311,7 +311,7 @@ section! {
     /// Chat, paging and approvals.
     ChatOps {
         /// File from which the notifier reads the chat and paging channels, their users and the
-        /// locations of their secrets (docs/chatops.md); empty for none.
+        /// locations of their secrets (docs/guides/chatops.md); empty for none.
         channels_file: String = String::new(),
         /// Slack incoming webhook for messages without buttons; empty for none. `${NAME}` expands
         /// to an environment variable.
@@ -324,7 +324,7 @@ section! {
 }
 
 section! {
-    /// Where decisions and incidents are kept, and for how long (docs/store.md). The recorder uses
+    /// Where decisions and incidents are kept, and for how long (docs/guides/store.md). The recorder uses
     /// these keys.
     StoreSettings {
         /// PostgreSQL URL, `postgresql://USER@HOST/DATABASE`. Defaults to the variable
@@ -350,7 +350,7 @@ section! {
 }
 
 section! {
-    /// Where the prices of nodes come from (docs/cost.md). The agents and `picket cost` read these
+    /// Where the prices of nodes come from (docs/guides/cost.md). The agents and `picket cost` read these
     /// files. Without any, they use default prices.
     CostSettings {
         /// CSV file with the hourly price of each instance type; empty for none.
@@ -361,7 +361,7 @@ section! {
 }
 
 section! {
-    /// Which vulnerabilities are exploited (docs/attack-paths.md). The agents read these files every
+    /// Which vulnerabilities are exploited (docs/concepts/attack-paths.md). The agents read these files every
     /// hour.
     SecuritySettings {
         /// CISA's list of known exploited vulnerabilities, in JSON; empty for none.
@@ -378,7 +378,7 @@ impl SecuritySettings {
 }
 
 section! {
-    /// The history of changes (docs/changes.md).
+    /// The history of changes (docs/concepts/changes.md).
     HistorySettings {
         /// Namespaces in which the observer reads the content of ConfigMaps.
         config_map_namespaces: Vec<String> = Vec::new(),

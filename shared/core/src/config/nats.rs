@@ -4,7 +4,7 @@ use super::ConfigProblem;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Credentials and streams on the servers of `mesh.nats_url` (docs/bus.md).
+/// Credentials and streams on the servers of `mesh.nats_url` (docs/reference/bus.md).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct NatsSettings {

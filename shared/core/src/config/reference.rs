@@ -15,7 +15,7 @@ const PAGE_HEADER: &str = "# All keys of the configuration
 /// only the number of entries.
 const DEFAULT_LIST_BYTES_MAX: usize = 60;
 
-/// Returns the page `docs/configuration-reference.md`.
+/// Returns the page `docs/reference/configuration-reference.md`.
 ///
 /// # Panics
 /// Does not panic, because serialization cannot fail.
@@ -107,10 +107,10 @@ mod tests {
 
     #[test]
     fn reference_page_is_up_to_date() {
-        let page = include_str!("../../../../docs/configuration-reference.md");
+        let page = include_str!("../../../../docs/reference/configuration-reference.md");
         assert!(
             page == render_reference_page(),
-            "run `picket config reference > docs/configuration-reference.md`"
+            "run `picket config reference > docs/reference/configuration-reference.md`"
         );
         for key in [
             "store.url",

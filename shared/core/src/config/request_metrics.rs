@@ -11,7 +11,7 @@ const METRICS_MAX: usize = 20;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OwnRequestMetric {
-    /// Name of a Prometheus metric of served requests (docs/prometheus.md). For a histogram or a
+    /// Name of a Prometheus metric of served requests (docs/guides/prometheus.md). For a histogram or a
     /// summary, leave out `_bucket`, `_count` and `_sum`.
     pub name: String,
     /// `seconds` or `milliseconds` for a histogram or a summary of durations, `requests` for a

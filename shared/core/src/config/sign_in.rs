@@ -4,7 +4,7 @@ use super::{ConfigProblem, Mesh, Span};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How users sign in to the dashboard (docs/sign-in.md).
+/// How users sign in to the dashboard (docs/guides/sign-in.md).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SignInSettings {

@@ -1,6 +1,6 @@
 //! Classifies symptoms for correlation.
 
-use crate::outage::FAILING_SHARE_MIN;
+use crate::methods::outage::FAILING_SHARE_MIN;
 use picket_core::anomaly::{Anomaly, DetectorKind, Symptom};
 use picket_core::ids::AgentKind;
 

@@ -2,8 +2,8 @@
 //! is remembered.
 
 use super::Detector;
-use crate::directory::{UnattributedReason, is_non_workload_object, sender_name};
-use crate::keys::{KeyMap, key_of};
+use crate::attribution::directory::{UnattributedReason, is_non_workload_object, sender_name};
+use crate::intake::keys::{KeyMap, key_of};
 use crate::service::ServiceState;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{Resource, Signal};

@@ -4,8 +4,8 @@
 mod tests;
 
 use super::Detector;
-use crate::directory::{EndKind, FlowEnd};
-use crate::flow_ends::FlowEnds;
+use crate::attribution::directory::{EndKind, FlowEnd};
+use crate::attribution::flow_ends::FlowEnds;
 use picket_core::ids::ServiceId;
 use picket_core::signal::{FlowAddresses, FlowSide, NetworkFlow};
 use picket_core::time::Timestamp;

@@ -1,7 +1,7 @@
 //! Exports a detector's state to the store, and restores it after a restart.
 
 use super::Detector;
-use crate::learned::LearnedServiceState;
+use crate::detector::learned::LearnedServiceState;
 use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use std::ops::Range;

@@ -1,11 +1,11 @@
 //! Aggregates the calls that a service serves, or sends to one callee, into windows.
 
-use crate::cadence::is_due;
-use crate::counter::CounterIncrement;
-use crate::distribution::Distribution;
-use crate::measure::CallMetricSource;
-use crate::outage::OutageWatch;
-use crate::refusals::RefusalWatch;
+use crate::intake::cadence::is_due;
+use crate::intake::counter::CounterIncrement;
+use crate::intake::distribution::Distribution;
+use crate::intake::measure::CallMetricSource;
+use crate::methods::outage::OutageWatch;
+use crate::methods::refusals::RefusalWatch;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, VecDeque};
 

@@ -4,10 +4,10 @@
 use super::container::Container;
 use super::latest::{LatestGaugeValue, UsageShare};
 use super::{DetectedAnomaly, ServiceState};
-use crate::forecast;
-use crate::series::{Series, SeriesKind};
+use crate::methods::forecast;
+use crate::methods::series::{Series, SeriesKind};
+use crate::methods::suppress::BreachCounter;
 use crate::settings::DetectionSettings;
-use crate::suppress::BreachCounter;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;
 use std::collections::BTreeSet;

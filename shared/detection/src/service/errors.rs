@@ -1,6 +1,6 @@
 //! Remembers the error messages of a service's spans and logs, one for each pattern.
 
-use crate::keys::key_of;
+use crate::intake::keys::key_of;
 use picket_core::clues::{ErrorKind, SeenError};
 use picket_core::time::Timestamp;
 

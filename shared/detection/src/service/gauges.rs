@@ -8,8 +8,8 @@
 //! [`HighestNoveltyScores::COMPARISON_WINDOW_MS`], regardless of the number of series.
 
 use super::{DetectedAnomaly, OBJECTS_PER_SERVICE_MAX, ServiceState};
+use crate::methods::stream::{StreamDetector, StreamProfile};
 use crate::settings::DetectionSettings;
-use crate::stream::{StreamDetector, StreamProfile};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::signal::MetricPoint;
 use picket_core::time::Timestamp;

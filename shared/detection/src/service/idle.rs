@@ -1,7 +1,7 @@
 //! Computes the idle time of a service from the reports of its pods.
 
 use super::{Pod, ServiceState};
-use crate::idleness::{GaplessReportPeriod, Idleness};
+use crate::methods::idleness::{GaplessReportPeriod, Idleness};
 use crate::settings::DetectionSettings;
 use picket_core::time::Timestamp;
 use std::cmp::Reverse;

@@ -1,6 +1,6 @@
 //! The latest value of a gauge and its reporting interval.
 
-use crate::cadence::ReportingInterval;
+use crate::intake::cadence::ReportingInterval;
 use picket_core::time::Timestamp;
 
 /// The latest value of a gauge. It is valid until the gauge times out.

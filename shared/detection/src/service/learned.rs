@@ -1,7 +1,7 @@
 //! Saves and restores what has been learned about a service.
 
 use super::ServiceState;
-use crate::learned::LearnedServiceState;
+use crate::detector::learned::LearnedServiceState;
 
 impl ServiceState {
     pub fn learned_state(&self) -> LearnedServiceState {

@@ -6,8 +6,8 @@ use super::pod::{Pod, sender_key};
 use super::{
     OBJECTS_PER_SERVICE_MAX, POD_EXPIRY_MS, PODS_MAX, RecentEvent, SeriesKey, ServiceState, Volume,
 };
-use crate::changes::{ChangeLog, log_attribute};
-use crate::measure::{
+use crate::intake::changes::{ChangeLog, log_attribute};
+use crate::intake::measure::{
     Measure, MetricMeaning, RecognisedMetricValue, interpret_metric, is_error_log,
 };
 use crate::settings::DetectionSettings;
@@ -392,7 +392,7 @@ impl ServiceState {
         name: &str,
         point: &MetricPoint,
     ) {
-        let Some(begun) = crate::counter::start_time(context.at, &point.value) else {
+        let Some(begun) = crate::intake::counter::start_time(context.at, &point.value) else {
             return;
         };
         let Some(container) = self

@@ -2,9 +2,9 @@
 
 use super::container::Container;
 use super::latest::{LatestGaugeValue, UsageShare};
-use crate::cadence::ReportingInterval;
-use crate::idleness::GaplessReportPeriod;
-use crate::processes::PerProcessCounters;
+use crate::intake::cadence::ReportingInterval;
+use crate::intake::processes::PerProcessCounters;
+use crate::methods::idleness::GaplessReportPeriod;
 use picket_core::signal::Resource;
 use picket_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,10 +5,10 @@ use super::conditions::FULL_POOL_SHARE;
 use super::container::Container;
 use super::latest::LatestGaugeValue;
 use super::{Pod, SeriesKey, ServiceState};
-use crate::forecast;
-use crate::series::Series;
+use crate::methods::forecast;
+use crate::methods::series::Series;
+use crate::methods::use_summary::UsageSummary;
 use crate::settings::DetectionSettings;
-use crate::use_summary::UsageSummary;
 use picket_core::ports::{PeakRatios, Readings};
 use picket_core::time::Timestamp;
 

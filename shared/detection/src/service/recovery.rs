@@ -2,8 +2,8 @@
 //! no anomaly either.
 
 use super::{OBJECTS_PER_SERVICE_MAX, ServiceState};
-use crate::outage::OutageWatch;
-use crate::series::Series;
+use crate::methods::outage::OutageWatch;
+use crate::methods::series::Series;
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::time::Timestamp;

@@ -2,8 +2,8 @@
 //! them.
 
 use super::ServiceState;
-use crate::changes::{ChangeLog, log_attribute};
-use crate::directory::{pod_template_hash, replica_set_template_hash};
+use crate::attribution::directory::{pod_template_hash, replica_set_template_hash};
+use crate::intake::changes::{ChangeLog, log_attribute};
 use picket_core::incident::ChangeKind;
 use picket_core::signal::{LogRecord, Resource};
 use picket_core::time::Timestamp;

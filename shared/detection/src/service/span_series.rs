@@ -5,7 +5,7 @@
 
 use super::calls::{CallAggregator, CallSample};
 use super::{SeriesKey, ServiceState};
-use crate::series::{Series, SeriesPoint};
+use crate::methods::series::{Series, SeriesPoint};
 use crate::settings::DetectionSettings;
 use picket_core::time::Timestamp;
 

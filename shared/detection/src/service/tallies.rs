@@ -1,7 +1,7 @@
 //! Counts requests by pod and calls by callee, so that they can be compared.
 
 use super::{OBJECTS_PER_SERVICE_MAX, POD_EXPIRY_MS, PODS_MAX};
-use crate::directory::pod_template_hash;
+use crate::attribution::directory::pod_template_hash;
 use picket_core::clues::{PodRequests, RequestCounts};
 use picket_core::signal::Resource;
 use picket_core::time::Timestamp;

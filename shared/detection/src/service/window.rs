@@ -3,9 +3,9 @@
 use super::calls::{CallAggregator, CallSample};
 use super::latest::UsageShare;
 use super::{DetectedAnomaly, HighestNoveltyScores, POD_EXPIRY_MS, SeriesKey, ServiceState};
-use crate::cadence::is_due;
-use crate::joint::WindowFeatures;
-use crate::series::{Series, SeriesKind, SeriesPoint};
+use crate::intake::cadence::is_due;
+use crate::methods::joint::WindowFeatures;
+use crate::methods::series::{Series, SeriesKind, SeriesPoint};
 use crate::settings::DetectionSettings;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::time::Timestamp;

@@ -1,6 +1,6 @@
 //! What spans and exporters tell about single pods, silent callees and Secrets.
 
-use crate::exporters::PrometheusSampleConverter;
+use crate::intake::exporters::PrometheusSampleConverter;
 use crate::{DetectionSettings, Detector};
 use picket_core::anomaly::Symptom;
 use picket_core::clues::{Clues, Difference, ErrorKind};

@@ -5,7 +5,8 @@ use std::path::Path;
 
 #[test]
 fn invariant_numbers_match_the_code() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/core/src/invariants.rs");
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/core/src/protocol/invariants.rs");
     let code = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     let numbered: Vec<&str> = Invariant::ALL
         .iter()

@@ -5,11 +5,11 @@ use super::link::Link;
 use crate::bench::process::{self, Process};
 use crate::demo::set_autonomy_phase_of_all_agents;
 use anyhow::{Context as _, bail, ensure};
-use picket::local_mesh::{
+use picket::commands::local_mesh::{
     DEFAULT_USER, PortAllocator, Supervisor, generate_token, runs_directory, wait_for_leader,
     write_secret,
 };
-use picket::wiring::{CLOCK_VARIABLE, Wiring};
+use picket::setup::wiring::{CLOCK_VARIABLE, Wiring};
 use picket_adapters::clock::{RunClock, wall_clock};
 use picket_coordinator::pki;
 use picket_coordinator_client::CoordinatorClient;
@@ -118,7 +118,7 @@ impl Fleet {
         // Only under this CA can the agents be autonomous without a track record.
         pki::init_demo(&dir.join("pki"), &principals, &[])?;
         let wiring = Wiring {
-            config: picket::config_file::load(&dir.join("picket.yaml"))?,
+            config: picket::setup::config_file::load(&dir.join("picket.yaml"))?,
             clock: RunClock::real(),
         };
         let http = reqwest::Client::builder().no_proxy();

@@ -9,7 +9,7 @@ mod report;
 use anyhow::{Context as _, anyhow, ensure};
 use faults::Disturbance;
 use mesh::Fleet;
-use picket::programs::PICKET;
+use picket::process::programs::PICKET;
 use report::Run;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

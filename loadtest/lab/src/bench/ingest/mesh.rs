@@ -8,8 +8,8 @@ use crate::demo::DemoLayout;
 use anyhow::{Context as _, ensure};
 use async_nats::jetstream::stream::Stream;
 use futures::TryStreamExt as _;
-use picket::local_mesh::{DEFAULT_USER, PortAllocator, Supervisor, runs_directory};
-use picket::wiring::{CLOCK_VARIABLE, Wiring, read_secret};
+use picket::commands::local_mesh::{DEFAULT_USER, PortAllocator, Supervisor, runs_directory};
+use picket::setup::wiring::{CLOCK_VARIABLE, Wiring, read_secret};
 use picket_adapters::clock::wall_clock;
 use picket_core::config::Config;
 use picket_core::ports::Bus as _;
@@ -59,10 +59,10 @@ impl Mesh {
         let (dashboard, metrics_address) = (ports.allocate_address()?, ports.allocate_address()?);
         let dir = runs_directory().join(format!("bench-{}", std::process::id()));
         let layout = DemoLayout::prepare(Some(dir), &[CLUSTER.to_owned()], &dashboard, false)?;
-        let demo = picket::config_file::load(&layout.config_file)?;
+        let demo = picket::setup::config_file::load(&layout.config_file)?;
         std::fs::write(&layout.config_file, config_text(&demo, coordinators))?;
         let wiring = Wiring {
-            config: picket::config_file::load(&layout.config_file)?,
+            config: picket::setup::config_file::load(&layout.config_file)?,
             clock: picket_adapters::clock::RunClock::real(),
         };
         let clock = (CLOCK_VARIABLE, wiring.clock.to_env_string());

@@ -15,7 +15,7 @@ use clap::ValueEnum as _;
 use load::{ITEMS_PER_POD, ITEMS_PER_WORKLOAD, Load, Telemetry};
 use measure::{Measurement, Phases};
 use mesh::Mesh;
-use picket::programs::PICKET;
+use picket::process::programs::PICKET;
 use report::Report;
 use std::path::{Path, PathBuf};
 

@@ -9,7 +9,6 @@ use anyhow::{Context as _, ensure};
 use ed25519_dalek::SigningKey;
 use metered::{MeteredPort, NullBus};
 use picket_adapters::clock::RunClock;
-use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::config::Config;
 use picket_core::ids::Principal;
 use picket_core::ports::PortError;
@@ -17,6 +16,7 @@ use picket_detection::DetectionSettings;
 use picket_kubernetes::{
     ApiObjects, ClusterAccess, KubernetesReader, WatchingReader, build_client,
 };
+use picket_observer::{Observer, ObserverSettings};
 use picket_state_machine::InMemoryCoordinator;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;

@@ -3,12 +3,11 @@
 
 use ed25519_dalek::SigningKey;
 use picket::roles::agent::agent_profile;
+use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings};
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::{AgentGroup, AgentPolicyCheck, AgentPorts, AgentSettings};
 use picket_built_in_agents::{built_in_catalogue, built_in_documents};
-use picket_cluster_control::actuator::{Actuator, ActuatorPorts, ActuatorSettings};
-use picket_cluster_control::observer::{Observer, ObserverSettings};
 use picket_core::action::Digest;
 use picket_core::config::{Config, Span};
 use picket_core::coordination::{Answer, Command, LedgerEntry};
@@ -27,6 +26,7 @@ use picket_lab::eval::change_feed::ChangeFeed;
 use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiTokens, router};
 use picket_loadtest::store::ObjectKey;
+use picket_observer::{Observer, ObserverSettings};
 use picket_state_machine::{InMemoryCoordinator, InMemoryHandle};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};

@@ -64,7 +64,7 @@ fn delivery_problems(
     let describe = |object| {
         format!(
             "{object} keeps being changed in the cluster and reverted: route its namespace \
-             through git (docs/gitops.md)"
+             through git (docs/guides/gitops.md)"
         )
     };
     reverted.map(describe).chain(failed).collect()

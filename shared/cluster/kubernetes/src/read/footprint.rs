@@ -1,0 +1,148 @@
+//! Computes the resources of one pod as the API server does (Kubernetes documentation, "Sidecar
+//! Containers", "Resource sharing within containers").
+
+use picket_core::quantity;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Amounts of resources, by the names that quotas use.
+pub(crate) type ResourceAmounts = BTreeMap<&'static str, f64>;
+
+/// For each resource: its name in quotas, and the two keys under `resources` of a container.
+const QUOTA_RESOURCES: [(&str, &str, &str); 4] = [
+    ("requests.cpu", "requests", "cpu"),
+    ("requests.memory", "requests", "memory"),
+    ("limits.cpu", "limits", "cpu"),
+    ("limits.memory", "limits", "memory"),
+];
+
+/// Returns the containers that run as long as the pod: the regular ones and native sidecars.
+pub(crate) fn long_running_containers(pod_spec: &Value) -> impl Iterator<Item = &Value> {
+    items_under(pod_spec, "containers")
+        .chain(items_under(pod_spec, "initContainers").filter(|container| is_sidecar(container)))
+}
+
+/// Returns whether an init container is a native sidecar, which keeps running beside the regular
+/// containers.
+pub(crate) fn is_sidecar(init_container: &Value) -> bool {
+    init_container["restartPolicy"] == "Always"
+}
+
+pub(crate) fn items_under<'a>(pod_spec: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
+    pod_spec
+        .get(name)
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+}
+
+/// Returns the resources of each pod of this workload's template.
+pub(crate) fn pod_resources(workload: &Value) -> ResourceAmounts {
+    let spec = workload
+        .pointer("/spec/template/spec")
+        .unwrap_or(&Value::Null);
+    let amounts = QUOTA_RESOURCES
+        .into_iter()
+        .map(|(name, part, resource)| (name, pod_resource_amount(spec, part, resource)));
+    amounts.chain([("pods", 1.0)]).collect()
+}
+
+/// Returns a pod's effective request or limit for one resource. Init containers run one after
+/// another, each beside the sidecars that were started before it.
+fn pod_resource_amount(spec: &Value, part: &str, resource: &str) -> f64 {
+    let (mut sidecars, mut most_at_start) = (0.0, 0.0f64);
+    for container in items_under(spec, "initContainers") {
+        let asked = container_resource_amount(container, part, resource);
+        if is_sidecar(container) {
+            sidecars += asked;
+            most_at_start = most_at_start.max(sidecars);
+        } else {
+            most_at_start = most_at_start.max(sidecars + asked);
+        }
+    }
+    let running: f64 = items_under(spec, "containers")
+        .map(|container| container_resource_amount(container, part, resource))
+        .sum();
+    let overhead = spec
+        .get("overhead")
+        .and_then(|overhead| quantity::parse_json_field(overhead.get(resource)?))
+        .unwrap_or(0.0);
+    let of_containers = (running + sidecars).max(most_at_start);
+    // The pod's own amount goes first. Its limit becomes its request only if no container has one.
+    let own = |part: &str| quantity::parse_json_field(&spec["resources"][part][resource]);
+    let of_pod = own(part).or_else(|| own("limits").filter(|_| of_containers == 0.0));
+    of_pod.unwrap_or(of_containers) + overhead
+}
+
+/// Returns a container's request or limit for one resource. A missing request defaults to the
+/// limit.
+fn container_resource_amount(container: &Value, part: &str, resource: &str) -> f64 {
+    let declared = |part: &str| {
+        quantity::parse_json_field(container.get("resources")?.get(part)?.get(resource)?)
+    };
+    declared(part).or_else(|| declared("limits")).unwrap_or(0.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn container_with_memory(name: &str, mebibytes: u32, rest: &Value) -> Value {
+        let mut container = rest.clone();
+        container["name"] = json!(name);
+        container["resources"] = json!({"limits": {"memory": format!("{mebibytes}Mi")}});
+        container
+    }
+
+    #[test]
+    fn amounts_of_the_pod_replace_those_of_its_containers() {
+        let spec = json!({
+            "resources": {"limits": {"cpu": "4", "memory": "900"}},
+            "containers": [{"name": "cart", "resources": {"requests": {"cpu": "1"}}}],
+        });
+        let amounts = pod_resources(&json!({"spec": {"template": {"spec": spec}}}));
+        let names = ["requests.cpu", "limits.cpu", "requests.memory"];
+        assert_eq!(names.map(|name| amounts[name]), [1.0, 4.0, 900.0]);
+    }
+
+    #[test]
+    fn counts_sidecars_and_init_containers() {
+        let (init, sidecar) = (json!({}), json!({"restartPolicy": "Always"}));
+        let of = |init_containers: Vec<Value>| {
+            let spec = json!({"initContainers": init_containers, "containers": [container_with_memory("cart", 300, &init)], "overhead": {"memory": "10Mi"}});
+            pod_resources(&json!({"spec": {"template": { "spec": spec }}}))["limits.memory"]
+                / f64::from(1 << 20)
+        };
+        assert_eq!(of(vec![]), 310.0);
+        assert_eq!(
+            of(vec![container_with_memory("migrate", 200, &init)]),
+            310.0,
+            "a small init container must add nothing, because it ends before the others start"
+        );
+        assert_eq!(
+            of(vec![container_with_memory("migrate", 700, &init)]),
+            710.0
+        );
+        assert_eq!(
+            of(vec![container_with_memory("proxy", 200, &sidecar)]),
+            510.0
+        );
+        // A real server returned this value for the same pod without the overhead: 900Mi.
+        assert_eq!(
+            of(vec![
+                container_with_memory("proxy", 200, &sidecar),
+                container_with_memory("migrate", 700, &init)
+            ]),
+            910.0
+        );
+        assert_eq!(
+            of(vec![
+                container_with_memory("migrate", 700, &init),
+                container_with_memory("proxy", 200, &sidecar)
+            ]),
+            710.0,
+            "an init container must not be added to a sidecar that starts after it"
+        );
+    }
+}

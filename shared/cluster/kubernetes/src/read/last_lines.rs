@@ -1,0 +1,76 @@
+//! Reads the last log lines of containers that ended, because often only these lines show the
+//! cause.
+
+use crate::ApiObjects;
+use picket_inventory::{ContainerLog, ListedProblem, ProblemSubject};
+use std::collections::BTreeMap;
+
+/// The maximum number of logs to read per update.
+const LOGS_PER_UPDATE_MAX: usize = 10;
+/// The number of lines to read from each log.
+const LINES_PER_LOG: u32 = 5;
+
+/// The last log lines of each workload with a problem.
+#[derive(Clone, Debug, Default)]
+pub struct LastLogLines(BTreeMap<ProblemSubject, (ContainerLog, Vec<String>)>);
+
+impl LastLogLines {
+    /// Reads the missing logs that these problems refer to, and drops all others.
+    pub async fn update(&mut self, objects: &ApiObjects, listed: &[&ListedProblem]) {
+        let wanted: BTreeMap<ProblemSubject, ContainerLog> = listed
+            .iter()
+            .filter_map(|listed| {
+                Some((listed.problem.workload.clone(), listed.problem.log.clone()?))
+            })
+            .collect();
+        self.0
+            .retain(|workload, (log, _)| wanted.get(workload) == Some(log));
+        let missing = wanted
+            .into_iter()
+            .filter(|(workload, _)| !self.0.contains_key(workload))
+            .take(LOGS_PER_UPDATE_MAX);
+        let read = missing.map(|(workload, log)| async move {
+            // Many roles do not allow reading logs. The problem is then reported without log lines.
+            let read = async |log: &ContainerLog| {
+                let lines = objects.last_log_lines(log, LINES_PER_LOG).await;
+                lines.unwrap_or_default()
+            };
+            let mut lines = read(&log).await;
+            // The kubelet keeps only one ended container, which may be the current one by now.
+            if lines.is_empty() && log.previous {
+                let current = ContainerLog {
+                    previous: false,
+                    ..log.clone()
+                };
+                lines = read(&current).await;
+            }
+            (workload, (log, lines))
+        });
+        self.0.extend(futures::future::join_all(read).await);
+    }
+
+    /// Returns the last log lines of one workload.
+    #[must_use]
+    pub fn for_workload(&self, workload: &ProblemSubject) -> &[String] {
+        self.0.get(workload).map_or(&[], |(_, lines)| lines)
+    }
+}
+
+/// Returns a problem that refers to the previous log of a pod in the namespace `shop`.
+#[cfg(test)]
+pub fn crash_of_pod(name: &str) -> picket_inventory::Problem {
+    use picket_inventory::{Impact, Problem, ProblemReason};
+    let pod = ProblemSubject::new("Pod", &("shop".into(), name.into()));
+    let (summary, next_step, since) = Default::default();
+    let (reason, impact) = (ProblemReason::CrashLoop, Impact::Down);
+    Problem {
+        log: Some(ContainerLog {
+            namespace: "shop".into(),
+            pod: name.into(),
+            container: "app".into(),
+            previous: true,
+            restarts: 7,
+        }),
+        ..Problem::new(pod, reason, impact, summary, next_step, since)
+    }
+}

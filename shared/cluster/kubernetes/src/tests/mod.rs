@@ -1,0 +1,6 @@
+//! Tests of the crate as a whole, against objects in memory and against API servers.
+
+pub(crate) mod conformance;
+pub(crate) mod live;
+pub(crate) mod requests;
+pub(crate) mod server_tests;

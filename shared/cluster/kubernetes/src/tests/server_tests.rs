@@ -1,0 +1,563 @@
+//! Runs the conformance suite, and tests that need a server, against the API server of a simulated
+//! cluster.
+
+use super::conformance::{self, TestCluster};
+use crate::client::objects::{Kind, VersionedStore as _, WriteMode};
+use crate::{
+    ApiObjects, ClusterAccess, KubernetesExecutor, KubernetesReader, WatchingReader, build_client,
+    client_from_router,
+};
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::middleware::{Next, from_fn};
+use axum::response::IntoResponse as _;
+use picket_core::action::{Action, Remediation};
+use picket_core::facts::ServiceFacts;
+use picket_core::guard::Guard;
+use picket_core::ids::ServiceId;
+use picket_core::outcome::ObjectRef;
+use picket_core::ports::{ClusterReader, PortError, Readings, RemediationExecutor as _};
+use picket_core::proposal::Work;
+use picket_core::scope::FencingToken;
+use picket_core::time::Timestamp;
+use picket_loadtest::SimCluster;
+use picket_loadtest::cluster::dependence::ClusterDependency;
+use picket_loadtest::emitters::MonitoringSetup;
+use picket_loadtest::kubernetes_api::{ApiTokens, router, router_with_admin};
+use picket_loadtest::parameters::SimParameters;
+use picket_loadtest::store::{ObjectKey, StoreError};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+const START_TIME: Timestamp = Timestamp(1_700_000_000_000);
+const TIMEOUT_MS: u64 = 2000;
+
+fn tokens() -> ApiTokens {
+    ApiTokens {
+        read: "reads".into(),
+        write: "writes".into(),
+    }
+}
+
+type RouterLayer = Arc<dyn Fn(axum::Router) -> axum::Router + Send + Sync>;
+
+pub(crate) struct SimulatedServer {
+    cluster: Arc<Mutex<SimCluster>>,
+    layer: Option<RouterLayer>,
+}
+
+impl SimulatedServer {
+    pub fn new() -> Self {
+        Self::with_parameters(SimParameters::default())
+    }
+
+    /// Creates a cluster that also has StatefulSets and a DaemonSet.
+    pub fn with_mixed_workloads() -> Self {
+        Self::with_parameters(SimParameters {
+            emitter: Some(MonitoringSetup::Every60s),
+            ..SimParameters::default()
+        })
+    }
+
+    fn with_parameters(parameters: SimParameters) -> Self {
+        Self {
+            cluster: Arc::new(Mutex::new(SimCluster::new(
+                "east", 1, START_TIME, parameters,
+            ))),
+            layer: None,
+        }
+    }
+
+    /// Adds a layer between the clients and the API.
+    pub fn with_layer(
+        self,
+        layer: impl Fn(axum::Router) -> axum::Router + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            layer: Some(Arc::new(layer)),
+            ..self
+        }
+    }
+
+    /// Creates a cluster without the simulated services, so that it contains only the suite's
+    /// objects.
+    pub fn empty() -> Self {
+        let made = Self::new();
+        {
+            let store = &mut made.cluster.lock().unwrap().store;
+            for kind in Kind::ALL {
+                for object in store.list(&kind.api_version(), kind.as_str(), None) {
+                    store
+                        .delete(&ObjectKey::from_object(&object).unwrap(), None)
+                        .unwrap();
+                }
+            }
+        }
+        made
+    }
+
+    pub fn cluster(&self) -> Arc<Mutex<SimCluster>> {
+        self.cluster.clone()
+    }
+
+    /// Returns a client with all permissions that is not subject to the fence.
+    pub fn admin_client(&self) -> kube::Client {
+        client_from_router(
+            router_with_admin(self.cluster.clone(), tokens(), "admin".into()),
+            "admin",
+        )
+    }
+
+    pub fn objects(&self, token: &str) -> ApiObjects {
+        let api = router(self.cluster.clone(), tokens());
+        let api = match &self.layer {
+            Some(layer) => layer(api),
+            None => api,
+        };
+        ApiObjects::new(client_from_router(api, token), TIMEOUT_MS)
+    }
+}
+
+impl TestCluster for SimulatedServer {
+    type Objects = ApiObjects;
+
+    fn objects(&self) -> ApiObjects {
+        self.objects("writes")
+    }
+
+    fn put_external(&self, mut object: Value) {
+        let store = &mut self.cluster.lock().unwrap().store;
+        if store
+            .get(&ObjectKey::from_object(&object).unwrap())
+            .is_some()
+        {
+            object["metadata"]
+                .as_object_mut()
+                .unwrap()
+                .remove("resourceVersion");
+            store.replace(object).unwrap();
+        } else {
+            store.create(object).unwrap();
+        }
+    }
+
+    fn read(&self, at: &ObjectRef) -> Option<Value> {
+        let api_version = Kind::from_name(&at.kind).unwrap().api_version();
+        let key = ObjectKey::new(&api_version, &at.kind, &at.namespace, &at.name);
+        self.cluster
+            .lock()
+            .unwrap()
+            .store
+            .get(&key)
+            .map(|object| (**object).clone())
+    }
+
+    fn spec_changes(&self, at: &ObjectRef) -> u64 {
+        let store = &self.cluster.lock().unwrap().store;
+        let events = match store.events_after(0) {
+            Err(StoreError::Gone { oldest, .. }) => store.events_after(oldest - 1),
+            events => events,
+        };
+        let of_it = events
+            .unwrap()
+            .into_iter()
+            .filter(|event| event.key.kind == at.kind && event.key.name == at.name);
+        let mut specs: Vec<Value> = of_it
+            .map(|event| json!([event.object["spec"], event.object["data"]]))
+            .collect();
+        specs.dedup();
+        specs.len() as u64
+    }
+}
+
+#[tokio::test]
+async fn passes_conformance_suite() {
+    conformance::run_suite(|| async { SimulatedServer::empty() }).await;
+}
+
+#[tokio::test]
+async fn watches_and_lists_agree() {
+    let world = SimulatedServer::new();
+    let service = first_service(&world).await;
+    let lists = || KubernetesReader::new("east".into(), world.objects("reads"));
+    let (listed, followed) = (lists(), WatchingReader::new(lists()));
+    let key = ObjectKey::new("apps/v1", "Deployment", &service.namespace, &service.name);
+    for replicas in [7, 2] {
+        world
+            .cluster
+            .lock()
+            .unwrap()
+            .store
+            .update(&key, |deployment| {
+                deployment["spec"]["replicas"] = json!(replicas)
+            });
+        let expected = read(&listed, &BTreeSet::new()).await;
+        let at_once = read(&followed, &BTreeSet::from([service.clone()])).await;
+        assert_eq!(
+            at_once[&service], expected[&service],
+            "the target of an open action is read directly"
+        );
+        let follows = async { while read(&followed, &BTreeSet::new()).await != expected {} };
+        tokio::time::timeout(std::time::Duration::from_secs(30), follows)
+            .await
+            .unwrap();
+    }
+}
+
+async fn read(
+    reader: &impl ClusterReader,
+    targets: &BTreeSet<ServiceId>,
+) -> BTreeMap<ServiceId, (ServiceFacts, Readings)> {
+    let services = reader.read(&BTreeMap::new(), targets).await.unwrap();
+    services
+        .into_iter()
+        .map(|(service, facts, readings)| (service, (facts, readings)))
+        .collect()
+}
+
+#[tokio::test]
+async fn read_credentials_cannot_prepare_or_write() {
+    let world = SimulatedServer::new();
+    let service = first_service(&world).await;
+    let work = Work::Do {
+        action: Action {
+            service: service.clone(),
+            remediation: Remediation::RolloutRestart,
+        },
+    };
+    let answer = KubernetesExecutor::new(world.objects("reads"))
+        .prepare(&work)
+        .await;
+    assert!(
+        matches!(&answer, Err(PortError::Refused { why, .. }) if why.contains("cannot get")),
+        "{answer:?}"
+    );
+    let at = Kind::Deployment.object_ref(&service.namespace, &service.name);
+    let answer = world
+        .objects("reads")
+        .patch(&at, &json!({"spec": {"replicas": 1}}), WriteMode::Commit)
+        .await;
+    assert!(
+        matches!(answer, Err(PortError::Refused { .. })),
+        "{answer:?}"
+    );
+    let answer = world.objects("nobody's").get(&at).await;
+    assert!(
+        matches!(answer, Err(PortError::Unavailable { .. })),
+        "{answer:?}"
+    );
+}
+
+async fn first_service(world: &SimulatedServer) -> ServiceId {
+    let services = KubernetesReader::new("east".into(), world.objects("reads"))
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap();
+    services
+        .into_iter()
+        .find(|(_, facts, _)| !facts.protected)
+        .unwrap()
+        .0
+}
+
+#[tokio::test]
+async fn reads_healthy_cluster() {
+    let world = SimulatedServer::new();
+    let services = KubernetesReader::new("east".into(), world.objects("reads"))
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap();
+    assert!(services.len() > 5);
+    for (service, facts, readings) in &services {
+        assert_eq!(
+            (facts.ready, facts.total),
+            (facts.desired, facts.desired),
+            "{service}: {facts:?}"
+        );
+        assert!(
+            facts.desired > 0 && !facts.foreign_rollout && facts.disrupted_by_others == 0,
+            "{service}: {facts:?}"
+        );
+        assert!((1..=3).contains(&facts.tier));
+        assert_eq!(
+            (facts.guard, facts.kept_ready),
+            (Guard::Free, Some(facts.desired - facts.desired / 4)),
+            "{service}"
+        );
+        assert_eq!(readings.container.as_deref(), Some(service.name.as_str()));
+        assert_eq!(readings.replicas_desired, Some(facts.desired));
+        assert!(
+            readings.memory_limit_bytes.is_some() && readings.cpu_request_cores.is_some(),
+            "{service}: {readings:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn detects_cluster_dependencies_regardless_of_name() {
+    let world = SimulatedServer::new();
+    let depended = [
+        ("cart", ClusterDependency::Dns, Guard::ClusterDns),
+        ("stock", ClusterDependency::Webhook, Guard::Webhook),
+        ("blob", ClusterDependency::Api, Guard::ApiService),
+    ];
+    for (name, how, _) in depended {
+        world
+            .cluster
+            .lock()
+            .unwrap()
+            .add_cluster_dependency(name, how);
+    }
+    world.cluster.lock().unwrap().reduce_to_single_pod("fraud");
+    let reader = KubernetesReader::new("east".into(), world.objects("reads"));
+    assert_eq!(
+        reader.missing_permissions().await.unwrap(),
+        Vec::<String>::new()
+    );
+    for (service, facts, _) in reader
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap()
+    {
+        let guard = depended
+            .iter()
+            .find(|(name, ..)| *name == service.name)
+            .map_or(Guard::Free, |(.., guard)| *guard);
+        assert_eq!(facts.guard, guard, "{service}");
+        assert_eq!(
+            facts.kept_ready == Some(0),
+            service.name == "fraud",
+            "{service}"
+        );
+    }
+}
+
+/// The roles of an older release do not let the observer list all kinds.
+#[tokio::test]
+async fn guard_is_unknown_without_list_permission() {
+    let world = SimulatedServer::new().with_layer(|router| {
+        router.layer(from_fn(|request: Request, next: Next| async move {
+            if request.uri().path().ends_with("/apiservices") {
+                StatusCode::FORBIDDEN.into_response()
+            } else {
+                next.run(request).await
+            }
+        }))
+    });
+    let reader = KubernetesReader::new("east".into(), world.objects("reads"));
+    assert_eq!(
+        reader.missing_permissions().await.unwrap(),
+        ["list apiservices"]
+    );
+    let services = reader
+        .read(&Default::default(), &Default::default())
+        .await
+        .unwrap();
+    assert!(
+        !services.is_empty()
+            && services
+                .iter()
+                .all(|(_, facts, _)| facts.guard == Guard::Unknown)
+    );
+}
+
+#[tokio::test]
+async fn sends_token_over_tcp() {
+    let world = SimulatedServer::new();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let server =
+        tokio::spawn(axum::serve(listener, router(world.cluster.clone(), tokens())).into_future());
+    let access = ClusterAccess {
+        url,
+        token: "reads".into(),
+        ca_pem: None,
+    };
+    let objects = ApiObjects::new(build_client(&access).unwrap(), TIMEOUT_MS);
+    assert!(!objects.list(Kind::Pod, None).await.unwrap().is_empty());
+    let stranger = ApiObjects::new(
+        build_client(&ClusterAccess {
+            token: "no".into(),
+            ..access
+        })
+        .unwrap(),
+        TIMEOUT_MS,
+    );
+    assert!(matches!(
+        stranger.list(Kind::Pod, None).await,
+        Err(PortError::Unavailable { .. })
+    ));
+    server.abort();
+}
+
+#[tokio::test]
+async fn write_succeeds_with_a_renewed_token_without_a_restart() {
+    let world = SimulatedServer::new();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let access = ClusterAccess {
+        url: format!("http://{}", listener.local_addr().unwrap()),
+        token: "".into(),
+        ca_pem: None,
+    };
+    let server =
+        tokio::spawn(axum::serve(listener, router(world.cluster(), tokens())).into_future());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "expired\n").unwrap();
+    let token = picket_files::TokenFile::open(file.path()).unwrap();
+    let objects = ApiObjects::new(build_client(&access).unwrap(), TIMEOUT_MS).with_token(token);
+    let executor = KubernetesExecutor::new(objects);
+    let answer = executor.fence_all(FencingToken(9)).await;
+    assert!(
+        matches!(answer, Err(PortError::Unavailable { .. })),
+        "{answer:?}"
+    );
+
+    std::fs::write(&file, "writes\n").unwrap();
+    // Backdate the token file, because the client does not read a file that has just changed and
+    // may be incomplete.
+    let a_minute_ago = SystemTime::now() - Duration::from_secs(60);
+    file.as_file().set_modified(a_minute_ago).unwrap();
+    executor.fence_all(FencingToken(9)).await.unwrap();
+    let fence = world
+        .read(&crate::write::fences::default_fence_ref())
+        .unwrap();
+    assert_eq!(
+        crate::write::stamp::fencing_token(&fence),
+        Some(FencingToken(9))
+    );
+    server.abort();
+}
+
+#[tokio::test]
+async fn roles_for_deployments_alone_keep_working() {
+    let world = SimulatedServer::with_mixed_workloads().with_layer(|router| {
+        router.layer(from_fn(|request: Request, next: Next| async move {
+            let newer = [
+                "statefulsets",
+                "daemonsets",
+                "rollouts",
+                "controllerrevisions",
+                "certificates",
+            ];
+            let Some(kind) = newer
+                .iter()
+                .find(|kind| request.uri().path().contains(*kind))
+            else {
+                return next.run(request).await;
+            };
+            let status = json!({
+                "kind": "Status", "status": "Failure", "reason": "Forbidden", "code": 403,
+                "message": format!("{kind} is forbidden: User \"a\" cannot list resource \"b\""),
+            });
+            (StatusCode::FORBIDDEN, axum::Json(status)).into_response()
+        }))
+    });
+    let ids = world.cluster.lock().unwrap().service_ids();
+    let named = |name| ids.iter().find(|id| id.workload_name() == name).unwrap();
+    let reader = WatchingReader::new(KubernetesReader::new("east".into(), world.objects("reads")));
+    let services = read(&reader, &BTreeSet::from([named("cart").clone()])).await;
+    assert!(services.contains_key(named("cart")) && !services.contains_key(named("stock")));
+
+    let executor = KubernetesExecutor::new(world.objects("writes"));
+    let work = |name, remediation| Work::Do {
+        action: Action {
+            service: named(name).clone(),
+            remediation,
+        },
+    };
+    executor
+        .prepare(&work("cart", Remediation::RolloutRestart))
+        .await
+        .unwrap();
+    let expand = Remediation::ExpandVolume {
+        claim: "data".into(),
+        size_bytes: 1 << 36,
+    };
+    let renew = Remediation::RenewCertificate {
+        secret: "tls".into(),
+    };
+    for work in [work("stock", expand), work("cart", renew)] {
+        let error = executor.prepare(&work).await.unwrap_err();
+        assert!(error.is_missing_permission(), "{error}");
+    }
+    executor.fence_all(FencingToken(9)).await.unwrap();
+}
+
+#[tokio::test]
+async fn reports_drain_to_the_workloads_that_it_evicts() {
+    let world = SimulatedServer::with_mixed_workloads();
+    let pods = world.objects("reads").list(Kind::Pod, None).await.unwrap();
+    let pod = pods
+        .iter()
+        .find(|pod| pod["metadata"]["name"] == "stock-0")
+        .unwrap();
+    let taint =
+        json!({"key": "node.kubernetes.io/unschedulable", "timeAdded": START_TIME.to_rfc3339()});
+    world.put_external(json!({
+        "apiVersion": "v1", "kind": "Node", "metadata": {"name": pod["spec"]["nodeName"]},
+        "spec": {"unschedulable": true, "taints": [taint]},
+    }));
+    let reader = WatchingReader::new(KubernetesReader::new("east".into(), world.objects("reads")));
+    let synced = async {
+        while reader.names().is_none() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(30), synced)
+        .await
+        .unwrap();
+    let services = read(&reader, &BTreeSet::new()).await;
+    let drain = |prefix: &str| {
+        let (_, (_, readings)) = services
+            .iter()
+            .find(|(id, _)| id.name.starts_with(prefix))
+            .unwrap();
+        readings
+            .circumstances
+            .drain
+            .as_ref()
+            .map(|drain| drain.since)
+    };
+    assert_eq!(
+        (drain("StatefulSet/stock"), drain("DaemonSet/")),
+        (Some(START_TIME), None)
+    );
+}
+
+#[tokio::test]
+async fn fence_outlasts_a_burst_of_status_updates() {
+    let first_write = Arc::new(std::sync::OnceLock::new());
+    let world = SimulatedServer::new().with_layer(move |router| {
+        let first_write = first_write.clone();
+        router.layer(from_fn(move |request: Request, next: Next| {
+            let conflicts = request.method() == "PATCH"
+                && first_write
+                    .get_or_init(std::time::Instant::now)
+                    .elapsed()
+                    .as_millis()
+                    < 300;
+            async move {
+                if conflicts {
+                    StatusCode::CONFLICT.into_response()
+                } else {
+                    next.run(request).await
+                }
+            }
+        }))
+    });
+    let action = Action {
+        service: first_service(&world).await,
+        remediation: Remediation::RolloutRestart,
+    };
+    let at = crate::write::plan::target_object(&action);
+    KubernetesExecutor::new(world.objects("writes"))
+        .fence(&Work::Do { action }, FencingToken(9))
+        .await
+        .unwrap();
+    assert_eq!(
+        crate::write::stamp::fencing_token(&world.read(&at).unwrap()),
+        Some(FencingToken(9))
+    );
+}

@@ -1,0 +1,16 @@
+//! Changes a cluster: plans each write, checks it, and sends it once.
+
+pub(crate) mod certificate;
+pub(crate) mod executor;
+pub(crate) mod fences;
+pub(crate) mod generation;
+pub(crate) mod history;
+pub(crate) mod inspection;
+pub(crate) mod leftovers;
+pub(crate) mod ownership;
+pub(crate) mod patch;
+pub(crate) mod plan;
+pub(crate) mod preconditions;
+pub(crate) mod quarantine;
+pub(crate) mod revert;
+pub(crate) mod stamp;

@@ -1,0 +1,592 @@
+//! Computes the changes of an action for one object. These are pure functions, so a write depends
+//! only on what was read before the claim [M3].
+
+use super::patch::{FieldsByPointer, values_at, widen_to_new_maps, with_fields};
+use super::{certificate, generation, revert, stamp};
+use crate::client::objects::Kind;
+use crate::read::{revisions, workload};
+use picket_core::action::{Action, Remediation, Reversibility};
+use picket_core::ids::EntryId;
+use picket_core::isolation::Labels;
+use picket_core::outcome::{ObjectRef, Receipt};
+use picket_core::precondition::MEMORY_MIN_BYTES;
+use picket_core::proposal::Work;
+use picket_core::time::Timestamp;
+use picket_core::{hardening, quantity, quarantine};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+pub(crate) const RENEW_REQUESTED_ANNOTATION: &str = "picket.dev/renew-requested";
+/// Argo Rollouts restarts the pods that are older than this time, without a new release.
+const RESTART_AT_POINTER: &str = "/spec/restartAt";
+
+/// The RBAC verb and kind of every write that needs no optional role.
+pub(crate) const WRITE_PERMISSIONS: [(&str, Kind); 11] = [
+    ("patch", Kind::Deployment),
+    ("patch", Kind::HorizontalPodAutoscaler),
+    ("patch", Kind::PersistentVolumeClaim),
+    ("patch", Kind::StatefulSet),
+    ("patch", Kind::DaemonSet),
+    ("patch", Kind::Rollout),
+    ("patch", Kind::Certificate),
+    ("create", Kind::NetworkPolicy),
+    ("patch", Kind::NetworkPolicy),
+    ("patch", Kind::Service),
+    ("patch", Kind::Ingress),
+];
+
+/// The result of all reads before the claim: [`picket_core::ports::TargetSnapshot::content`].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct PlanInput {
+    /// The target; `None` if the action creates it.
+    pub target: Option<Value>,
+    /// The pod template of the requested revision, for a rollback.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<Value>,
+    /// The selector of the workload's pods, for a quarantine.
+    #[serde(flatten)]
+    pub pods: quarantine::PodSelector,
+    /// The labels that a quarantined pod loses.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub removed_labels: Labels,
+    /// The fields in the server's dry run, with quantities as the server formats them. Fields that
+    /// depend on the entry or the time are left out.
+    #[serde(default)]
+    pub expected: FieldsByPointer,
+}
+
+/// Returns the object that an action names. A renewal names a Secret and writes the Certificate of
+/// that Secret; every other action writes the object itself.
+pub(crate) fn target_object(action: &Action) -> ObjectRef {
+    let service = &action.service;
+    match &action.remediation {
+        Remediation::ExpandVolume { claim, .. } => {
+            Kind::PersistentVolumeClaim.object_ref(&service.namespace, claim)
+        }
+        Remediation::RenewCertificate { secret } => {
+            Kind::Secret.object_ref(&service.namespace, secret)
+        }
+        Remediation::Quarantine => Kind::NetworkPolicy
+            .object_ref(&service.namespace, &quarantine::policy_name(&service.name)),
+        Remediation::DenyTraffic { cluster_wide } => {
+            super::quarantine::policy_ref(service, *cluster_wide)
+        }
+        Remediation::QuarantinePod { pod } => Kind::Pod.object_ref(&service.namespace, pod),
+        Remediation::SetReplicaBounds { autoscaler, .. } => {
+            Kind::HorizontalPodAutoscaler.object_ref(&service.namespace, autoscaler)
+        }
+        Remediation::RevertChange { revert } => ObjectRef {
+            kind: revert.object.kind.clone(),
+            namespace: service.namespace.clone(),
+            name: revert.object.name.clone(),
+        },
+        Remediation::RolloutRestart
+        | Remediation::Rollback { .. }
+        | Remediation::Scale { .. }
+        | Remediation::SetMemoryLimit { .. }
+        | Remediation::SetResources { .. }
+        | Remediation::Harden { .. }
+        | Remediation::SetRequests { .. } => workload::ref_for_service(service),
+    }
+}
+
+/// Removes fields that no action depends on.
+pub(crate) fn strip_unneeded(mut object: Value) -> Value {
+    if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
+        metadata.remove("managedFields");
+    }
+    object
+}
+
+/// Returns the reason why Picket must not change this object, if there is one.
+pub(crate) fn unmanaged_reason(object: &Value) -> Option<&'static str> {
+    let metadata = object.get("metadata")?;
+    if metadata
+        .get("deletionTimestamp")
+        .is_some_and(|t| !t.is_null())
+    {
+        return Some("it is being deleted");
+    }
+    let managed = metadata
+        .get("labels")
+        .and_then(|labels| labels.get("picket.dev/managed"))
+        .and_then(Value::as_str);
+    (managed == Some("false")).then_some("it is labelled picket.dev/managed=false")
+}
+
+/// Returns the fields that an action or undo sets, without the annotations for its id and fencing
+/// token. `null` removes a field.
+///
+/// # Errors
+/// Returns a message if the object does not allow the work.
+pub(crate) fn fields_to_write(
+    work: &Work,
+    reading: &PlanInput,
+    entry: &EntryId,
+    now: Timestamp,
+) -> Result<FieldsByPointer, String> {
+    match work {
+        Work::Do { action } if action.kind().is_containment() => {
+            super::quarantine::fields_to_write(action, reading)
+        }
+        Work::Do { action } => action_fields(&action.remediation, reading, entry, now),
+        Work::Undo { action, receipt } => undo_fields(action, reading, receipt),
+    }
+}
+
+fn action_fields(
+    remediation: &Remediation,
+    reading: &PlanInput,
+    entry: &EntryId,
+    now: Timestamp,
+) -> Result<FieldsByPointer, String> {
+    let target = reading.target.as_ref().ok_or("it does not exist")?;
+    Ok(match remediation {
+        Remediation::RolloutRestart if workload::kind(target) == Kind::Rollout => {
+            // The controller copies the time to the status in whole seconds.
+            let time = stamp::rfc3339(Timestamp(now.0 - now.0 % 1000))?;
+            FieldsByPointer::from([(RESTART_AT_POINTER.to_owned(), json!(time))])
+        }
+        Remediation::RolloutRestart => {
+            FieldsByPointer::from([(restarted_at_pointer(), json!(stamp::rfc3339(now)?))])
+        }
+        Remediation::Rollback { to_revision } => {
+            let template = reading
+                .template
+                .clone()
+                .ok_or_else(|| format!("there is no revision {to_revision}"))?;
+            FieldsByPointer::from([("/spec/template".to_owned(), template)])
+        }
+        Remediation::Scale { replicas, from } => {
+            let existing = target
+                .pointer("/spec/replicas")
+                .and_then(Value::as_u64)
+                .unwrap_or(1);
+            // The action was evaluated as scaling up or down. If the current replica count reverses
+            // that direction, it would be a different action.
+            if (replicas > from) != (u64::from(*replicas) > existing) {
+                return Err(format!(
+                    "it has {existing} replicas, but had {from} when the action was proposed"
+                ));
+            }
+            let mut fields =
+                FieldsByPointer::from([("/spec/replicas".to_owned(), json!(replicas))]);
+            // The annotation with the previous number of replicas exists only while the workload is
+            // scaled to zero.
+            if (*replicas == 0) != (existing == 0) {
+                let before_zero = if existing > 0 {
+                    json!(existing.to_string())
+                } else {
+                    Value::Null
+                };
+                fields.insert(
+                    stamp::annotation_pointer(stamp::REPLICAS_BEFORE_ZERO),
+                    before_zero,
+                );
+            }
+            fields
+        }
+        Remediation::SetMemoryLimit {
+            limit_bytes: bytes, ..
+        }
+        | Remediation::SetResources {
+            memory_bytes: bytes,
+            ..
+        } if *bytes < MEMORY_MIN_BYTES => {
+            return Err(format!(
+                "{bytes} bytes is too little memory to start a container"
+            ));
+        }
+        Remediation::SetMemoryLimit {
+            container,
+            limit_bytes,
+        } => {
+            let at = container_path(target, container)?;
+            FieldsByPointer::from([
+                container_name_field(&at, container),
+                (
+                    format!("{at}/resources/limits/memory"),
+                    json!(quantity::format_bytes(*limit_bytes)),
+                ),
+            ])
+        }
+        Remediation::SetResources {
+            container,
+            cpu_request_millicores,
+            memory_bytes,
+        } => {
+            let at = container_path(target, container)?;
+            let memory = json!(quantity::format_bytes(*memory_bytes));
+            FieldsByPointer::from([
+                container_name_field(&at, container),
+                (
+                    format!("{at}/resources/requests/cpu"),
+                    json!(quantity::format_millicores(*cpu_request_millicores)),
+                ),
+                (format!("{at}/resources/requests/memory"), memory.clone()),
+                (format!("{at}/resources/limits/memory"), memory),
+            ])
+        }
+        Remediation::SetRequests { changes } => {
+            let mut fields = FieldsByPointer::new();
+            for change in changes {
+                let (at, resource) = (container_path(target, &change.container)?, change.resource);
+                change.check_against(target.pointer(&at).unwrap_or(&Value::Null))?;
+                let pointer = format!("{at}/resources/requests/{}", resource.key());
+                fields.extend([
+                    container_name_field(&at, &change.container),
+                    (pointer, json!(resource.format(change.to))),
+                ]);
+            }
+            fields
+        }
+        Remediation::ExpandVolume { size_bytes, .. } => {
+            let pointer = "/spec/resources/requests/storage";
+            let existing = target
+                .pointer(pointer)
+                .and_then(Value::as_str)
+                .and_then(quantity::parse);
+            if existing.is_none_or(|existing| existing >= *size_bytes as f64) {
+                return Err(format!(
+                    "it already requests {}",
+                    target.pointer(pointer).unwrap_or(&Value::Null)
+                ));
+            }
+            FieldsByPointer::from([(
+                pointer.to_owned(),
+                json!(quantity::format_bytes(*size_bytes)),
+            )])
+        }
+        Remediation::RenewCertificate { .. } => FieldsByPointer::from([(
+            stamp::annotation_pointer(RENEW_REQUESTED_ANNOTATION),
+            json!(entry.as_str()),
+        )]),
+        Remediation::SetReplicaBounds {
+            min, max, from_max, ..
+        } => {
+            let existing = target
+                .pointer("/spec/maxReplicas")
+                .and_then(Value::as_u64)
+                .unwrap_or(0);
+            if existing != u64::from(*from_max) {
+                return Err(format!(
+                    "its maximum is {existing} replicas, but was {from_max} when the action was \
+                     proposed"
+                ));
+            }
+            FieldsByPointer::from([
+                ("/spec/minReplicas".to_owned(), json!(min)),
+                ("/spec/maxReplicas".to_owned(), json!(max)),
+            ])
+        }
+        Remediation::Harden { changes } => {
+            let fields = hardening::fields_to_set(changes, target, container_path)?;
+            widen_to_new_maps(target, &fields)?
+        }
+        Remediation::RevertChange { revert } => revert::fields_to_write(revert, target)?,
+        Remediation::Quarantine
+        | Remediation::DenyTraffic { .. }
+        | Remediation::QuarantinePod { .. } => return Err("it changes no workload".to_owned()),
+    })
+}
+
+/// Returns the fields that an undo restores. The object must still be annotated with the original
+/// action's id and have every value that the action wrote [M5].
+fn undo_fields(
+    action: &Action,
+    reading: &PlanInput,
+    receipt: &Receipt,
+) -> Result<FieldsByPointer, String> {
+    if action.kind().reversibility() == Reversibility::None {
+        return Err(format!("{} cannot be undone", action.kind()));
+    }
+    if receipt.object != target_object(action) {
+        return Err("the receipt belongs to another object".to_owned());
+    }
+    let target = reading.target.as_ref().ok_or("it no longer exists")?;
+    let stamp = stamp::annotation_pointer(stamp::ACTION_ID);
+    if receipt.after.get(&stamp).is_none_or(Value::is_null) {
+        return Err("the receipt has no action id".to_owned());
+    }
+    for (pointer, value) in values_at(target, receipt.after.keys()) {
+        // A label that a user has put back must not keep the others from being restored.
+        let is_restored = receipt.object.kind == Kind::Pod.as_str()
+            && pointer != stamp
+            && receipt.before.get(&pointer) == Some(&value);
+        if receipt.after[&pointer] != value && !is_restored {
+            // Nobody has checked a ConfigMap's new value for secrets.
+            let value = if pointer.starts_with("/data") {
+                json!("another value")
+            } else {
+                value
+            };
+            return Err(format!(
+                "{pointer} has since been changed by another client: it is {value}, but the \
+                 action set {}",
+                receipt.after[&pointer]
+            ));
+        }
+    }
+    let mut fields = receipt.before.clone();
+    fields.remove(&stamp);
+    // An undo does not delete an object that the action created, but removes its effect.
+    if let Some(spec) = fields.get_mut("/spec")
+        && (spec.is_null() || super::quarantine::is_lifted(spec))
+    {
+        *spec = super::quarantine::lifted_spec(&receipt.object);
+    }
+    Ok(fields)
+}
+
+/// Returns whether the value of a field depends on the entry or the time, which a dry run does not
+/// know.
+pub(crate) fn is_unknown_in_dry_run(pointer: &str) -> bool {
+    pointer == restarted_at_pointer()
+        || pointer == RESTART_AT_POINTER
+        || pointer == stamp::annotation_pointer(RENEW_REQUESTED_ANNOTATION)
+}
+
+/// Returns whether the object's content is the same as in `before`, which proves that Picket's
+/// write has not landed.
+///
+/// Every action on an object with a generation changes its spec and increases the generation, which
+/// never decreases. Other objects (a volume claim, an autoscaler, a Certificate) are compared as a
+/// whole, except for status, version and fence.
+pub(crate) fn unchanged_since(at: &ObjectRef, before: &Value, current: &Value) -> bool {
+    let uid = |object: &Value| object.pointer("/metadata/uid").cloned();
+    if uid(before) != uid(current) {
+        return false;
+    }
+    if generation::increments_on_spec_change(at) {
+        let last_change = generation::last_content_change(before);
+        return last_change.is_some() && last_change == generation::last_content_change(current);
+    }
+    if certificate::is_certificate(at) && certificate::has_issuance_started(before, current) {
+        return false;
+    }
+    comparable_content(before) == comparable_content(current)
+}
+
+/// Returns whether a write that was planned for `before` may be sent on the version of `current`.
+pub(crate) fn differs_only_in_status(at: &ObjectRef, before: &Value, current: &Value) -> bool {
+    // The Deployment controller writes this annotation together with the status.
+    let revision = stamp::annotation_pointer("deployment.kubernetes.io/revision");
+    let ignored = FieldsByPointer::from([(revision, Value::Null)]);
+    let content = |object| with_fields(object, &ignored).map(|object| comparable_content(&object));
+    // An Argo Rollout that refers to another workload shows a new release only in its status.
+    let is_same_release = ["/metadata/generation", "/status/currentPodHash"]
+        .iter()
+        .all(|pointer| before.pointer(pointer) == current.pointer(pointer));
+    let token = |object| stamp::annotation_value(object, stamp::FENCING_TOKEN);
+    is_same_release
+        && unchanged_since(at, before, current)
+        && token(before) == token(current)
+        && content(before).is_ok_and(|before| Ok(before) == content(current))
+}
+
+fn comparable_content(object: &Value) -> Value {
+    let mut object = strip_unneeded(object.clone());
+    if let Value::Object(map) = &mut object {
+        // The items of a list may lack their type.
+        for key in ["status", "kind", "apiVersion"] {
+            map.remove(key);
+        }
+    }
+    if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
+        for key in ["resourceVersion", "generation"] {
+            metadata.remove(key);
+        }
+        if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
+            annotations.remove(stamp::FENCING_TOKEN);
+            if annotations.is_empty() {
+                metadata.remove("annotations");
+            }
+        }
+    }
+    object
+}
+
+fn restarted_at_pointer() -> String {
+    format!(
+        "/spec/template{}",
+        stamp::annotation_pointer(revisions::RESTARTED_AT_ANNOTATION)
+    )
+}
+
+/// Returns the path of a container. Names are unique among all containers of a pod, including
+/// native sidecars and init containers.
+pub(crate) fn container_path(target: &Value, name: &str) -> Result<String, String> {
+    let place = ["containers", "initContainers"]
+        .into_iter()
+        .find_map(|list| {
+            let containers = target
+                .pointer(&format!("/spec/template/spec/{list}"))?
+                .as_array()?;
+            let index = containers
+                .iter()
+                .position(|container| container["name"] == name)?;
+            Some(format!("/spec/template/spec/{list}/{index}"))
+        });
+    place.ok_or_else(|| format!("it has no container `{name}`"))
+}
+
+/// Returns the container's name as a field of the receipt, so that an undo never changes a
+/// different container at the same index.
+fn container_name_field(at: &str, name: &str) -> (String, Value) {
+    (format!("{at}/name"), json!(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn deployment() -> Value {
+        json!({"metadata": {"name": "cart", "uid": "u", "generation": 4, "resourceVersion": "9"},
+               "spec": {"replicas": 3, "template": {"spec": {"containers": [{"name": "proxy"}, {"name": "cart"}],
+                   "initContainers": [{"name": "mesh", "restartPolicy": "Always"}]}}}})
+    }
+
+    fn planned_fields(remediation: &Remediation) -> Result<FieldsByPointer, String> {
+        let reading = PlanInput {
+            target: Some(deployment()),
+            ..PlanInput::default()
+        };
+        action_fields(
+            remediation,
+            &reading,
+            &"act-1".into(),
+            Timestamp(1_700_000_000_000),
+        )
+    }
+
+    #[test]
+    fn containers_are_found_by_name() {
+        let fields = planned_fields(&Remediation::SetMemoryLimit {
+            container: "cart".into(),
+            limit_bytes: 1 << 30,
+        })
+        .unwrap();
+        assert_eq!(
+            fields["/spec/template/spec/containers/1/resources/limits/memory"],
+            json!("1Gi")
+        );
+        let fields = planned_fields(&Remediation::SetMemoryLimit {
+            container: "mesh".into(),
+            limit_bytes: 1 << 30,
+        })
+        .unwrap();
+        assert_eq!(
+            fields["/spec/template/spec/initContainers/0/resources/limits/memory"],
+            json!("1Gi"),
+            "a native sidecar must be found among the init containers"
+        );
+        for limit_bytes in [0, 500, 1 << 20] {
+            assert!(
+                planned_fields(&Remediation::SetMemoryLimit {
+                    container: "cart".into(),
+                    limit_bytes
+                })
+                .unwrap_err()
+                .contains("too little memory")
+            );
+        }
+        assert!(
+            planned_fields(&Remediation::SetMemoryLimit {
+                container: "missing".into(),
+                limit_bytes: 1 << 30
+            })
+            .is_err()
+        );
+    }
+
+    #[test]
+    fn one_write_sets_the_requests_of_all_containers_and_no_limit() {
+        use picket_core::requests::{RequestChange, Requested};
+        let mut target = deployment();
+        let resources = json!({"requests": {"cpu": "1"}, "limits": {"cpu": "2"}});
+        let pod = &mut target["spec"]["template"]["spec"];
+        pod["containers"][1]["resources"] = resources.clone();
+        pod["initContainers"][0]["resources"] = resources;
+        let changes = ["cart", "mesh"].map(|name| RequestChange {
+            container: name.into(),
+            resource: Requested::Cpu,
+            from: 1000,
+            to: 500,
+        });
+        let remedy = Remediation::SetRequests {
+            changes: changes.into(),
+        };
+        let reading = PlanInput {
+            target: Some(target),
+            ..PlanInput::default()
+        };
+        let fields = action_fields(&remedy, &reading, &"act-1".into(), Timestamp(0)).unwrap();
+        assert_eq!(
+            json!(fields),
+            json!({
+                "/spec/template/spec/containers/1/name": "cart",
+                "/spec/template/spec/containers/1/resources/requests/cpu": "500m",
+                "/spec/template/spec/initContainers/0/name": "mesh",
+                "/spec/template/spec/initContainers/0/resources/requests/cpu": "500m",
+            })
+        );
+    }
+
+    #[test]
+    fn restart_uses_event_time() {
+        let fields = planned_fields(&Remediation::RolloutRestart).unwrap();
+        let (pointer, value) = fields.first_key_value().unwrap();
+        assert_eq!(
+            pointer,
+            "/spec/template/metadata/annotations/kubectl.kubernetes.io~1restartedAt"
+        );
+        assert_eq!(value, "2023-11-14T22:13:20Z");
+    }
+
+    #[test]
+    fn rejects_reversed_scaling_direction() {
+        assert!(
+            planned_fields(&Remediation::Scale {
+                replicas: 5,
+                from: 3
+            })
+            .is_ok()
+        );
+        assert!(
+            planned_fields(&Remediation::Scale {
+                replicas: 2,
+                from: 1
+            })
+            .is_err(),
+            "a scale-up must not become a scale-down"
+        );
+    }
+
+    #[test]
+    fn ignores_status_version_and_fence_changes() {
+        let at = Kind::Deployment.object_ref("shop", "cart");
+        let mut current = deployment();
+        current["metadata"]["resourceVersion"] = json!("12");
+        current["status"] = json!({"readyReplicas": 2});
+        assert!(unchanged_since(&at, &deployment(), &current));
+        current["metadata"]["generation"] = json!(5);
+        assert!(!unchanged_since(&at, &deployment(), &current));
+        let at = Kind::PersistentVolumeClaim.object_ref("shop", "data");
+        let before = json!({"metadata": {"uid": "u", "resourceVersion": "1"}, "spec": {"a": 1}});
+        let fenced = json!({"metadata": {"uid": "u", "resourceVersion": "2", "annotations": {"picket.dev/fencing-token": "9"}}, "spec": {"a": 1}});
+        assert!(unchanged_since(&at, &before, &fenced));
+        assert!(!unchanged_since(
+            &at,
+            &before,
+            &json!({"metadata": {"uid": "u"}, "spec": {"a": 2}})
+        ));
+        assert!(
+            !unchanged_since(
+                &at,
+                &before,
+                &json!({"metadata": {"uid": "other"}, "spec": {"a": 1}})
+            ),
+            "a recreated object with another uid must count as changed"
+        );
+    }
+}

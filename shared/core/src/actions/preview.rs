@@ -1,0 +1,60 @@
+//! What an actuator says about an action before anyone approves it (docs/guides/gitops.md).
+
+use crate::action::Digest;
+use crate::outcome::Receipt;
+use crate::time::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+pub const DIFF_BYTES_MAX: usize = 128 << 10;
+
+/// The change that an action would make. An entry gets one preview, so its approval covers exactly
+/// this diff.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Preview {
+    /// True until the actuator has answered.
+    #[serde(default)]
+    pub is_pending: bool,
+    /// Where the change goes, and what the approver should know. Empty for an ordinary write.
+    pub note: String,
+    /// The files and their changed lines.
+    pub diff: String,
+    /// The digest of a commit's changed lines. The actuator commits no others.
+    pub digest: Option<Digest>,
+    /// True if the note is a reason for an approval.
+    pub needs_approval: bool,
+    /// Set if a person merges the change, instead of approving it.
+    pub request: Option<PullRequestPreview>,
+}
+
+/// A pull request that a person merges. Its entry holds no lease and no budget.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PullRequestPreview {
+    pub url: String,
+    pub number: u64,
+    pub repository: String,
+    pub branch: String,
+    /// The fields that it changes. After the merge, their values are those that the branch renders.
+    pub receipt: Receipt,
+    pub merged_by: Option<String>,
+}
+
+/// An actuator's news about an entry that it has not claimed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "update", rename_all = "snake_case")]
+pub enum PreviewUpdate {
+    /// The action can work.
+    Ready { preview: Box<Preview> },
+    /// The action cannot work, or its pull request was rejected.
+    Impossible { why: String },
+    /// A person has merged the pull request.
+    Merged {
+        by: String,
+        /// What the branch now renders for the fields of the change.
+        after: BTreeMap<String, Value>,
+        /// When the actuator saw the merge.
+        at: Timestamp,
+    },
+}

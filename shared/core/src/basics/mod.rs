@@ -1,0 +1,10 @@
+//! Names, times and quantities, on which all other modules build.
+
+pub mod ids;
+pub mod name;
+pub mod pattern;
+pub mod planted;
+pub mod quantity;
+pub mod retry;
+pub mod secret;
+pub mod time;

@@ -1,0 +1,4 @@
+//! What the components tell each other on the bus.
+
+pub mod parts;
+pub mod topics;

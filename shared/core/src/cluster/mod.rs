@@ -1,0 +1,12 @@
+//! What a cluster's API shows about its workloads.
+
+pub mod change;
+pub mod cluster_problem;
+pub mod facts;
+pub mod foreign;
+pub mod guard;
+pub mod owner;
+pub mod pod_inspection;
+pub mod pods;
+pub mod revisions;
+pub mod workload;

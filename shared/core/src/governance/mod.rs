@@ -1,0 +1,12 @@
+//! Who may do what: roles, limits, policy and autonomy.
+
+pub mod access;
+pub mod episodes;
+pub mod fleet;
+pub mod freeze;
+pub mod hold;
+pub mod limits;
+pub mod manifest;
+pub mod phase;
+pub mod policy;
+pub mod rules;

@@ -1,0 +1,580 @@
+//! Commands to the coordinator, and its answers. The sender is not part of a command; it comes from
+//! the certificate or the token.
+
+mod attributed;
+mod sharing;
+
+pub use attributed::{AttributedRequest, Proposer};
+pub use sharing::{Share, ShareRequest};
+
+use crate::access::AccessChange;
+use crate::action::Digest;
+use crate::claim::{ClaimConfirmation, ClaimRequest};
+use crate::facts::ClusterFacts;
+use crate::fleet::{Fleet, FleetChange};
+use crate::foreign::ForeignEvidence;
+use crate::hold::Hold;
+use crate::ids::{AgentKind, ClusterName, EntryId, RequestId, ServiceId};
+use crate::invariants::Invariant;
+pub use crate::ledger_entry::LedgerEntry;
+use crate::limits::Violation;
+use crate::manifest::AgentManifest;
+use crate::membership::MemberChange;
+use crate::outcome::{Adjudication, Outcome, Report};
+use crate::permit::Permit;
+use crate::phase::{GateReading, HeldAutonomy, JudgementDue, Phase, PhaseState};
+use crate::policy::Policy;
+use crate::preview::PreviewUpdate;
+use crate::proposal::Proposal;
+use crate::restore::{JournaledAct, RestoreView};
+use crate::rules::Ruled;
+use crate::scope::{FencingToken, Scope};
+use crate::time::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A command with its idempotency key.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Request {
+    /// A retry uses the same id and gets the original answer.
+    pub request_id: RequestId,
+    pub command: Command,
+}
+
+/// An operator's decision on an action whose result is unknown.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Resolution {
+    /// The action took effect and should be kept.
+    Settled,
+    /// The action did not take effect.
+    Failed,
+    /// Undo the action.
+    Undo {
+        /// The STOP counter (epoch) that the operator saw. The undo is refused if STOP was set
+        /// since.
+        stop_epoch: u64,
+    },
+}
+
+/// The priority class of an agent, or of a lease that an external tool requests. It determines
+/// queue order and preemption.
+#[derive(
+    Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum LeasePriority {
+    /// Same priority as the SecOps agent's actions.
+    Containment,
+    /// Same priority as the SRE agent's actions.
+    #[default]
+    Repair,
+    /// Same priority as the FinOps agent's actions.
+    Savings,
+}
+
+/// The commands of the coordinator. Each description starts with the permitted sender. "Human" is
+/// a user whose role allows the command (docs/guides/roles.md).
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "command", rename_all = "snake_case")]
+pub enum Command {
+    /// Agent: proposes an action.
+    Propose { proposal: Box<Proposal> },
+    /// Agent: `propose` for a proposal with a `model`. A release that would ignore that field
+    /// cannot parse this command. The coordinator's client chooses it by itself.
+    ProposeForModel { proposal: Box<Proposal> },
+    /// Leader: a proposal with the result of the user's rules, as written to the log. Clients
+    /// cannot send it.
+    ProposeRuled {
+        proposal: Box<Proposal>,
+        /// The input and result of the rule evaluation.
+        ruled: Box<Ruled>,
+    },
+    /// Agent: confirms that the evidence for an approved action is still valid.
+    Refresh {
+        /// The approved entry.
+        entry: EntryId,
+        /// Must match the entry's digest.
+        digest: Digest,
+        /// The coordinator's time just before the agent read the evidence again. The age of the
+        /// evidence is counted from it.
+        evidence_echo: Timestamp,
+    },
+    /// Human: approves the action with this digest, unless STOP was set since it was shown. If two
+    /// approvals are needed, the answer to the first is that the entry still awaits approval.
+    Approve {
+        entry: EntryId,
+        /// The digest that the operator saw.
+        digest: Digest,
+        /// The STOP counter (epoch) that the operator saw. The approval is refused if STOP was set
+        /// since.
+        stop_epoch: u64,
+    },
+    /// Human: denies an action.
+    Deny { entry: EntryId, why: String },
+    /// Observer or actuator: becomes the active instance for its cluster. The answer is
+    /// [`Answer::Epoch`].
+    Register,
+    /// Observer: posts a complete snapshot of the cluster's state.
+    PostFacts { facts: Box<ClusterFacts> },
+    /// Actuator: claims a permit before executing the action.
+    Claim { claim: ClaimRequest },
+    /// Actuator: reports the result of a claimed action.
+    Report {
+        /// The claimed entry.
+        entry: EntryId,
+        /// Identifies the actuator instance. A report from a replaced instance is only written to
+        /// the audit log [M13].
+        actuator_epoch: u64,
+        report: Report,
+    },
+    /// Actuator: confirms that the cluster now rejects writes with a fencing token below
+    /// [`StopView::fence_token`].
+    FenceRaised {
+        actuator_epoch: u64,
+        /// Identifies the STOP whose fencing token the cluster now enforces.
+        stop_epoch: u64,
+    },
+    /// Observer: reports whether an applied action helped, had no effect or caused a regression.
+    Grade {
+        /// The entry being observed.
+        entry: EntryId,
+        observer_epoch: u64,
+        outcome: Outcome,
+    },
+    /// Human: requests an undo.
+    Undo {
+        entry: EntryId,
+        /// The STOP counter (epoch) that the operator saw. The undo is refused if STOP was set
+        /// since.
+        stop_epoch: u64,
+    },
+    /// Human: resolves an entry whose result is unknown or whose undo failed.
+    Resolve {
+        entry: EntryId,
+        resolution: Resolution,
+    },
+    /// Human: sets STOP, which blocks all actions immediately.
+    Stop {
+        /// Lets undos continue, unless a STOP that is already set forbids them.
+        keep_undos: bool,
+    },
+    /// Human: releases the STOP of this epoch, never a later one. Agents stay in Observe until they
+    /// are promoted again, or an admin restores what STOP took.
+    Resume {
+        /// Identifies the STOP to release, so that a later STOP is not released by accident.
+        stop_epoch: u64,
+    },
+    /// Human: sets an agent's autonomy phase. A promotion needs the current stop epoch and, except
+    /// under the demo CA, the agent must meet the promotion requirements.
+    SetPhase {
+        agent: AgentKind,
+        phase: Phase,
+        /// The STOP counter (epoch) that the operator saw. A promotion is refused if STOP was set
+        /// since; a demotion ignores it.
+        stop_epoch: u64,
+        /// The reason to record.
+        why: String,
+    },
+    /// Human (or the demo's adjudicator): judges a diagnosis as right or wrong.
+    Adjudicate {
+        /// The judgement; `by` and `at` are filled in by the coordinator.
+        adjudication: Adjudication,
+    },
+    /// Observer: reports that operators changed a workload on which Picket proposed an action but
+    /// did not act.
+    ForeignEvidence {
+        /// The ledger entry of Picket's proposal. No actuator may have claimed it.
+        entry: EntryId,
+        observer_epoch: u64,
+        /// The operators' change. The coordinator fills in its time.
+        evidence: Box<ForeignEvidence>,
+    },
+    /// Anyone: reports a violated invariant. Demotes the agent to Observe; a report of an observer
+    /// or actuator caps its cluster instead.
+    ReportViolation {
+        invariant: Invariant,
+        /// The responsible agent, if known.
+        agent: Option<AgentKind>,
+        detail: String,
+    },
+    /// Anyone but agents: leases all of these scopes immediately, or fails. It is meant for other
+    /// automation; the ledger acquires its own leases.
+    AcquireLease {
+        /// The scopes to lease, sorted and unique; at most 16.
+        scopes: Vec<Scope>,
+        /// Lifetime of the lease, 1 s to 1 h.
+        ttl_ms: i64,
+    },
+    /// Anyone but agents: queues for a lease on these scopes. While they are held, the answer is
+    /// [`Answer::Waiting`]. The client repeats the request with the same id to keep its place and
+    /// to receive the lease. Otherwise the place expires.
+    QueueLease {
+        /// The scopes to lease, sorted and unique; at most 16.
+        scopes: Vec<Scope>,
+        /// Lifetime of the lease, 1 s to 1 h.
+        ttl_ms: i64,
+        #[serde(default)]
+        priority: LeasePriority,
+    },
+    /// Lease holder: extends the lease on all of its scopes.
+    RenewLease {
+        /// Any one of the lease's scopes.
+        scope: Scope,
+        /// The fencing token that was granted for that scope.
+        token: FencingToken,
+        /// The new lifetime of the lease, counted from now.
+        ttl_ms: i64,
+    },
+    /// Lease holder: releases the lease on all of its scopes.
+    ReleaseLease {
+        /// Any one of the lease's scopes.
+        scope: Scope,
+        /// The fencing token that was granted for that scope.
+        token: FencingToken,
+    },
+    /// Anyone: acknowledges answers so that the coordinator can drop them. The client must not
+    /// retry these requests.
+    ForgetAnswers {
+        /// The requests whose answers the client has received; at most 1024.
+        requests: Vec<RequestId>,
+    },
+    /// Human: replaces the policy. It also applies to existing permits, because a claim checks the
+    /// limits again.
+    SetPolicy {
+        /// The new policy. Its version must be the current version plus one.
+        policy: Box<Policy>,
+    },
+    /// Human, or the agent itself: discards an agent's track record after its model, catalogue or
+    /// calibration has changed.
+    RestartEvidence {
+        agent: AgentKind,
+        /// What changed.
+        why: String,
+    },
+    /// Actuator: uploads a page of its journal after a restore from backup [M13].
+    UploadJournal {
+        actuator_epoch: u64,
+        /// The journaled actions of this page; at most 256.
+        acts: Vec<JournaledAct>,
+        /// True for the final page. The coordinator then treats claims that appeared on no page as
+        /// missing from the journal.
+        last: bool,
+    },
+    /// Human: lets a restore continue without a cluster's lost journal [M13].
+    WaiveJournal {
+        cluster: ClusterName,
+        /// The reason to record.
+        why: String,
+    },
+    /// Human or scheduled backup: reports that a backup of the ledger up to this revision is durable.
+    /// Actuators may then drop the journal records that the backup covers.
+    BackupTaken {
+        /// The last revision in the backup.
+        revision: u64,
+    },
+    /// Human: removes a cluster. Refused while one of its entries is open.
+    RetireCluster {
+        cluster: ClusterName,
+        /// The reason to record.
+        why: String,
+    },
+    /// Human: closes a cluster's circuit breaker, so that Picket can act there again.
+    ResetBreaker {
+        cluster: ClusterName,
+        /// The reason to record.
+        why: String,
+    },
+    /// Human: changes the coordinator's membership. The leader records the change, and carries it
+    /// out if the answer is Done.
+    ChangeMembers { change: MemberChange },
+    /// Leader: advances the replicated clock, which drives every expiry.
+    Tick,
+    /// Leader: activates a newer version of the state machine's rules once every node supports it.
+    RaiseRules {
+        /// The state machine's `RuleLevel`.
+        level: u16,
+    },
+    /// Observer: posts only what has changed since an earlier cluster snapshot.
+    PostChanges {
+        /// The newer snapshot, with only the new and changed services.
+        facts: Box<ClusterFacts>,
+        /// Sequence number of the earlier snapshot.
+        since: u64,
+        /// Services that are gone.
+        gone: BTreeSet<ServiceId>,
+    },
+    /// The proposing agent or the cluster's actuator: cancels an unclaimed entry that will not be
+    /// carried out.
+    Withdraw {
+        entry: EntryId,
+        /// The actuator's epoch; 0 from an agent.
+        actuator_epoch: u64,
+        /// The reason, shown to the approver.
+        why: String,
+    },
+    /// Human: registers an agent, or replaces its manifest. A new agent starts in Observe, and a
+    /// wider manifest returns its agent there.
+    RegisterAgent { manifest: Box<AgentManifest> },
+    /// Human: changes roles or grants of Assist, or answers a request for a second admin.
+    ChangeAccess { change: Box<AccessChange> },
+    /// Human or hub: adds, joins, caps or removes a cluster.
+    ChangeFleet { change: Box<FleetChange> },
+    /// Human: puts a workload on hold, so that every action on it needs approval.
+    Hold {
+        service: ServiceId,
+        /// How long the hold lasts, 1 s to 30 days.
+        duration_ms: i64,
+        why: String,
+    },
+    /// Human: ends the hold on a workload.
+    LiftHold { service: ServiceId },
+    /// Dashboard, sign-in, notifier or a certificate: records what a user did, or was refused,
+    /// without a command to the coordinator.
+    Note { note: Box<crate::access::UserNote> },
+    /// Actuator: describes the change of an entry that waits for it, or reports on its pull request.
+    Preview {
+        entry: EntryId,
+        update: PreviewUpdate,
+    },
+    /// A replica of an agent asks which clusters it works on.
+    ShareClusters { request: Box<ShareRequest> },
+}
+
+/// What the coordinator answers to a proposal.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "decision", rename_all = "snake_case")]
+pub enum Decision {
+    /// The proposal is refused.
+    Denied {
+        /// All limits that the proposal violates.
+        violations: Vec<Violation>,
+    },
+    /// The proposal is recorded but not executed, because the agent is in the Observe phase.
+    Shadowed,
+    /// The action needs approval.
+    AwaitingApproval,
+    /// The action waits, because another action holds the lease that it needs.
+    Queued {
+        /// Number of waiters ahead of this entry.
+        position: u32,
+    },
+    /// The action may be claimed.
+    Permitted { permit: Box<Permit> },
+}
+
+impl Decision {
+    #[must_use]
+    pub const fn as_str(&self) -> &'static str {
+        match self {
+            Self::Denied { .. } => "denied",
+            Self::Shadowed => "shadowed",
+            Self::AwaitingApproval => "awaiting_approval",
+            Self::Queued { .. } => "queued",
+            Self::Permitted { .. } => "permitted",
+        }
+    }
+}
+
+/// The coordinator's answer to a command.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "answer", rename_all = "snake_case")]
+pub enum Answer {
+    /// Answer to Propose and Refresh.
+    Decided { entry: EntryId, decision: Decision },
+    /// Answer to Register.
+    Epoch {
+        /// The number that identifies this observer or actuator instance in its later commands.
+        epoch: u64,
+    },
+    /// Answer to Claim.
+    Claimed { confirmation: ClaimConfirmation },
+    /// Answer to AcquireLease, QueueLease and RenewLease.
+    Leased {
+        /// One fencing token per leased scope.
+        tokens: BTreeMap<Scope, FencingToken>,
+        /// When the lease expires, on the coordinator's clock.
+        expires_at: Timestamp,
+        /// When a waiter with higher priority preempts the lease. A renewal cannot extend it beyond
+        /// this time.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        preempt_at: Option<Timestamp>,
+    },
+    /// Answer to QueueLease while the request is queued.
+    Waiting {
+        /// Number of waiters ahead of this one that want one of its scopes, capped at 1000.
+        position: u32,
+        /// The place in the queue expires at this coordinator time unless the client repeats the
+        /// request.
+        lapses_at: Timestamp,
+    },
+    /// The command succeeded.
+    Done,
+    /// The command was refused.
+    Refused { violations: Vec<Violation> },
+    /// The command takes effect only if another admin confirms the request with this id.
+    AwaitingSecondAdmin { request: String },
+    /// Answer to [`Command::ShareClusters`].
+    Shared { share: Share },
+}
+
+/// A change of the ledger.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct LedgerChange {
+    /// Rises by one with every change, without gaps.
+    pub revision: u64,
+    /// The entry after the change.
+    pub entry: LedgerEntry,
+    /// The signed permit, when the entry is Permitted.
+    pub permit: Option<Permit>,
+}
+
+/// An answer to a watch.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct WatchPage {
+    /// Changes after the requested revision, in order and without gaps, except that an observer or
+    /// actuator gets only those of its cluster.
+    pub changes: Vec<LedgerChange>,
+    /// The revision to pass to the next watch.
+    pub revision: u64,
+    /// True if the requested changes are no longer kept. Read the whole ledger, then continue from
+    /// `revision`.
+    pub compacted: bool,
+    /// The coordinator's time. Nodes of earlier releases do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub now: Option<Timestamp>,
+}
+
+/// The public view of a lease.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct LeaseView {
+    pub scope: Scope,
+    /// The ledger entry or the client that holds the lease.
+    pub holder: String,
+    pub token: FencingToken,
+    /// When the lease expires, on the coordinator's clock.
+    pub expires_at: Timestamp,
+    /// The first hundred requests that wait for the lease, in order.
+    pub waiting: Vec<String>,
+    /// When a waiter with higher priority preempts the lease, unless its action is claimed first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preempt_at: Option<Timestamp>,
+}
+
+/// The state of the emergency stop (STOP).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct StopView {
+    /// True until an operator releases STOP.
+    pub set: bool,
+    /// Increases by one each time STOP is set.
+    pub epoch: u64,
+    /// True if undos may continue during STOP.
+    #[serde(default)]
+    pub keep_undos: bool,
+    /// The principal that set STOP.
+    pub by: String,
+    /// Number of claims whose writes may still be in flight. The status is "stopping" until it
+    /// is 0.
+    pub open_claims: u32,
+    /// True if STOP is set, but a write may still be in flight or a cluster has not confirmed that
+    /// it rejects older writes.
+    #[serde(default)]
+    pub stopping: bool,
+    /// The fencing token that the last STOP issued. Clusters must reject writes with a lower token,
+    /// which includes all writes permitted before that STOP.
+    #[serde(default)]
+    pub fence_token: FencingToken,
+    /// Clusters that have confirmed that they reject writes from before this STOP.
+    #[serde(default)]
+    pub fences_confirmed: Vec<ClusterName>,
+    /// Clusters whose actuator must still raise its fences to `fence_token` and send
+    /// [`Command::FenceRaised`].
+    #[serde(default)]
+    pub fences_missing: Vec<ClusterName>,
+    /// Who released the last STOP.
+    #[serde(default)]
+    pub released_by: String,
+    /// The phases and grants that the last STOP took, as far as the agents still lack them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub taken: Vec<HeldAutonomy>,
+    /// What has happened since, if `taken` can no longer be restored in one step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_restorable: Option<String>,
+}
+
+/// An agent's autonomy phase and its progress towards promotion, as shown to clients.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PhaseView {
+    /// The current autonomy phase and the agent's track record.
+    pub state: PhaseState,
+    /// Progress towards the next promotion.
+    pub gate: GateReading,
+    /// Diagnoses that await human review, the most urgent first; at most a hundred.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub judgements_due: Vec<JudgementDue>,
+}
+
+/// An open circuit breaker. It blocks actions in a cluster until an operator sends
+/// [`Command::ResetBreaker`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BreakerView {
+    /// When the circuit breaker opened, on the coordinator's clock.
+    pub since: Timestamp,
+    /// Why the circuit breaker opened.
+    pub why: String,
+}
+
+/// A summary of the coordinator's state.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct CoordinatorStatus {
+    /// The coordinator's replicated clock. Observers and agents use it to timestamp cluster
+    /// snapshots and evidence.
+    pub now: Timestamp,
+    /// Revision of the ledger.
+    pub revision: u64,
+    /// The leader's node id, when there is one.
+    pub leader: Option<u64>,
+    /// Rises with every restore from backup.
+    pub restore_epoch: u64,
+    /// True if the coordinator uses the demo CA.
+    pub demonstration: bool,
+    pub stop: StopView,
+    pub phases: BTreeMap<AgentKind, PhaseView>,
+    /// Active leases: all that ledger entries hold, and the first thousand held by external tools.
+    pub leases: Vec<LeaseView>,
+    /// Total number of live leases.
+    #[serde(default)]
+    pub leases_total: u64,
+    /// Number of violations of each invariant since counting began. An invariant that is not listed
+    /// was never violated.
+    pub violations: BTreeMap<Invariant, u64>,
+    /// Age of each cluster's newest snapshot from its observer, in milliseconds.
+    pub facts_age_ms: BTreeMap<ClusterName, i64>,
+    /// Time since each cluster's last report arrived, in milliseconds. An idle cluster reports often,
+    /// but its snapshot can be minutes old. Empty until all nodes know rule level 16.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub report_age_ms: BTreeMap<ClusterName, i64>,
+    /// The epoch of each cluster's active actuator; 0 if none has registered.
+    #[serde(default)]
+    pub actuator_epochs: BTreeMap<ClusterName, u64>,
+    /// Clusters whose breaker is open.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub breakers: BTreeMap<ClusterName, BreakerView>,
+    /// Rises with every [`Command::SetPolicy`].
+    #[serde(default)]
+    pub policy_version: u64,
+    /// The ledger is backed up as far as this revision ([`Command::BackupTaken`]).
+    #[serde(default)]
+    pub backup_revision: u64,
+    /// After a restore from backup, the steps that remain before actuators can execute actions
+    /// again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreView>,
+    /// The clusters that were added with a token, and the caps of clusters.
+    #[serde(default, skip_serializing_if = "Fleet::is_empty")]
+    pub fleet: Fleet,
+    /// The workloads that are on hold.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub holds: BTreeMap<ServiceId, Hold>,
+}

@@ -1,0 +1,11 @@
+//! Telemetry, and what detection derives from it.
+
+pub mod alert;
+pub mod anomaly;
+pub mod clues;
+pub mod graph;
+pub mod request_metrics;
+pub mod signal;
+pub mod telemetry_coverage;
+pub mod usage_history;
+pub mod workload_names;

@@ -1,0 +1,408 @@
+//! Tracks the alerts of the user's own rules until they are resolved.
+
+mod heartbeat;
+mod meaning;
+mod nodes;
+#[cfg(test)]
+mod tests;
+
+use crate::detector::ServiceTable;
+use crate::intake::measure::values_of;
+use heartbeat::Heartbeat;
+use meaning::{is_heartbeat, object_labels, symptom_of};
+use nodes::FailedNode;
+use picket_core::alert::{
+    ANNOTATION_ATTRIBUTE_PREFIX, ENDS_AT_ATTRIBUTE, EXPRESSION_ATTRIBUTE, FINGERPRINT_ATTRIBUTE,
+    LABEL_ATTRIBUTE_PREFIX, Level, STARTS_AT_ATTRIBUTE, STATUS_ATTRIBUTE, STATUS_RESOLVED,
+};
+use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
+use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::signal::{LogRecord, Resource, Signal};
+use picket_core::time::Timestamp;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Limit that applies separately to the numbers of firing alerts, resolved alerts and heartbeat
+/// alerts.
+const ALERTS_MAX: usize = 10_000;
+/// Alertmanager repeats a firing alert every few hours. An alert that is not repeated for this long
+/// counts as resolved.
+const EXPIRY_MS: i64 = 26 * 3_600_000;
+/// A recovered node remains the cause of its workloads' alerts for this long, because they resolve
+/// at different times.
+const RECOVERED_NODE_BLAMED_FOR_MS: i64 = 15 * 60_000;
+/// Maximum length of an annotation or rule expression, in characters.
+const ANNOTATION_CHARS_MAX: usize = 400;
+const ALERT_NAME_CHARS_MAX: usize = 200;
+/// Maximum number of different texts in one anomaly. A rule may fire for hundreds of pods.
+const TEXTS_PER_ANOMALY_MAX: usize = 3;
+
+/// Cluster and fingerprint of an alert.
+type AlertKey = (ClusterName, String);
+
+#[derive(Clone, Debug)]
+struct FiringAlert {
+    name: String,
+    service: ServiceId,
+    pod: Option<String>,
+    node: Option<String>,
+    symptom: Symptom,
+    object: Option<String>,
+    level: Level,
+    /// Name and annotations.
+    text: String,
+    since: Timestamp,
+    last_seen: Timestamp,
+    /// When the alert was resolved. Only node alerts are kept after that.
+    ended: Option<Timestamp>,
+    /// The failed node that caused this alert.
+    taken_down_by: Option<ServiceId>,
+}
+
+impl FiringAlert {
+    /// Returns false for alerts about disks and certificates, which a node failure does not cause.
+    const fn can_result_from_node_failure(&self) -> bool {
+        !matches!(
+            self.symptom,
+            Symptom::DiskFilling | Symptom::CertificateExpiring
+        )
+    }
+}
+
+/// All alerts of the clusters that a detector watches.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AlertTracker {
+    firing: BTreeMap<AlertKey, FiringAlert>,
+    /// End times of resolved alerts, used to ignore notifications that arrive late.
+    ended: BTreeMap<AlertKey, Timestamp>,
+    heartbeats: BTreeMap<(ClusterName, String), Heartbeat>,
+    /// Number of alerts dropped because a limit was reached.
+    pub left_out: u64,
+}
+
+impl AlertTracker {
+    /// Processes an alert. Returns false if the signal is not an alert.
+    pub fn observe(
+        &mut self,
+        signal: &Signal,
+        workload_of: impl FnOnce(&Resource) -> ServiceId,
+    ) -> bool {
+        let Signal::Log(log) = signal else {
+            return false;
+        };
+        let [Some(status), Some(fingerprint)] =
+            values_of(&log.attributes, [STATUS_ATTRIBUTE, FINGERPRINT_ATTRIBUTE])
+        else {
+            return false;
+        };
+        let key = (log.resource.service.cluster.clone(), fingerprint.to_owned());
+        let name = label(log, "alertname").unwrap_or_default();
+        let is_over = status == STATUS_RESOLVED;
+        if is_heartbeat(name) {
+            self.observe_heartbeat(
+                (key.0, truncate(name, ALERT_NAME_CHARS_MAX)),
+                is_over,
+                log.at,
+            );
+        } else if is_over {
+            self.resolve_alert(
+                key,
+                time_attribute(log, ENDS_AT_ATTRIBUTE).unwrap_or(log.at),
+                log.at,
+            );
+        } else if !log.resource.service.name.is_empty() && !is_ignored(log, name) {
+            self.record_firing_alert(key, log, name, workload_of(&log.resource));
+        }
+        true
+    }
+
+    fn observe_heartbeat(&mut self, key: (ClusterName, String), is_over: bool, at: Timestamp) {
+        if let Some(heartbeat) = self.heartbeats.get_mut(&key) {
+            if is_over {
+                heartbeat.mark_resolved(at)
+            } else {
+                heartbeat.record_arrival(at)
+            }
+        } else if self.heartbeats.len() >= ALERTS_MAX {
+            self.left_out += 1;
+        } else if !is_over {
+            self.heartbeats.insert(key, Heartbeat::new(at));
+        }
+    }
+
+    fn resolve_alert(&mut self, key: AlertKey, until: Timestamp, at: Timestamp) {
+        match self.firing.get_mut(&key) {
+            // The alert has fired again since it was resolved.
+            Some(alert) if alert.since > until => return,
+            Some(alert) if alert.symptom == Symptom::NodeUnavailable => {
+                alert.ended = Some(alert.ended.unwrap_or(at))
+            }
+            _ => {
+                self.firing.remove(&key);
+            }
+        }
+        if self.ended.len() >= ALERTS_MAX {
+            self.ended.pop_first();
+        }
+        self.ended.insert(key, until);
+    }
+
+    fn record_firing_alert(
+        &mut self,
+        key: AlertKey,
+        log: &LogRecord,
+        name: &str,
+        service: ServiceId,
+    ) {
+        let started = time_attribute(log, STARTS_AT_ATTRIBUTE);
+        let since = started.unwrap_or(log.at);
+        if self.ended.get(&key).is_some_and(|until| since <= *until) {
+            return;
+        }
+        if let Some(known) = self.firing.get_mut(&key)
+            && (started.is_none() || known.since >= since)
+            && known.ended.is_none()
+        {
+            known.last_seen = known.last_seen.max(log.at);
+            return;
+        }
+        if self.firing.len() >= ALERTS_MAX && !self.firing.contains_key(&key) {
+            self.left_out += 1;
+            return;
+        }
+        let resource = &log.resource;
+        let symptom = symptom_of(name, resource.service.kind() == Some("Node"));
+        let object = object_labels(symptom)
+            .iter()
+            .find_map(|name| label(log, name))
+            .unwrap_or(name);
+        let alert = FiringAlert {
+            name: truncate(name, ALERT_NAME_CHARS_MAX),
+            service,
+            pod: resource.pod.clone(),
+            node: resource.node.clone(),
+            symptom,
+            object: Some(truncate(object, ALERT_NAME_CHARS_MAX))
+                .filter(|object| !object.is_empty()),
+            level: Level::from_severity_number(log.severity),
+            text: describe_alert(log, name),
+            since,
+            last_seen: log.at,
+            ended: None,
+            taken_down_by: None,
+        };
+        self.firing.insert(key, alert);
+    }
+
+    /// Returns the firing alerts as anomalies, one per workload, rule and object.
+    pub fn anomalies(&mut self, now: Timestamp, services: &ServiceTable) -> Vec<Anomaly> {
+        self.remove_expired(now);
+        for alert in self.firing.values_mut() {
+            if let Some(owner) = owner_of_claim(&alert.service, services) {
+                alert.service = owner;
+            }
+        }
+        let mut failed: Vec<FailedNode> = self
+            .firing
+            .values()
+            .filter_map(FailedNode::from_alert)
+            .collect();
+        failed.sort_by_key(|node| node.is_address);
+        nodes::attribute_alerts_to_failed_nodes(self.firing.values_mut(), &failed, services);
+        let mut grouped: BTreeMap<_, Vec<&FiringAlert>> = BTreeMap::new();
+        for alert in self.firing.values() {
+            let key = (&alert.service, alert.symptom, &alert.object, &alert.name);
+            grouped.entry(key).or_default().push(alert);
+        }
+        grouped
+            .into_values()
+            .filter_map(|group| anomaly_from_group(group, now))
+            .chain(
+                self.heartbeats
+                    .iter()
+                    .filter_map(|((cluster, name), heartbeat)| {
+                        missing_heartbeat_anomaly(cluster, name, heartbeat, now)
+                    }),
+            )
+            .collect()
+    }
+
+    fn remove_expired(&mut self, now: Timestamp) {
+        let causes = nodes::nodes_causing_alerts(self.firing.values());
+        self.firing.retain(|_, alert| {
+            let lingers = |ended: Timestamp| {
+                now.since_ms(ended) <= RECOVERED_NODE_BLAMED_FOR_MS
+                    && causes.contains(&alert.service)
+            };
+            now.since_ms(alert.last_seen) <= EXPIRY_MS && alert.ended.is_none_or(lingers)
+        });
+        let nodes: Vec<ServiceId> = self
+            .firing
+            .values()
+            .filter_map(FailedNode::from_alert)
+            .map(|node| node.id)
+            .collect();
+        for alert in self.firing.values_mut().filter(|alert| {
+            alert
+                .taken_down_by
+                .as_ref()
+                .is_some_and(|node| !nodes.contains(node))
+        }) {
+            alert.taken_down_by = None;
+        }
+        self.ended
+            .retain(|_, until| now.since_ms(*until) <= EXPIRY_MS);
+        self.heartbeats
+            .retain(|_, heartbeat| !heartbeat.is_expired(now));
+    }
+}
+
+/// Returns true for alerts with severity `none`, which only control Alertmanager, and for Grafana's
+/// contact point test.
+fn is_ignored(log: &LogRecord, name: &str) -> bool {
+    let is_without_severity =
+        label(log, "severity").is_some_and(|severity| severity.eq_ignore_ascii_case("none"));
+    is_without_severity || (name == "TestAlert" && label(log, "instance") == Some("Grafana"))
+}
+
+/// Finds the workload that uses a volume claim from telemetry, because alerts on claims do not name
+/// it.
+fn owner_of_claim(claim: &ServiceId, services: &ServiceTable) -> Option<ServiceId> {
+    let name = claim.name.strip_prefix("PersistentVolumeClaim/")?;
+    let near = services
+        .iter()
+        .filter(|(id, _)| id.cluster == claim.cluster && id.namespace == claim.namespace);
+    near.into_iter()
+        .find(|(_, state)| state.has_volume(name))
+        .map(|(id, _)| id.clone())
+}
+
+fn anomaly_from_alert(alert: &FiringAlert, now: Timestamp) -> Anomaly {
+    let falls = matches!(
+        alert.symptom,
+        Symptom::ReplicasUnavailable | Symptom::NodeUnavailable | Symptom::DiskFilling
+    );
+    Anomaly {
+        service: alert.service.clone(),
+        pod: alert.pod.clone(),
+        symptom: alert.symptom,
+        detector: DetectorKind::Alert,
+        series: alert.text.clone(),
+        score: alert.level.score(),
+        direction: if falls {
+            Direction::Down
+        } else {
+            Direction::Up
+        },
+        value: 1.0,
+        expected: 0.0,
+        onset: alert.since.min(now),
+        last_seen: alert.last_seen.min(now),
+        peer: alert.taken_down_by.clone(),
+        object: alert.object.clone(),
+        alert: Some(alert.name.clone()),
+    }
+}
+
+/// Merges the alerts of one rule. The most severe provides the score, and its text comes first.
+fn anomaly_from_group(mut group: Vec<&FiringAlert>, now: Timestamp) -> Option<Anomaly> {
+    group.sort_by_key(|alert| (Reverse(alert.level), alert.since));
+    let (leading, others) = group.split_first()?;
+    let mut anomaly = anomaly_from_alert(leading, now);
+    let mut texts = BTreeSet::from([&leading.text]);
+    for alert in others {
+        merge_alert(&mut anomaly, alert, now);
+        if texts.insert(&alert.text) && texts.len() <= TEXTS_PER_ANOMALY_MAX {
+            anomaly.series += &format!("; also {}", alert.text);
+        }
+    }
+    if texts.len() > TEXTS_PER_ANOMALY_MAX {
+        anomaly.series += &format!("; and {} more", texts.len() - TEXTS_PER_ANOMALY_MAX);
+    }
+    Some(anomaly)
+}
+
+fn merge_alert(known: &mut Anomaly, alert: &FiringAlert, now: Timestamp) {
+    if known.pod != alert.pod {
+        known.pod = None;
+    }
+    known.value += 1.0;
+    known.onset = known.onset.min(alert.since);
+    known.last_seen = known.last_seen.max(alert.last_seen.min(now));
+    known.peer = known.peer.take().or_else(|| alert.taken_down_by.clone());
+}
+
+fn missing_heartbeat_anomaly(
+    cluster: &ClusterName,
+    name: &str,
+    heartbeat: &Heartbeat,
+    now: Timestamp,
+) -> Option<Anomaly> {
+    let since = heartbeat.missing_since(now)?;
+    Some(Anomaly {
+        service: ServiceId::of_workload(cluster.clone(), "", "Alert", name),
+        pod: None,
+        symptom: Symptom::AlertsSilent,
+        detector: DetectorKind::Alert,
+        series: format!(
+            "{name}: it came before, and its absence means that other alerts may not arrive either"
+        ),
+        score: Level::Warning.score(),
+        direction: Direction::Down,
+        value: 0.0,
+        expected: 1.0,
+        onset: since.min(now),
+        last_seen: heartbeat.last_arrival().min(now),
+        peer: None,
+        object: Some(name.to_owned()),
+        alert: Some(name.to_owned()),
+    })
+}
+
+/// Joins the alert's name, annotations, rule expression and runbook link.
+fn describe_alert(log: &LogRecord, name: &str) -> String {
+    let annotation = |name: &str| {
+        log.attributes
+            .get(&format!("{ANNOTATION_ATTRIBUTE_PREFIX}{name}"))
+            .map(|text| truncate(text, ANNOTATION_CHARS_MAX))
+            .filter(|t| !t.is_empty())
+    };
+    let mut parts: Vec<String> = Vec::new();
+    for part in ["summary", "description", "message"]
+        .into_iter()
+        .filter_map(annotation)
+    {
+        if !parts.contains(&part) {
+            parts.push(part);
+        }
+    }
+    let rule = log
+        .attributes
+        .get(EXPRESSION_ATTRIBUTE)
+        .map(|rule| format!("rule: {}", truncate(rule, ANNOTATION_CHARS_MAX)));
+    let runbook = annotation("runbook_url")
+        .or_else(|| annotation("runbook"))
+        .map(|runbook| format!("runbook: {runbook}"));
+    parts.extend(rule.into_iter().chain(runbook));
+    let name = truncate(name, ALERT_NAME_CHARS_MAX);
+    if parts.is_empty() {
+        name
+    } else {
+        format!("{name}: {}", parts.join("; "))
+    }
+}
+
+fn truncate(text: &str, characters_max: usize) -> String {
+    text.trim().chars().take(characters_max).collect()
+}
+
+fn label<'a>(log: &'a LogRecord, name: &str) -> Option<&'a str> {
+    log.attributes
+        .get(&format!("{LABEL_ATTRIBUTE_PREFIX}{name}"))
+        .map(String::as_str)
+        .filter(|text| !text.is_empty())
+}
+
+fn time_attribute(log: &LogRecord, attribute: &str) -> Option<Timestamp> {
+    log.attributes.get(attribute)?.parse().ok().map(Timestamp)
+}

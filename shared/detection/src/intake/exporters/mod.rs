@@ -1,0 +1,238 @@
+//! Converts Prometheus samples into the metric points that OpenTelemetry senders produce. This is
+//! the first step of detection.
+//!
+//! The samples of one scrape arrive in any order and in several remote write requests. This module
+//! combines the samples that belong together.
+
+mod containers;
+mod expiring_map;
+mod histograms;
+#[cfg(test)]
+mod library_tests;
+mod objects;
+mod replicas;
+mod sample;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub use table::{raw_queried_series_names, supported_series_names};
+
+use crate::intake::keys::KeyMap;
+use containers::{ContainerMetricConverter, ContainerSeries};
+use histograms::{RequestHistogramBuilder, RequestSeries};
+use objects::{ObjectMetricConverter, ObjectSeriesKind};
+use picket_core::config::OwnRequestMetric;
+use picket_core::request_metrics::{
+    CountedRequests, RequestMetric, RequestSources, request_metrics,
+};
+use picket_core::signal::{MetricPoint, MetricValue, Signal};
+use picket_core::time::Timestamp;
+use replicas::{ReplicaSelector, Scraper};
+use sample::Sample;
+use std::collections::hash_map::Entry;
+use table::{Conversion, rule_for_series};
+
+/// Time in ms without samples after which state is removed.
+const STATE_EXPIRY_MS: i64 = 600_000;
+/// Maximum number of series whose labels are read only once. Those of further series are read for
+/// every sample.
+const KNOWN_SERIES_MAX: usize = 500_000;
+
+/// What the labels of a series say. It holds nothing that its next sample could not restore.
+#[derive(Clone, Debug)]
+struct KnownSeries {
+    scraper: Option<Scraper>,
+    /// `None` if the labels do not fit the rule for the name.
+    meaning: Option<SeriesMeaning>,
+    /// Whether it had a sample since state was last removed.
+    is_reported: bool,
+}
+
+#[derive(Clone, Debug)]
+enum SeriesMeaning {
+    Requests(RequestSeries),
+    Container(ContainerSeries),
+    Object(ObjectSeriesKind),
+}
+
+impl KnownSeries {
+    /// Returns `None` if the series is not read.
+    fn read(sample: &Sample<'_>, requests: &[RequestMetric]) -> Option<Self> {
+        let meaning = match rule_for_series(sample.name).map(|rule| &rule.becomes) {
+            Some(Conversion::OfContainer(kind)) => {
+                ContainerSeries::read(sample, *kind).map(SeriesMeaning::Container)
+            }
+            Some(Conversion::OfObject(kind)) => Some(SeriesMeaning::Object(*kind)),
+            None => {
+                let read = |metric| RequestSeries::read(sample, metric);
+                Some(SeriesMeaning::Requests(requests.iter().find_map(read)?))
+            }
+        };
+        Some(Self {
+            scraper: Scraper::of(sample),
+            meaning,
+            is_reported: true,
+        })
+    }
+}
+
+/// Converts the Prometheus samples of one cluster.
+#[derive(Clone, Debug)]
+pub struct PrometheusSampleConverter {
+    requests: Vec<RequestMetric>,
+    sources: RequestSources,
+    known: KeyMap<KnownSeries>,
+    replicas: ReplicaSelector,
+    containers: ContainerMetricConverter,
+    histograms: RequestHistogramBuilder,
+    objects: ObjectMetricConverter,
+    newest: Timestamp,
+    expired_at: Timestamp,
+    ignored: u64,
+}
+
+impl Default for PrometheusSampleConverter {
+    fn default() -> Self {
+        Self::new(&[])
+    }
+}
+
+impl PrometheusSampleConverter {
+    /// Creates a converter that also reads the user's metrics of requests.
+    #[must_use]
+    pub fn new(own: &[OwnRequestMetric]) -> Self {
+        Self {
+            requests: request_metrics(own),
+            sources: RequestSources::default(),
+            known: KeyMap::default(),
+            replicas: ReplicaSelector::default(),
+            containers: ContainerMetricConverter::default(),
+            histograms: RequestHistogramBuilder::default(),
+            objects: ObjectMetricConverter::default(),
+            newest: Timestamp::default(),
+            expired_at: Timestamp::default(),
+            ignored: 0,
+        }
+    }
+
+    /// Returns the metric points for which this signal was the last missing sample. Returns `None`
+    /// if the signal is not a Prometheus sample and needs no conversion.
+    pub fn convert_signal(&mut self, signal: &Signal) -> Option<Vec<MetricPoint>> {
+        let mut points = Vec::new();
+        let is_sample = self.convert(signal, &mut |signal| {
+            if let Signal::Metric(point) = signal {
+                points.push(point.clone());
+            }
+        });
+        is_sample.then_some(points)
+    }
+
+    /// Like [`Self::convert_signal`], but lends the points to `each`. Returns false if the signal
+    /// is not a Prometheus sample.
+    pub(crate) fn convert(&mut self, signal: &Signal, each: &mut dyn FnMut(&Signal)) -> bool {
+        let Signal::Metric(point) = signal else {
+            return false;
+        };
+        let Some(sample) = Sample::from_point(point) else {
+            return self.convert_collected(point, each);
+        };
+        self.remove_expired_state(sample.at);
+        let has_room = self.known.len() < KNOWN_SERIES_MAX;
+        let mut unstored;
+        let series = match self.known.entry(sample.key()) {
+            Entry::Occupied(known) => Some(known.into_mut()),
+            Entry::Vacant(place) if has_room => {
+                KnownSeries::read(&sample, &self.requests).map(|series| place.insert(series))
+            }
+            Entry::Vacant(_) => {
+                unstored = KnownSeries::read(&sample, &self.requests);
+                unstored.as_mut()
+            }
+        };
+        let Some(series) = series else {
+            self.ignored += 1;
+            return true;
+        };
+        series.is_reported = true;
+        if let Some(scraper) = series.scraper
+            && !self.replicas.is_selected(scraper, sample.at)
+        {
+            self.ignored += 1;
+            return true;
+        }
+        let mut points = Vec::new();
+        match &mut series.meaning {
+            Some(SeriesMeaning::Requests(series)) => {
+                let metric = &self.requests[series.rank];
+                let all = self.histograms.convert(&sample, series, metric).into_iter();
+                points.extend(all.filter_map(|point| self.sources.select(metric, point)));
+            }
+            Some(SeriesMeaning::Container(series)) => {
+                self.containers.convert(&sample, series, each)
+            }
+            Some(SeriesMeaning::Object(kind)) => self.objects.convert(&sample, *kind, &mut points),
+            None => {}
+        }
+        for point in points {
+            each(&Signal::Metric(point));
+        }
+        true
+    }
+
+    /// Converts a metric of served requests that a Collector has scraped and sent over OTLP.
+    /// Returns false for any other point.
+    fn convert_collected(&mut self, point: &MetricPoint, each: &mut dyn FnMut(&Signal)) -> bool {
+        let mut named = self.requests.iter().filter(|metric| {
+            metric.name == point.name && !matches!(metric.counts, CountedRequests::Sent(..))
+        });
+        let Some(metric) = named.next() else {
+            return false;
+        };
+        // The quantiles of a summary.
+        if matches!(point.value, MetricValue::Gauge { .. }) {
+            return false;
+        }
+        if let Some(requests) = metric.read_labels(|name| point.attributes.value(name)) {
+            let (resource, value) = (point.resource.clone(), point.value.clone());
+            let mut converted = metric.point(resource, &requests, point.at, value);
+            // Nothing sums these series, so their labels must keep them apart.
+            let all = point.attributes.pairs().chain(converted.attributes.pairs());
+            converted.attributes = all
+                .map(|(key, text)| (key.to_owned(), text.to_owned()))
+                .collect();
+            if let Some(used) = self.sources.select(metric, converted) {
+                each(&Signal::Metric(used));
+            }
+        }
+        true
+    }
+
+    /// Returns the number of samples that no rule read: those of unknown series, and those of the
+    /// second Prometheus of a pair.
+    #[must_use]
+    pub const fn ignored_samples(&self) -> u64 {
+        self.ignored
+    }
+
+    /// Returns the number of samples of requests that were dropped because too many series are tracked.
+    #[must_use]
+    pub const fn dropped_points(&self) -> u64 {
+        self.histograms.left_out
+    }
+
+    fn remove_expired_state(&mut self, at: Timestamp) {
+        self.newest = self.newest.max(at);
+        if self.newest.since_ms(self.expired_at) < STATE_EXPIRY_MS / 2 {
+            return;
+        }
+        self.expired_at = self.newest;
+        let oldest = self.newest.plus_ms(-STATE_EXPIRY_MS);
+        self.known
+            .retain(|_, series| std::mem::take(&mut series.is_reported));
+        self.replicas.remove_older_than(oldest);
+        self.containers.remove_older_than(oldest);
+        self.histograms.remove_older_than(oldest);
+        self.objects.remove_older_than(oldest);
+    }
+}

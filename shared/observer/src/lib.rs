@@ -1,0 +1,598 @@
+//! The observer maintains the service graph, reports the state of each service (its "facts") to the
+//! coordinator and grades actions. It is deterministic, read-only and uses no model.
+//!
+//! Architecture invariant: this crate reads no clock and never waits. The caller passes the time to
+//! `step`.
+
+mod activity;
+mod containment;
+mod evidence;
+mod facts;
+mod failures;
+mod first_scan;
+mod foreign_changes;
+mod grading;
+mod isolated;
+mod names;
+mod objects;
+mod outbox;
+mod paging;
+mod problems;
+mod published;
+mod rest;
+mod revision_health;
+mod security_rules;
+mod watching;
+
+pub use objects::ObjectPublisher;
+
+use crate::grading::WatchedAction;
+use activity::ActivityPublisher;
+use containment::SuspectPod;
+use failures::{Observations, SuspectedFailures};
+use foreign_changes::ExternalChangeTracker;
+use isolated::IsolatedPods;
+use names::PublishedNames;
+use outbox::CONCURRENT_PUTS;
+use picket_core::action::Digest;
+use picket_core::anomaly::{Anomaly, Symptom};
+use picket_core::cluster_problem::ClusterProblem;
+use picket_core::coordination::{Answer, Command, LedgerEntry};
+use picket_core::facts::ClusterFacts;
+use picket_core::graph::ServiceGraph;
+use picket_core::ids::{ClusterName, EntryId, ServiceId};
+use picket_core::incident_record::Freshness;
+use picket_core::outcome::Outcome;
+use picket_core::pods::WorkloadPods;
+use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult};
+use picket_core::severity::has_impact;
+use picket_core::signal::{Signal, SignalBatch};
+use picket_core::time::Timestamp;
+use picket_detection::edges::CallEdgeFinder;
+use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
+use picket_detection::{Acceptance, DetectionSettings, Detector};
+use picket_inventory::activity::ActivitySource;
+use picket_inventory::published::ObjectSource;
+use problems::ProblemIncidents;
+use published::ServicePublisher;
+use revision_health::RevisionHealthTracker;
+use security_rules::FiredRules;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The settings of an observer.
+#[derive(Clone, Debug)]
+pub struct ObserverSettings {
+    /// The cluster that the observer watches.
+    pub cluster: ClusterName,
+    /// The observer's name, which becomes part of the name of its durable consumer on the bus.
+    pub name: String,
+    /// Event time between two reports of the cluster's state to the coordinator.
+    pub facts_period_ms: i64,
+    /// Event time between two publications of the service graph. An edge without calls is removed
+    /// after twenty such intervals.
+    pub graph_refresh_ms: i64,
+    /// Event time between two updates of the baselines.
+    pub tick_ms: i64,
+    /// How long the observer monitors a service after an action, in ms.
+    pub monitor_window_ms: i64,
+    pub detection: DetectionSettings,
+}
+
+/// A standby observer takes over after the active one has missed this many reports of the cluster's
+/// state.
+const MISSED_REPORTS_BEFORE_TAKEOVER: i64 = 4;
+/// An edge of the service graph is removed after this many refresh intervals without a call.
+const IDLE_REFRESHES_BEFORE_EDGE_EXPIRY: i64 = 20;
+/// The time between two checks for problems in the cluster's API.
+const PROBLEM_SCAN_INTERVAL_MS: i64 = 5_000;
+/// A host counts as failing for this long after a failed call.
+const FAILED_HOST_AGE_MS_MAX: i64 = 5 * 60_000;
+/// The time between two updates of the names of workloads.
+const WORKLOAD_NAMES_INTERVAL_MS: i64 = 10_000;
+/// Agents cannot detect current problems from telemetry that is older than this.
+const TELEMETRY_AGE_MS_MAX: i64 = 120_000;
+/// The time between two polls of the cluster's metrics API.
+const METRICS_API_INTERVAL_MS: i64 = 30_000;
+/// The metrics API is not used if telemetry has contained container metrics within this time.
+const CONTAINER_METRICS_AGE_MS_MAX: i64 = 600_000;
+
+/// The observer of one cluster.
+#[derive(Debug)]
+pub struct Observer<B, C, R> {
+    settings: ObserverSettings,
+    bus: B,
+    coordinator: C,
+    reader: R,
+    intake: TelemetryConsumer,
+    /// Whether the last pull returned old telemetry, so that more may wait.
+    is_behind: bool,
+    detector: Detector,
+    edges: CallEdgeFinder,
+    graph: ServiceGraph,
+    active: Vec<Anomaly>,
+    epoch: Option<u64>,
+    /// When another observer took over. This observer stays on standby until the active one stops
+    /// reporting the cluster's state.
+    standby_since: Option<Timestamp>,
+    seq: u64,
+    revision: u64,
+    has_read_ledger: bool,
+    watches: BTreeMap<EntryId, (ServiceId, WatchedAction)>,
+    /// The watched actions that were already graded `Recovered` or `NoEffect`. The observer still
+    /// looks for harm until their monitoring window ends.
+    settled: BTreeSet<EntryId>,
+    /// The pods of each action's target when the action was permitted.
+    pods_at_permit: BTreeMap<EntryId, (Timestamp, WorkloadPods)>,
+    /// When the last successful read of the cluster began.
+    pods_read_at: Timestamp,
+    /// Actions that the last round found in the ledger and that are not watched yet.
+    pending_watches: Vec<LedgerEntry>,
+    suspects: BTreeMap<EntryId, SuspectPod>,
+    isolated: IsolatedPods,
+    fired_rules: FiredRules,
+    grades: Vec<(EntryId, Outcome)>,
+    foreign_changes: ExternalChangeTracker,
+    /// The last report of the cluster's state that the coordinator accepted.
+    posted: Option<ClusterFacts>,
+    /// Whether that report began with a full one, of which rule level 1 stores only some fields.
+    was_posted_in_full: bool,
+    published: ServicePublisher,
+    objects: Option<ObjectPublisher>,
+    activity: Option<ActivityPublisher>,
+    revision_health: RevisionHealthTracker,
+    /// The target services of open and recent actions, each with the last time at which it had an
+    /// open action.
+    targets: BTreeMap<ServiceId, Timestamp>,
+    idle_watches: rest::IdleWatches,
+    facts_at: Option<Timestamp>,
+    graph_at: Option<Timestamp>,
+    tick_at: Option<Timestamp>,
+    blind_sample_at: Option<Timestamp>,
+    problems: ProblemIncidents,
+    problems_at: Option<Timestamp>,
+    /// The result of the last scan; `None` if the problems are unknown.
+    listed_problems: Option<Vec<ClusterProblem>>,
+    failures: SuspectedFailures,
+    names: PublishedNames,
+    names_at: Option<Timestamp>,
+    usage_at: Option<Timestamp>,
+    /// The revision of the last acceptance of a new level that was read.
+    accepted_revision: u64,
+    /// The times of the newest telemetry signal and of the newest container metric, excluding those
+    /// that this observer published.
+    others_at: (Option<Timestamp>, Option<Timestamp>),
+}
+
+impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
+    /// Creates an observer. The first step registers it.
+    #[must_use]
+    pub fn new(settings: ObserverSettings, bus: B, coordinator: C, reader: R) -> Self {
+        let intake = TelemetryConsumer::new(&settings.name, &settings.cluster, false)
+            .with_request_metrics(&settings.detection.request_metrics);
+        let detector = Detector::new(settings.detection.clone());
+        Self {
+            settings,
+            bus,
+            coordinator,
+            reader,
+            intake,
+            is_behind: false,
+            detector,
+            edges: CallEdgeFinder::default(),
+            graph: ServiceGraph::default(),
+            active: Vec::new(),
+            epoch: None,
+            standby_since: None,
+            seq: 0,
+            revision: 0,
+            has_read_ledger: false,
+            watches: BTreeMap::new(),
+            settled: BTreeSet::new(),
+            pods_at_permit: BTreeMap::new(),
+            pods_read_at: Timestamp::default(),
+            pending_watches: Vec::new(),
+            suspects: BTreeMap::new(),
+            isolated: IsolatedPods::default(),
+            fired_rules: FiredRules::default(),
+            grades: Vec::new(),
+            foreign_changes: ExternalChangeTracker::default(),
+            posted: None,
+            was_posted_in_full: false,
+            published: ServicePublisher::default(),
+            objects: None,
+            activity: None,
+            revision_health: RevisionHealthTracker::default(),
+            targets: BTreeMap::new(),
+            idle_watches: rest::IdleWatches::default(),
+            facts_at: None,
+            graph_at: None,
+            tick_at: None,
+            blind_sample_at: None,
+            problems: ProblemIncidents::default(),
+            problems_at: None,
+            listed_problems: None,
+            failures: SuspectedFailures::default(),
+            names: PublishedNames::default(),
+            names_at: None,
+            usage_at: None,
+            accepted_revision: 0,
+            others_at: (None, None),
+        }
+    }
+
+    /// Also publishes the objects that the agents' checks ask for. Without a source, the results of
+    /// those checks are unknown.
+    #[must_use]
+    pub fn with_objects(mut self, source: Option<Arc<dyn ObjectSource>>) -> Self {
+        self.objects =
+            source.map(|source| ObjectPublisher::new(self.settings.cluster.clone(), source));
+        self
+    }
+
+    /// Also publishes log patterns and events. Without a source, there are no changes, and only the
+    /// events that arrive as telemetry.
+    #[must_use]
+    pub fn with_activity(mut self, source: Option<Arc<dyn ActivitySource>>) -> Self {
+        self.activity.get_or_insert_default().source = source;
+        self
+    }
+
+    /// Runs one round: ingests telemetry, updates the service graph, reports the cluster's state
+    /// and grades actions. A standby observer only updates its baselines until the active one stops
+    /// reporting.
+    ///
+    /// # Errors
+    /// Returns an error if a port is unavailable. The caller can call this again without loss.
+    pub async fn step(&mut self, now: Timestamp) -> PortResult<()> {
+        let epoch = match self.epoch {
+            Some(epoch) => epoch,
+            None if !self.should_register(now).await? => {
+                return self.ingest_telemetry(now).await;
+            }
+            None => self.register(now).await?,
+        };
+        if !self.pending_watches.is_empty() {
+            // A grade needs what the previous observer saw, even if no facts were accepted yet.
+            let (bus, cluster) = (&self.bus, &self.settings.cluster);
+            self.published.load_from_bus(bus, cluster, now).await?;
+        }
+        // Monitoring starts now and not at the beginning of the round that found the action,
+        // because that round may have taken long.
+        for entry in std::mem::take(&mut self.pending_watches) {
+            // For a change made through git, monitoring starts only once the change has reached the
+            // cluster. The coordinator enforces a timeout for that.
+            match self.has_change_reached_cluster(&entry).await {
+                Ok(true) if entry.work.action().kind().is_containment() => {
+                    self.begin_grading_containment(&entry, now);
+                }
+                Ok(true) => self.start_watching_action(&entry, now),
+                Ok(false) => self.pending_watches.push(entry),
+                Err(error) => {
+                    tracing::warn!(entry = %entry.id, %error, "failed to check whether the change was delivered");
+                    self.pending_watches.push(entry);
+                }
+            }
+        }
+        self.ingest_telemetry(now).await?;
+        self.fired_rules.expire(now);
+        if mark_if_due(&mut self.facts_at, now, self.settings.facts_period_ms) {
+            let reported = self.report_cluster_state(epoch, now).await;
+            if self.epoch.is_none() {
+                self.standby_since = Some(now);
+            }
+            reported?;
+            self.pods_read_at = now;
+        }
+        if mark_if_due(&mut self.graph_at, now, self.settings.graph_refresh_ms) {
+            self.publish_graph(now).await?;
+        }
+        self.publish_cluster_state(now).await?;
+        self.follow_ledger(now).await?;
+        let inspected = Box::pin(self.inspect_next_suspect(now)).await;
+        self.send_grades(epoch).await?;
+        inspected?;
+        Box::pin(self.isolated.step(&self.bus, &self.reader, now)).await?;
+        // These come last, because no action may wait for them.
+        if let Some(activity) = &mut self.activity {
+            activity.step(&self.bus, &self.settings.cluster, now).await;
+        }
+        match &mut self.objects {
+            Some(objects) => objects.step(&self.bus, now).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Reads one more part of the old telemetry that a restarted observer finds. Returns false if
+    /// none is left. A step reads only one part, and takes several round trips to the hub.
+    ///
+    /// # Errors
+    /// Returns an error if the bus is unavailable. The caller can call this again without loss.
+    pub async fn read_backlog(&mut self, now: Timestamp) -> PortResult<bool> {
+        if self.is_behind {
+            self.read_telemetry(now).await?;
+        }
+        Ok(self.is_behind)
+    }
+
+    /// Makes the next steps publish everything again, because the bus has lost its values.
+    pub fn forget_published(&mut self) {
+        self.published.forget_published();
+        self.names.forget_published();
+        self.problems.forget_published();
+        self.graph_at = None;
+        if let Some(activity) = &mut self.activity {
+            activity.forget_published();
+        }
+        if let Some(objects) = &mut self.objects {
+            objects.forget_published();
+        }
+    }
+
+    /// Publishes the incidents, names and metrics that come from the cluster's API.
+    async fn publish_cluster_state(&mut self, now: Timestamp) -> PortResult<()> {
+        let is_scan_due = mark_if_due(&mut self.problems_at, now, PROBLEM_SCAN_INTERVAL_MS);
+        if is_scan_due {
+            self.listed_problems = self.reader.problems(now).await;
+            self.search_suspects(now).await;
+        }
+        if is_scan_due && let Some(found) = &self.listed_problems {
+            let facts = self.posted.as_ref().map(|facts| &facts.services);
+            let is_seen_by_agents = self
+                .others_at
+                .0
+                .is_some_and(|at| now.since_ms(at) <= TELEMETRY_AGE_MS_MAX);
+            self.problems
+                .update(
+                    &self.bus,
+                    &self.settings.cluster,
+                    found,
+                    facts,
+                    is_seen_by_agents,
+                    now,
+                )
+                .await?;
+        }
+        if mark_if_due(&mut self.names_at, now, WORKLOAD_NAMES_INTERVAL_MS)
+            && let Some(names) = self.reader.names()
+        {
+            let news = self
+                .names
+                .update(&self.bus, &self.settings.cluster, &names, now)
+                .await?;
+            news.into_iter()
+                .for_each(|names| self.detector.register_workload(names));
+            let before = (self.graph.version(), self.graph.has_source());
+            self.edges
+                .resolve_probe_flows(&mut self.graph, &self.detector);
+            // The flows have already waited for the names, so what they add is published at once.
+            if (self.graph.version(), self.graph.has_source()) != before {
+                self.graph_at = None;
+            }
+        }
+        let is_measured_by_others = self
+            .others_at
+            .1
+            .is_some_and(|at| now.since_ms(at) <= CONTAINER_METRICS_AGE_MS_MAX);
+        if !is_measured_by_others && mark_if_due(&mut self.usage_at, now, METRICS_API_INTERVAL_MS) {
+            // All points have the same time, so their order does not matter.
+            let batches = self.reader.usage().await;
+            let keyed: Vec<_> = batches
+                .iter()
+                .map(|batch| (batch, Digest::of(&to_json_bytes(batch))))
+                .collect();
+            for together in keyed.chunks(CONCURRENT_PUTS) {
+                let mut sends = Vec::new();
+                for (batch, key) in together {
+                    sends.push(self.bus.publish(batch, key));
+                }
+                futures::future::try_join_all(sends).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn search_suspects(&mut self, now: Timestamp) {
+        self.edges
+            .forget_failures_before(now.plus_ms(-FAILED_HOST_AGE_MS_MAX));
+        // While the cluster is unknown, so is the end of a failure.
+        let (Some(problems), Some(posted)) = (&self.listed_problems, &self.posted) else {
+            return;
+        };
+        // The observer's own anomalies make the suspects known by the time an agent diagnoses.
+        let own = self.active.iter().filter(|a| has_impact(a.symptom));
+        let seen = Observations {
+            problems,
+            anomalies: own.chain(self.problems.anomalies_of_agents()).collect(),
+            graph: &self.graph,
+            edges: &self.edges,
+            facts: &posted.services,
+        };
+        self.failures.search(&self.reader, &seen, now).await;
+        self.problems.note_suspects(self.failures.found());
+    }
+
+    async fn register(&mut self, now: Timestamp) -> PortResult<u64> {
+        let id = format!("register-observer-{}-{}", self.settings.cluster, now.0);
+        match self
+            .coordinator
+            .submit(id.into(), Command::Register)
+            .await?
+        {
+            Answer::Epoch { epoch } => {
+                self.epoch = Some(epoch);
+                if self.standby_since.take().is_some() {
+                    // The other observer has published meanwhile, so these read the bus again.
+                    self.problems = ProblemIncidents::default();
+                    self.names = PublishedNames::default();
+                    self.published.read_again();
+                }
+                if let Some(objects) = &mut self.objects {
+                    objects.forget_published();
+                }
+                Ok(epoch)
+            }
+            other => Err(PortError::refused("register", format!("{other:?}"))),
+        }
+    }
+
+    /// A standby observer takes over if the active one has missed several reports to the coordinator.
+    async fn should_register(&self, now: Timestamp) -> PortResult<bool> {
+        let Some(since) = self.standby_since else {
+            return Ok(true);
+        };
+        let silence_ms = MISSED_REPORTS_BEFORE_TAKEOVER * self.settings.facts_period_ms;
+        // The other one needs time for its first report, or the two would displace each other.
+        if now.since_ms(since) <= silence_ms {
+            return Ok(false);
+        }
+        let age_ms = self
+            .coordinator
+            .status()
+            .await?
+            .silence_ms(&self.settings.cluster);
+        Ok(age_ms.is_none_or(|age_ms| age_ms > silence_ms))
+    }
+
+    async fn ingest_telemetry(&mut self, now: Timestamp) -> PortResult<()> {
+        let Some(at) = self.read_telemetry(now).await? else {
+            return Ok(());
+        };
+        let topic = Freshness::topic(&self.settings.cluster);
+        self.bus
+            .put(&topic, to_json_bytes(&Freshness { at }))
+            .await?;
+        self.read_acceptances().await
+    }
+
+    /// Returns the time of the update of the baselines, if one was due.
+    async fn read_telemetry(&mut self, now: Timestamp) -> PortResult<Option<Timestamp>> {
+        let (detector, edges, graph) = (&mut self.detector, &mut self.edges, &mut self.graph);
+        let (newest, newest_of_container) = (&mut self.others_at.0, &mut self.others_at.1);
+        let activity = &mut self.activity;
+        let (suspects, isolated) = (&mut self.suspects, &mut self.isolated);
+        let is_past = !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
+        let mut backlog =
+            is_past.then(|| BacklogTicker::new(self.tick_at, self.settings.tick_ms, now));
+        let taken = self
+            .intake
+            .drain(&self.bus, |signal| {
+                let at = Some(signal.at());
+                let is_of_container = matches!(signal, Signal::Metric(point) if point.name == "container.memory.working_set");
+                let is_new = at > *newest || (is_of_container && at > *newest_of_container);
+                // Flows do not show the agents that a workload's pods have a problem.
+                let is_new = is_new && !matches!(signal, Signal::Flow(_));
+                if is_new && !signal.resource().attributes.contains_key(SignalBatch::SOURCE_ATTRIBUTE) {
+                    *newest = (*newest).max(at);
+                    if is_of_container {
+                        *newest_of_container = (*newest_of_container).max(at);
+                    }
+                }
+                if let Some(at) = backlog.as_mut().and_then(|backlog| backlog.advance(signal.at())) {
+                    detector.tick(at);
+                }
+                detector.observe(signal);
+                edges.observe(signal, graph, detector);
+                if let Signal::Flow(flow) = signal {
+                    let ungraded = suspects.values_mut().filter_map(|one| one.check.watch.as_mut());
+                    isolated.observe(flow, ungraded, detector, now);
+                }
+                if let Some(activity) = activity {
+                    activity.observe(signal, detector);
+                }
+            })
+            .await?;
+        self.tick_at = backlog
+            .and_then(|backlog| backlog.last_tick())
+            .or(self.tick_at);
+        self.is_behind = taken > 0 && !self.intake.is_caught_up(now, TELEMETRY_AGE_MS_MAX);
+        if taken == 0 {
+            // Without telemetry, nothing else would prompt the samples of an action's pods.
+            if self.intake.is_without_measurements()
+                && mark_if_due(&mut self.blind_sample_at, now, self.settings.tick_ms)
+            {
+                self.record_samples(now);
+            }
+            return Ok(None);
+        }
+        let data_now = self
+            .intake
+            .newest_event_time()
+            .map_or(now, |newest| newest.min(now));
+        if mark_if_due(&mut self.tick_at, data_now, self.settings.tick_ms) {
+            if let Some(facts) = self.posted.as_ref().filter(|_| !is_past) {
+                let readings = |service: &ServiceId| self.published.readings(service);
+                self.detector.observe_workloads(facts, readings, data_now);
+            }
+            self.active = self.detector.tick(data_now);
+            self.fired_rules.record(&self.active);
+            self.record_samples(self.detector.metrics_complete_until(data_now));
+            return Ok(Some(data_now));
+        }
+        Ok(None)
+    }
+
+    /// Reads the levels that people have accepted, so that actions are graded against them.
+    async fn read_acceptances(&mut self) -> PortResult<()> {
+        let prefix = Acceptance::topic_prefix(&self.settings.cluster);
+        for value in self.bus.latest(&prefix, self.accepted_revision).await? {
+            self.accepted_revision = self.accepted_revision.max(value.revision);
+            if let Ok(acceptance) = serde_json::from_slice(&value.value) {
+                self.detector.accept(&acceptance);
+            }
+        }
+        Ok(())
+    }
+
+    async fn publish_graph(&mut self, now: Timestamp) -> PortResult<()> {
+        self.graph.forget_calls_before(
+            now.plus_ms(-IDLE_REFRESHES_BEFORE_EDGE_EXPIRY * self.settings.graph_refresh_ms),
+        );
+        self.published
+            .update_graph(
+                &self.bus,
+                &self.settings.cluster,
+                to_json_bytes(&self.graph.snapshot()),
+                now,
+            )
+            .await
+    }
+}
+
+/// Returns true, and sets `last` to `now`, if `last` is unset or at least `period_ms` ago.
+fn mark_if_due(last: &mut Option<Timestamp>, now: Timestamp, period_ms: i64) -> bool {
+    let is_due = last.is_none_or(|last| now.since_ms(last) >= period_ms);
+    if is_due {
+        *last = Some(now);
+    }
+    is_due
+}
+
+fn to_json_bytes<T: serde::Serialize>(value: &T) -> Vec<u8> {
+    serde_json::to_vec(value).expect("serialization cannot fail")
+}
+
+/// A metric's current value and its baseline, if they are known.
+type CurrentAndBaseline = Option<(f64, Option<f64>)>;
+
+/// Returns the latency (p95, in seconds) and the error ratio of a service.
+fn latency_and_error_ratio(
+    detector: &Detector,
+    service: &ServiceId,
+) -> (CurrentAndBaseline, CurrentAndBaseline) {
+    let (mut latency, mut errors) = (None, None);
+    for series in detector.series_of(service) {
+        let Some((_, value)) = series.points.last() else {
+            continue;
+        };
+        match series.symptom {
+            // The detector stores latency in milliseconds.
+            Symptom::LatencyHigh => {
+                latency = Some((*value / 1000.0, series.expected.map(|e| e / 1000.0)))
+            }
+            Symptom::ErrorRateHigh => errors = Some((*value, series.expected)),
+            _ => {}
+        }
+    }
+    (latency, errors)
+}

@@ -1,0 +1,454 @@
+//! Watches the actions in the ledger and sends their grades.
+
+use super::foreign_changes::PROPOSALS_MAX;
+use super::{Observer, latency_and_error_ratio};
+use crate::grading::{ApiHealth, HealthSample, ServiceHealth, WatchedAction};
+use picket_core::action::RemediationKind;
+use picket_core::anomaly::Anomaly;
+use picket_core::coordination::{Command, LedgerEntry};
+use picket_core::graph::ServiceGraph;
+use picket_core::ids::ServiceId;
+use picket_core::ledger::EntryState;
+use picket_core::outcome::{GIT_KIND_PREFIX, Outcome, Receipt, Report};
+use picket_core::owner::is_delivery_controller;
+use picket_core::pods::{PodGroup, WorkloadPods};
+use picket_core::ports::{Bus, ClusterReader, Coordinator, PortResult};
+use picket_core::proposal::Work;
+use picket_core::time::Timestamp;
+use picket_detection::Detector;
+use std::collections::BTreeSet;
+
+/// An anomaly counts as over if it was last seen longer ago than this.
+const ANOMALY_ENDS_AFTER_MS: i64 = 10_000;
+/// The maximum number of callers that are watched together with an action's target.
+const CALLERS_MAX: usize = 8;
+/// The maximum number of unrelated services that the target is compared with.
+const PEERS_MAX: usize = 12;
+
+impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
+    pub(super) async fn has_change_reached_cluster(&self, entry: &LedgerEntry) -> PortResult<bool> {
+        if let Some(request) = entry.merged_request() {
+            return self.reader.shows(&request.receipt).await;
+        }
+        match &entry.report {
+            Some(Report::Applied { receipt }) if receipt.object.to_cluster_object().is_some() => {
+                self.reader.shows(receipt).await
+            }
+            _ => Ok(true),
+        }
+    }
+
+    /// Corrects a bad grade of a write that is no longer in place, because it says nothing about the
+    /// diagnosis. For a person's merge, it adds the way back.
+    async fn explain(&self, service: &ServiceId, watch: &WatchedAction, grade: Outcome) -> Outcome {
+        if let (Outcome::Regressed { why }, Some(url)) = (&grade, &watch.request_url) {
+            return Outcome::Regressed {
+                why: format!("{why}. To take the change back, revert {url}"),
+            };
+        }
+        let writes = self
+            .published
+            .readings(service)
+            .map(|readings| &readings.last_writes);
+        let by = writes.and_then(|last| match watch.kind {
+            RemediationKind::Scale => last.replicas_by.as_deref(),
+            _ => last.template_by.as_deref(),
+        });
+        match (&grade, &watch.written, by) {
+            (Outcome::Recovered { .. }, ..) => grade,
+            (_, Some(written), Some(by))
+                if by != "picket" && self.reader.shows(written).await == Ok(false) =>
+            {
+                let advice = if is_delivery_controller(by) {
+                    ": make it in git"
+                } else {
+                    ""
+                };
+                Outcome::Inconclusive {
+                    why: format!("{by} overwrote the change before it could work{advice}"),
+                }
+            }
+            _ => grade,
+        }
+    }
+
+    /// Returns the service's pods as last read, with the time of that read. The readers of clouds
+    /// only count instances.
+    fn pods_of(&self, service: &ServiceId) -> Option<(Timestamp, WorkloadPods)> {
+        let counted = || {
+            let facts = self.posted.as_ref()?.services.get(service)?;
+            Some(WorkloadPods {
+                desired: facts.desired,
+                current: PodGroup {
+                    total: facts.total,
+                    ready: facts.ready,
+                    ..PodGroup::default()
+                },
+                ..WorkloadPods::default()
+            })
+        };
+        let pods = self.published.readings(service)?.pods.or_else(counted)?;
+        Some((self.pods_read_at, pods))
+    }
+
+    /// Returns what the cluster's API shows about the workloads that a revert is for. The state
+    /// before it includes problems that have just ended, because the write precedes the watch.
+    fn api_health(&self, of: Option<&BTreeSet<ServiceId>>, is_before: bool) -> ApiHealth {
+        let (Some(of), Some(problems)) = (of, &self.listed_problems) else {
+            return ApiHealth::Unknown;
+        };
+        let own = problems.iter().filter(|one| of.contains(&one.workload));
+        let current = own.filter(|problem| is_before || !problem.has_ended);
+        let worst = current.map(|problem| problem.impact).min();
+        worst.map_or(ApiHealth::Well, ApiHealth::Problem)
+    }
+
+    /// Records the current health of each watched target, its callers and its peers.
+    pub(super) fn record_samples(&mut self, at: Timestamp) {
+        let acted_on: BTreeSet<_> = self
+            .watches
+            .values()
+            .map(|(service, _)| service.clone())
+            .collect();
+        let mut watches = std::mem::take(&mut self.watches);
+        for (service, watch) in watches.values_mut() {
+            let health =
+                |of: &ServiceId| current_service_health(&self.detector, &self.active, of, at);
+            let callers = watch
+                .before
+                .callers
+                .keys()
+                .filter(|caller| {
+                    let own = self.active.iter().filter(|a| &a.service == *caller);
+                    let blamed: Vec<_> = own.filter_map(|a| a.peer.as_ref()).collect();
+                    watch.revert_for.iter().any(|all| all.contains(*caller))
+                        || !blames_only_unrelated_services(&self.graph, service, &blamed)
+                })
+                .map(|of| (of.clone(), health(of)))
+                .collect();
+            // A service with an action of its own is no longer suitable for comparison.
+            let peers = watch
+                .before
+                .peers
+                .keys()
+                .filter(|of| !acted_on.contains(*of))
+                .map(|of| (of.clone(), health(of)))
+                .collect();
+            let measured = self.detector.readings(service, at);
+            watch.after.push(HealthSample {
+                target: health(service),
+                callers,
+                peers,
+                pods: self.pods_of(service),
+                request_rate: measured.request_rate,
+                is_blind: !measured.is_measured(),
+                quiet_needed_ms: None,
+                is_amid_shared_fault: (self.problems)
+                    .is_amid_shared_fault(service, &self.detector.nodes_of(service)),
+                api: self.api_health(watch.revert_for.as_ref(), false),
+            });
+        }
+        self.watches = watches;
+    }
+
+    pub(super) async fn follow_ledger(&mut self, now: Timestamp) -> PortResult<()> {
+        let page = self.coordinator.watch(self.revision, 0).await?;
+        let entries = if page.compacted || !self.has_read_ledger {
+            self.coordinator.entries(PROPOSALS_MAX).await?
+        } else {
+            page.changes.into_iter().map(|c| c.entry).collect()
+        };
+        self.revision = page.revision;
+        self.has_read_ledger = true;
+        for entry in entries {
+            self.apply_entry(entry);
+        }
+        // Actions are graded by metrics from the time after them, which may arrive late.
+        let seen = self.detector.metrics_complete_until(now);
+        let window_ms = self.settings.monitor_window_ms;
+        let is_over = |watch: &WatchedAction| seen.since_ms(watch.applied_at) >= window_ms;
+        let settled = &self.settled;
+        self.watches
+            .retain(|id, (_, watch)| !(settled.contains(id) && is_over(watch)));
+        self.settled.retain(|id| self.watches.contains_key(id));
+        for (id, (service, watch)) in &self.watches {
+            if self.grades.iter().any(|(known, _)| known == id) {
+                continue;
+            }
+            let is_settled = self.settled.contains(id);
+            let grade = if is_settled {
+                watch.detect_late_harm(window_ms)
+            } else {
+                let revert = watch.revert.as_ref().filter(|_| !watch.undo);
+                let repeated = revert.and_then(|one| self.failures.grade_if_repeated(one));
+                repeated.or_else(|| watch.grade(seen, window_ms))
+            };
+            if let Some(grade) = grade {
+                let grade = if is_settled {
+                    grade
+                } else {
+                    self.explain(service, watch, grade).await
+                };
+                self.grades.push((id.clone(), grade));
+            }
+        }
+        for (id, outcome) in &self.grades {
+            let is_good = matches!(
+                outcome,
+                Outcome::Recovered { .. } | Outcome::NoEffect { .. }
+            );
+            match self.watches.get(id) {
+                // A grade of `Recovered` or `NoEffect` lets the next action begin. The observer
+                // still looks for harm from this one until its monitoring window ends.
+                Some((_, watch)) if is_good && !watch.undo && !is_over(watch) => {
+                    self.settled.insert(id.clone());
+                }
+                // Keep watching, so that the observer resends the grade until the ledger shows it.
+                // An undo that is impossible now may be possible after the next report of the
+                // cluster's state.
+                Some(_) if self.settled.contains(id) => {}
+                _ => drop(self.watches.remove(id)),
+            }
+        }
+        Ok(())
+    }
+
+    fn apply_entry(&mut self, entry: LedgerEntry) {
+        if entry.work.action().service.cluster != self.settings.cluster {
+            return;
+        }
+        self.foreign_changes.apply_entry(&entry);
+        self.track_suspect(&entry);
+        self.revision_health.note_rollback(&entry, &self.published);
+        self.pending_watches.retain(|known| known.id != entry.id);
+        let is_settled = entry.state == EntryState::Settled
+            && entry.child.is_none()
+            && !matches!(entry.outcome, Some(Outcome::Regressed { .. }));
+        match entry.state {
+            EntryState::Observing => self.pending_watches.push(entry),
+            EntryState::AwaitingApproval if entry.merged_request().is_some() => {
+                self.pending_watches.push(entry)
+            }
+            EntryState::Permitted => {
+                let pods = self.pods_of(&entry.work.action().service);
+                self.pods_at_permit
+                    .extend(pods.map(|pods| (entry.id, pods)));
+            }
+            EntryState::Claimed => {}
+            _ => {
+                self.pods_at_permit.remove(&entry.id);
+                if !(is_settled && self.settled.contains(&entry.id)) {
+                    self.watches.remove(&entry.id);
+                }
+            }
+        }
+    }
+
+    pub(super) fn start_watching_action(&mut self, entry: &LedgerEntry, now: Timestamp) {
+        let service = &entry.work.action().service;
+        if !self.watches.contains_key(&entry.id) {
+            // Harm that appears from now on may come from this action, so stop watching the
+            // service's earlier actions that already have a grade.
+            let settled = &self.settled;
+            self.watches
+                .retain(|id, (of, _)| !(settled.contains(id) && of == service));
+            let at = self.detector.metrics_complete_until(now);
+            let health =
+                |of: &ServiceId| current_service_health(&self.detector, &self.active, of, at);
+            let acted_on: BTreeSet<_> = self
+                .watches
+                .values()
+                .map(|(service, _)| service.clone())
+                .collect();
+            let measured = self.detector.readings(service, at);
+            let revert = entry.work.action().remediation.revert();
+            let revert_for = revert.map(|one| self.failures.explained_by(service, &one.digest()));
+            // The graph may lack a caller whose calls have never arrived.
+            let failing = revert_for.iter().flatten().filter(|of| *of != service);
+            let before = HealthSample {
+                target: health(service),
+                callers: watched_callers(&self.graph, service)
+                    .into_iter()
+                    .chain(failing.take(CALLERS_MAX).cloned())
+                    .map(|of| (of.clone(), health(&of)))
+                    .collect(),
+                peers: unrelated_services(&self.graph, service, &acted_on)
+                    .into_iter()
+                    .map(|of| (of.clone(), health(&of)))
+                    .collect(),
+                pods: self.pods_at_permit.remove(&entry.id),
+                request_rate: measured.request_rate,
+                is_blind: !measured.is_measured(),
+                quiet_needed_ms: self.published.quiet_needed_ms(service),
+                is_amid_shared_fault: false,
+                api: self.api_health(revert_for.as_ref(), true),
+            };
+            let kind = match revert {
+                Some(revert) if revert.needs_restart => RemediationKind::RolloutRestart,
+                Some(revert) if revert.is_of_autoscaler() => RemediationKind::SetReplicaBounds,
+                _ => entry.work.action().kind(),
+            };
+            let watch = WatchedAction {
+                kind,
+                revert_for,
+                revert: revert.cloned(),
+                written: direct_write(entry),
+                request_url: entry.merged_request().map(|one| one.url.clone()),
+                undo: matches!(entry.work, Work::Undo { .. }),
+                symptoms: entry.proposal.symptoms.clone(),
+                applied_at: now,
+                before,
+                after: Vec::new(),
+            };
+            self.watches
+                .insert(entry.id.clone(), (service.clone(), watch));
+        }
+    }
+
+    pub(super) async fn send_grades(&mut self, epoch: u64) -> PortResult<()> {
+        while let Some((entry, outcome)) = self.grades.first().cloned() {
+            let is_late =
+                self.settled.contains(&entry) && matches!(outcome, Outcome::Regressed { .. });
+            let late = if is_late {
+                format!("-{}", self.seq)
+            } else {
+                String::new()
+            };
+            let command = Command::Grade {
+                entry: entry.clone(),
+                observer_epoch: epoch,
+                outcome,
+            };
+            self.coordinator
+                .submit(format!("grade-{entry}-{epoch}{late}").into(), command)
+                .await?;
+            self.grades.remove(0);
+        }
+        while let Some((entry, evidence)) =
+            self.foreign_changes.oldest_unsubmitted_evidence().cloned()
+        {
+            let id = format!("foreign-{entry}-{epoch}");
+            let command = Command::ForeignEvidence {
+                entry,
+                observer_epoch: epoch,
+                evidence: Box::new(evidence),
+            };
+            self.coordinator.submit(id.into(), command).await?;
+            self.foreign_changes.mark_submitted();
+        }
+        Ok(())
+    }
+}
+
+/// Returns the fields of a direct write as the receipt of a commit, which the reader compares with
+/// the cluster.
+fn direct_write(entry: &LedgerEntry) -> Option<Receipt> {
+    let (Some(Report::Applied { receipt }), Work::Do { action }) = (&entry.report, &entry.work)
+    else {
+        return None;
+    };
+    let is_of_workload =
+        action.remediation.revert().is_none() && action.kind() != RemediationKind::RolloutRestart;
+    let mut written = receipt.clone();
+    written
+        .after
+        .retain(|pointer, _| pointer.starts_with("/spec/"));
+    written.object.kind.insert_str(0, GIT_KIND_PREFIX);
+    (is_of_workload && receipt.object.to_cluster_object().is_none()).then_some(written)
+}
+
+/// Returns true if `blamed` is not empty and the action cannot have affected any service in it:
+/// none of them is the target, calls it, or shares a dependency with it.
+fn blames_only_unrelated_services(
+    graph: &ServiceGraph,
+    target: &ServiceId,
+    blamed: &[&ServiceId],
+) -> bool {
+    let with_dependencies = |service: &ServiceId| -> BTreeSet<ServiceId> {
+        let dependencies = graph.dependencies(service).into_keys();
+        dependencies.chain([service.clone()]).collect()
+    };
+    !blamed.is_empty()
+        && blamed
+            .iter()
+            .all(|other| with_dependencies(other).is_disjoint(&with_dependencies(target)))
+}
+
+/// Returns the callers that are watched together with the service.
+fn watched_callers(graph: &ServiceGraph, service: &ServiceId) -> Vec<ServiceId> {
+    graph
+        .callers(service)
+        .into_iter()
+        .filter(|caller| caller != service)
+        .take(CALLERS_MAX)
+        .collect()
+}
+
+/// Returns services of the same cluster that have no direct or indirect calls to or from this one,
+/// spread evenly over their names.
+fn unrelated_services(
+    graph: &ServiceGraph,
+    service: &ServiceId,
+    acted_on: &BTreeSet<ServiceId>,
+) -> Vec<ServiceId> {
+    let (above, below) = (graph.dependants(service), graph.dependencies(service));
+    let unrelated = |of: &&ServiceId| {
+        *of != service
+            && of.cluster == service.cluster
+            && !above.contains_key(*of)
+            && !below.contains_key(*of)
+            && !acted_on.contains(*of)
+    };
+    let all: Vec<_> = graph.services().filter(unrelated).collect();
+    all.iter()
+        .step_by(all.len().div_ceil(PEERS_MAX).max(1))
+        .map(|of| (*of).clone())
+        .collect()
+}
+
+fn current_service_health(
+    detector: &Detector,
+    active: &[Anomaly],
+    service: &ServiceId,
+    at: Timestamp,
+) -> ServiceHealth {
+    let (latency, errors) = latency_and_error_ratio(detector, service);
+    // The detector reports an event as active for some time after it. Here it counts only while it
+    // still happens.
+    let fresh =
+        |a: &&Anomaly| &a.service == service && at.since_ms(a.last_seen) <= ANOMALY_ENDS_AFTER_MS;
+    let mut symptoms: Vec<_> = active.iter().filter(fresh).map(|a| a.symptom).collect();
+    symptoms.sort_unstable();
+    symptoms.dedup();
+    ServiceHealth {
+        at,
+        active: symptoms,
+        p95_s: latency.map(|l| l.0),
+        p95_usual_s: latency.and_then(|l| l.1),
+        error_ratio: errors.map(|e| e.0),
+        error_ratio_usual: errors.and_then(|e| e.1),
+        reported: (detector.last_request_report(service))
+            .or_else(|| detector.last_connection_report(service)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ignores_only_callers_that_blame_an_independent_service() {
+        let id = |name: &str| ServiceId::new("east", "shop", name);
+        let mut graph = ServiceGraph::default();
+        for (caller, callee) in [("cart", "db"), ("orders", "db"), ("web", "search")] {
+            graph.observe_call(&id(caller), &id(callee), Timestamp(0), 1);
+        }
+        let ignores =
+            |blamed: &[&ServiceId]| blames_only_unrelated_services(&graph, &id("cart"), blamed);
+        assert!(ignores(&[&id("search")]));
+        assert!(!ignores(&[]));
+        for related in ["cart", "db", "orders"] {
+            assert!(!ignores(&[&id("search"), &id(related)]), "{related}");
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Reads incidents, findings and decisions for a command: from the bus and the store, or
+//! through the dashboard after `picket login`.
+
+use crate::commands::db::unexpected_response_error;
+use crate::commands::login::session::Login;
+use crate::roles::dashboard::relay;
+use crate::roles::store::client::{query_store, read_stored_findings};
+use crate::setup::wiring::Wiring;
+use picket_core::finding_record::{CheckCoverage, FindingRecord, read_findings};
+use picket_core::ids::{AgentKind, IncidentId};
+use picket_core::incident_record::IncidentRecord;
+use picket_core::ports::Bus as _;
+use picket_core::time::Timestamp;
+use picket_nats::JetStreamBus;
+use picket_store::{
+    Decision, FindingQuery, PageQuery, RecordPage, ShadowedAction, StoreRequest, StoreResponse,
+};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "ask", rename_all = "snake_case")]
+pub enum RecordQuery {
+    /// The incidents on the bus, or those whose id starts with `id`.
+    Incidents {
+        id: Option<IncidentId>,
+    },
+    /// The stored incidents that changed in the last `since_ms` milliseconds.
+    StoredIncidents {
+        since_ms: i64,
+        id: Option<IncidentId>,
+        search: String,
+    },
+    /// The findings on the bus, from the topics that start with `prefix`.
+    Findings {
+        prefix: String,
+    },
+    /// The stored findings, with those that are gone.
+    StoredFindings {
+        id: Option<String>,
+    },
+    Coverage,
+    Shadow {
+        since_ms: i64,
+        agent: Option<AgentKind>,
+    },
+    /// One page of the stored decisions. The dashboard replaces the query's access.
+    Decisions {
+        query: Box<PageQuery>,
+    },
+}
+
+/// The answer to a [`RecordQuery`]. What was not asked for is empty.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Records {
+    pub incidents: Vec<IncidentRecord>,
+    pub findings: Vec<FindingRecord>,
+    pub coverage: Vec<CheckCoverage>,
+    pub decisions: Option<RecordPage<Decision>>,
+    pub shadowed: Vec<ShadowedAction>,
+    /// With `shadowed`: the store's time, and when it was created.
+    pub now: Timestamp,
+    pub known_since: Option<Timestamp>,
+}
+
+pub enum RecordSource {
+    Bus(Box<JetStreamBus>),
+    Dashboard(&'static Login),
+}
+
+impl RecordSource {
+    /// Uses the active login, or else connects to the bus.
+    ///
+    /// # Errors
+    /// Returns an error if the bus does not answer.
+    pub async fn connect(wiring: &Wiring) -> anyhow::Result<Self> {
+        Ok(match Login::active() {
+            Some(login) => Self::Dashboard(login),
+            None => Self::Bus(Box::new(wiring.connect_bus().await?)),
+        })
+    }
+
+    /// Answers a query.
+    ///
+    /// # Errors
+    /// Returns an error if the bus, the store or the dashboard does not answer.
+    pub async fn read(&self, query: RecordQuery) -> anyhow::Result<Records> {
+        match self {
+            Self::Bus(bus) => read_from_mesh(bus, query).await,
+            Self::Dashboard(login) => {
+                let path = format!("{}{}", relay::PREFIX, relay::RECORDS);
+                login.post(&path, &query).await
+            }
+        }
+    }
+}
+
+/// Skips the values that cannot be read.
+async fn read_topics<T: DeserializeOwned>(
+    bus: &JetStreamBus,
+    prefix: &str,
+) -> anyhow::Result<Vec<T>> {
+    let values = bus.latest(prefix, 0).await?;
+    let read = values
+        .iter()
+        .map(|one| serde_json::from_slice::<T>(&one.value));
+    Ok(read.filter_map(Result::ok).collect())
+}
+
+pub(crate) async fn read_from_mesh(
+    bus: &JetStreamBus,
+    query: RecordQuery,
+) -> anyhow::Result<Records> {
+    let mut all = Records::default();
+    match query {
+        RecordQuery::Incidents { id } => {
+            let topic = id.as_ref().map(IncidentRecord::topic);
+            let prefix = topic.as_deref().unwrap_or(IncidentRecord::TOPIC_PREFIX);
+            all.incidents = read_topics(bus, prefix).await?;
+        }
+        RecordQuery::StoredIncidents {
+            since_ms,
+            id,
+            search,
+        } => all.incidents = read_stored_incidents(bus, since_ms, id, search).await?,
+        RecordQuery::Findings { prefix } => {
+            anyhow::ensure!(
+                prefix.starts_with(FindingRecord::TOPIC_PREFIX),
+                "these are not the topics of findings"
+            );
+            all.findings = read_findings(bus, &prefix).await?;
+        }
+        RecordQuery::StoredFindings { id } => {
+            let query = FindingQuery {
+                id,
+                with_gone: true,
+                ..FindingQuery::default()
+            };
+            all.findings = read_stored_findings(bus, query).await?;
+        }
+        RecordQuery::Decisions { query } => {
+            let question = StoreRequest::DecisionPage { query: *query };
+            let StoreResponse::DecisionPage { page } = query_store(bus, &question).await? else {
+                return unexpected_response_error();
+            };
+            all.decisions = Some(page);
+        }
+        RecordQuery::Coverage => {
+            all.coverage = read_topics(bus, CheckCoverage::TOPIC_PREFIX).await?;
+        }
+        RecordQuery::Shadow { since_ms, agent } => {
+            all.shadowed = read_shadowed_actions(bus, since_ms, agent).await?;
+            let StoreResponse::Status { status } = query_store(bus, &StoreRequest::Status).await?
+            else {
+                return unexpected_response_error();
+            };
+            all.now = status.now;
+            all.known_since = status.store.and_then(|store| store.since);
+        }
+    }
+    Ok(all)
+}
+
+async fn read_stored_incidents(
+    bus: &JetStreamBus,
+    since_ms: i64,
+    id: Option<IncidentId>,
+    search: String,
+) -> anyhow::Result<Vec<IncidentRecord>> {
+    let (mut all, mut after) = (Vec::new(), None);
+    loop {
+        let question = StoreRequest::Incidents {
+            since_ms,
+            id: id.clone(),
+            after,
+            search: search.clone(),
+        };
+        let StoreResponse::Incidents { records, next } = query_store(bus, &question).await? else {
+            return unexpected_response_error();
+        };
+        all.extend(records);
+        after = next;
+        if after.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+async fn read_shadowed_actions(
+    bus: &JetStreamBus,
+    since_ms: i64,
+    agent: Option<AgentKind>,
+) -> anyhow::Result<Vec<ShadowedAction>> {
+    let (mut all, mut after) = (Vec::new(), None);
+    loop {
+        let question = StoreRequest::ShadowedActs {
+            since_ms,
+            agent,
+            after,
+        };
+        let StoreResponse::ShadowedActs { acts, next } = query_store(bus, &question).await? else {
+            return unexpected_response_error();
+        };
+        all.extend(acts);
+        after = next;
+        if after.is_none() {
+            return Ok(all);
+        }
+    }
+}

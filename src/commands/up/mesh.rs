@@ -1,0 +1,408 @@
+//! Runs Picket's components for one cluster as processes on this machine. They only observe,
+//! because there is no actuator.
+
+use super::UpOptions;
+use super::prometheus::{SearchResult, find};
+use crate::commands::local_mesh::{
+    PortAllocator, Supervisor, generate_token, set_default_mesh, wait_for_leader, write_secret,
+};
+use crate::setup::config_file;
+use crate::setup::prometheus::remote_write_config;
+use crate::setup::wiring::{CLOCK_VARIABLE, Wiring};
+use anyhow::{Context as _, bail};
+use picket_adapters::clock::RunClock;
+use picket_coordinator::pki;
+use picket_core::config::{Cluster, Config};
+use picket_core::ids::{AgentKind, Principal};
+use picket_core::signal::sanitize_subject_token;
+use picket_kubernetes::{ApiObjects, Kubeconfig};
+use picket_nats::server;
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The user on whose behalf the dashboard submits commands.
+const DASHBOARD_USER: &str = "operator";
+const INGEST_TOKEN_FILE: &str = "ingest.token";
+/// Timeout of one call in the search for a Prometheus, in real time.
+const PROMETHEUS_TIMEOUT_MS: u64 = 5_000;
+/// Time in which the bus must start. It reads its files first.
+const BUS_START_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The Picket processes that `picket up` has started for one cluster.
+pub struct LocalMesh {
+    supervisor: Supervisor,
+    /// Address of the dashboard.
+    pub page: String,
+    /// File with the Collector configuration for sending telemetry to this mesh.
+    pub collector_file: PathBuf,
+    /// File with the environment variables for programs that send telemetry without a Collector.
+    pub sdk_file: PathBuf,
+    /// File with the `remote_write` section for a Prometheus.
+    pub remote_write_file: PathBuf,
+    /// Tells the user where metrics come from. Empty if there is nothing to report.
+    pub metrics: String,
+    /// Held while the components run, because two meshes must not share a folder.
+    _lock: File,
+}
+
+/// Returns the data directory for the cluster of a kubeconfig context.
+pub fn data_folder_for_context(context: &str) -> anyhow::Result<PathBuf> {
+    let set = |name: &str| {
+        std::env::var_os(name)
+            .filter(|value| !value.is_empty())
+            .map(PathBuf::from)
+    };
+    let data = set("XDG_DATA_HOME").or_else(|| set("HOME").map(|home| home.join(".local/share")));
+    let folder = data
+        .context("neither XDG_DATA_HOME nor HOME is set")?
+        .join("picket/up")
+        .join(cluster_name(context));
+    std::fs::create_dir_all(&folder)
+        .with_context(|| format!("{}: cannot be created", folder.display()))?;
+    Ok(folder)
+}
+
+/// Returns the cluster name for a context. Cloud providers use paths as context names, and the last
+/// part is the cluster's name.
+fn cluster_name(context: &str) -> String {
+    sanitize_subject_token(context.rsplit('/').next().unwrap_or(context))
+}
+
+/// Returns the configuration for the first start. It avoids the default OTLP ports, because a
+/// Collector on this machine may need them.
+fn initial_config() -> Config {
+    let mut config = Config::default();
+    config.mesh.otlp_grpc_listen = "127.0.0.1:14317".to_owned();
+    config.mesh.otlp_http_listen = "127.0.0.1:14318".to_owned();
+    config
+}
+
+/// Returns the configuration of the last start, with ports that are currently free.
+fn config_with_free_ports(folder: &Path, cluster: Cluster, listen: &str) -> anyhow::Result<Config> {
+    let file = folder.join("picket.yaml");
+    let mut config = if file.exists() {
+        config_file::load(&file)?
+    } else {
+        initial_config()
+    };
+    // Older releases wrote this value into every file, although the user had not chosen it.
+    if config.observability.otel_endpoint == "127.0.0.1:4317" {
+        config.observability.otel_endpoint.clear();
+    }
+    let mesh = &mut config.mesh;
+    let mut ports = PortAllocator::default();
+    let bus = mesh.nats_url.rsplit('/').next().unwrap_or_default();
+    mesh.nats_url = format!("nats://{}", ports.allocate_preferred_address(bus)?);
+    let coordinator = mesh.coordinators.get(&1).cloned().unwrap_or_default();
+    mesh.coordinators = [(1, ports.allocate_preferred_address(&coordinator)?)].into();
+    mesh.otlp_grpc_listen = ports.allocate_preferred_address(&mesh.otlp_grpc_listen)?;
+    mesh.otlp_http_listen = ports.allocate_preferred_address(&mesh.otlp_http_listen)?;
+    mesh.dashboard_listen = ports.allocate_preferred_address(listen)?;
+    mesh.pki_dir = folder.join("pki").display().to_string();
+    mesh.data_dir = folder.join("data").display().to_string();
+    mesh.clusters = vec![cluster];
+    std::fs::write(&file, serde_saphyr::to_string(&config)?)
+        .with_context(|| format!("{}: cannot be written", file.display()))?;
+    Ok(config)
+}
+
+/// Creates the certificates and the token for telemetry at the first start. Returns the path of the
+/// token's file.
+fn ensure_credentials(folder: &Path, cluster: &str) -> anyhow::Result<PathBuf> {
+    let pki_dir = folder.join("pki");
+    if !pki_dir.join("ca.pem").exists() {
+        let mut principals = vec![Principal::Node(1), Principal::Observer(cluster.into())];
+        principals.extend(AgentKind::ALL.map(Principal::Agent));
+        principals.extend([
+            Principal::Human(DASHBOARD_USER.into()),
+            Principal::Dashboard,
+            Principal::Gateway,
+        ]);
+        pki::init(
+            &pki_dir,
+            &principals,
+            &["127.0.0.1".to_owned(), "localhost".to_owned()],
+        )?;
+    }
+    let ingest = folder.join(INGEST_TOKEN_FILE);
+    if !ingest.exists() {
+        write_secret(&ingest, &generate_token())?;
+    }
+    Ok(ingest)
+}
+
+/// Issues the certificate of an optional role when it first runs.
+fn ensure_certificate(pki_dir: &Path, role: &Principal) -> anyhow::Result<()> {
+    if !pki_dir.join(format!("{}.pem", role.file_stem())).exists() {
+        pki::issue_certificates(pki_dir, std::slice::from_ref(role), &[])?;
+    }
+    Ok(())
+}
+
+/// Returns a configuration file for an OpenTelemetry Collector on this machine. It adds its own
+/// pipelines, so that the existing ones stay unchanged. Its own `batch` processor keeps errors away
+/// from the receivers. Otherwise they would refuse telemetry that the existing pipelines have
+/// already taken, as soon as the queue for a stopped Picket is full. By default, batches can be
+/// larger than the gateway accepts.
+fn collector_config(address: &str, token: &str) -> String {
+    let pipeline = |signal: &str| {
+        format!(
+            "    {signal}/picket:\n      receivers: [otlp]\n      processors: [batch/picket]\n      exporters: [otlphttp/picket]\n"
+        )
+    };
+    format!(
+        "# otelcol --config YOURS.yaml --config THIS.yaml\n\
+         # Name your receivers here if they are not called otlp. If you have a k8sattributes processor, name it before batch/picket.\n\
+         processors:\n  batch/picket: {{ send_batch_size: 2048, send_batch_max_size: 2048 }}\n\
+         exporters:\n  otlphttp/picket:\n    endpoint: http://{address}\n    headers:\n      authorization: \"Bearer {token}\"\n\
+         service:\n  pipelines:\n{}{}{}",
+        pipeline("metrics"),
+        pipeline("traces"),
+        pipeline("logs")
+    )
+}
+
+/// Returns environment variables, in shell syntax, for programs that use an SDK without a
+/// Collector.
+fn sdk_variables(address: &str, token: &str) -> String {
+    format!(
+        "# set -a; . ./sdk.env; OTEL_SERVICE_NAME=NAME-OF-THE-DEPLOYMENT your-program\n\
+         OTEL_EXPORTER_OTLP_ENDPOINT=http://{address}\n\
+         OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf\n\
+         OTEL_EXPORTER_OTLP_HEADERS=authorization=Bearer%20{token}\n\
+         OTEL_METRIC_EXPORT_INTERVAL=10000\n"
+    )
+}
+
+/// Returns the Prometheus from the options, or searches the cluster for one.
+async fn choose_prometheus(context: &str, options: &UpOptions) -> SearchResult {
+    match options.prometheus.as_deref() {
+        Some("off") => SearchResult::default(),
+        Some(url) => SearchResult {
+            url: Some(url.to_owned()),
+            message: String::new(),
+        },
+        None => match (Kubeconfig {
+            file: options.kubeconfig.clone(),
+            context: Some(context.to_owned()),
+        })
+        .client()
+        .await
+        {
+            Ok(client) => {
+                find(
+                    ApiObjects::new(client, PROMETHEUS_TIMEOUT_MS),
+                    &options.namespace,
+                )
+                .await
+            }
+            // Ignore the error, because the observer uses the same credentials and reports the
+            // problem.
+            Err(_) => SearchResult::default(),
+        },
+    }
+}
+
+/// Locks the folder, so that no other process uses it.
+fn lock_folder(folder: &Path) -> anyhow::Result<File> {
+    let file = File::create(folder.join("lock"))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => bail!(
+            "another `picket up` is already running for this cluster; its output shows the \
+             dashboard's address"
+        ),
+        Err(TryLockError::Error(error)) => Err(error.into()),
+    }
+}
+
+impl LocalMesh {
+    /// Starts all components.
+    ///
+    /// # Errors
+    /// Returns an error if nats-server is not installed or a component does not start.
+    pub async fn start(context: &str, options: &UpOptions) -> anyhow::Result<Self> {
+        server::check_installed()?;
+        let name = cluster_name(context);
+        let folder = data_folder_for_context(context)?;
+        for part in ["data", "logs", "pids"] {
+            std::fs::create_dir_all(folder.join(part))
+                .with_context(|| format!("{}: cannot be created", folder.display()))?;
+        }
+        let lock = lock_folder(&folder)?;
+        let ingest_token_file = ensure_credentials(&folder, &name)?.display().to_string();
+        let prometheus = choose_prometheus(context, options).await;
+        let kubeconfig = options
+            .kubeconfig
+            .as_deref()
+            .map(std::path::absolute)
+            .transpose()?;
+        let cluster = Cluster {
+            name: name.clone(),
+            kubeconfig: kubeconfig
+                .map(|file| file.display().to_string())
+                .unwrap_or_default(),
+            context: context.to_owned(),
+            namespaces: options.namespace.clone(),
+            ingest_token_file,
+            prometheus_url: prometheus.url.unwrap_or_default(),
+            ..Cluster::default()
+        };
+        let wiring = Wiring {
+            config: config_with_free_ports(&folder, cluster, &options.listen.to_string())?,
+            clock: RunClock::real(),
+        };
+        let mut supervisor =
+            Supervisor::new(&folder, (CLOCK_VARIABLE, wiring.clock.to_env_string()))?;
+        let port = wiring
+            .config
+            .mesh
+            .nats_url
+            .rsplit(':')
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+        supervisor.start(
+            "bus",
+            &[
+                "bus",
+                "--data",
+                &folder.join("data/nats").display().to_string(),
+                "--port",
+                &port,
+            ],
+        )?;
+        supervisor.start("coordinator-1", &["coordinator", "--id", "1"])?;
+        wait_for_leader(&wiring.coordinator_client(&Principal::Human(DASHBOARD_USER.into()))?)
+            .await?;
+        wait_for_bus(&wiring).await?;
+        supervisor.start("observer", &["observer", "--cluster", &name])?;
+        // The user may have edited the configuration.
+        for role in wiring.config.roles_beside_dashboard() {
+            ensure_certificate(wiring.pki_dir(), &role)?;
+            let command = role.to_string();
+            supervisor.start(&command, &[command.as_str()])?;
+        }
+        supervisor.start("dashboard", &["dashboard", "--person", DASHBOARD_USER])?;
+        supervisor.start("gateway", &["gateway"])?;
+        supervisor.start("agents", &["agent"])?;
+        set_default_mesh(&folder)?;
+        let (collector_file, sdk_file) = (folder.join("collector.yaml"), folder.join("sdk.env"));
+        let ingest_token = picket_files::read_text(folder.join(INGEST_TOKEN_FILE))?;
+        let (gateway, ingest_token) = (&wiring.config.mesh.otlp_http_listen, ingest_token.trim());
+        write_secret(&collector_file, &collector_config(gateway, ingest_token))?;
+        write_secret(&sdk_file, &sdk_variables(gateway, ingest_token))?;
+        let remote_write_file = folder.join("remote_write.yaml");
+        write_secret(
+            &remote_write_file,
+            &remote_write_config(
+                gateway,
+                ingest_token,
+                &wiring.config.detection.request_metrics,
+            ),
+        )?;
+        let page = format!("http://{}", wiring.config.mesh.dashboard_listen);
+        Ok(Self {
+            supervisor,
+            page,
+            collector_file,
+            sdk_file,
+            remote_write_file,
+            metrics: prometheus.message,
+            _lock: lock,
+        })
+    }
+
+    /// Restarts components that have exited.
+    ///
+    /// # Errors
+    /// Returns an error if a component exits repeatedly.
+    pub fn restart_exited(&mut self) -> anyhow::Result<()> {
+        self.supervisor.restart_exited()
+    }
+
+    /// Stops all components. Their data stays in the folder.
+    pub async fn stop(self) {
+        self.supervisor.stop().await;
+    }
+}
+
+async fn wait_for_bus(wiring: &Wiring) -> anyhow::Result<()> {
+    let until = tokio::time::Instant::now() + BUS_START_TIMEOUT;
+    loop {
+        match wiring.connect_bus().await {
+            Ok(_) => return Ok(()),
+            Err(error) if tokio::time::Instant::now() > until => return Err(error),
+            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn derives_cluster_name_from_context() {
+        for (context, name) in [
+            ("minikube", "minikube"),
+            ("arn:aws:eks:eu-west-1:1234:cluster/shop", "shop"),
+            (
+                "gke_project_europe-west1_shop",
+                "gke_project_europe-west1_shop",
+            ),
+            ("kubernetes-admin@kubernetes", "kubernetes-admin_kubernetes"),
+        ] {
+            assert_eq!(cluster_name(context), name);
+        }
+    }
+
+    #[test]
+    fn restart_keeps_settings_and_avoids_used_ports() {
+        let folder = tempfile::tempdir().unwrap();
+        let cluster = || Cluster {
+            name: "shop".into(),
+            context: "shop".into(),
+            ..Cluster::default()
+        };
+        let mut first = config_with_free_ports(folder.path(), cluster(), "127.0.0.1:0").unwrap();
+        first.mesh.page_url = "https://pager.example/hook".into();
+        std::fs::write(
+            folder.path().join("picket.yaml"),
+            serde_saphyr::to_string(&first).unwrap(),
+        )
+        .unwrap();
+        let taken = std::net::TcpListener::bind(&first.mesh.coordinators[&1]).unwrap();
+        let second = config_with_free_ports(folder.path(), cluster(), "127.0.0.1:0").unwrap();
+        assert_eq!(
+            (&second.mesh.page_url, &second.mesh.nats_url),
+            (&first.mesh.page_url, &first.mesh.nats_url)
+        );
+        assert_ne!(
+            second.mesh.coordinators[&1],
+            taken.local_addr().unwrap().to_string()
+        );
+    }
+
+    /// `tests/recipes.rs` checks that the Collector accepts the configurations in the manual.
+    #[test]
+    fn generated_files_match_docs() {
+        let manual = include_str!("../../../docs/guides/telemetry.md");
+        for written in [
+            collector_config("127.0.0.1:14318", "TOKEN"),
+            sdk_variables("127.0.0.1:14318", "TOKEN"),
+        ] {
+            assert!(manual.contains(&written), "{written}");
+        }
+    }
+
+    #[test]
+    fn folder_lock_is_exclusive() {
+        let folder = tempfile::tempdir().unwrap();
+        let held = lock_folder(folder.path()).unwrap();
+        assert!(lock_folder(folder.path()).is_err());
+        drop(held);
+        lock_folder(folder.path()).unwrap();
+    }
+}

@@ -1,0 +1,13 @@
+//! What every process of Picket needs: options, logs, metrics, health reports and elections.
+
+pub(crate) mod bus_marker;
+pub(crate) mod certificates;
+pub mod counted;
+pub mod election;
+pub mod lab;
+pub mod log_limit;
+pub mod metrics_endpoint;
+pub mod own_telemetry;
+pub mod parts;
+pub mod programs;
+pub mod startup;

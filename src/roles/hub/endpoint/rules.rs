@@ -1,0 +1,184 @@
+//! Decides what a joined cluster's role may read and write on the bus. Readers believe the names
+//! inside a value, so those must be the cluster's own, too. A topic that is not listed is refused.
+
+use picket_adapters::work_report::failure_topic;
+use picket_coordinator::pki::ClusterIdentity;
+use picket_core::action::Digest;
+use picket_core::facts::ServiceFacts;
+use picket_core::graph::GraphSnapshot;
+use picket_core::ids::{ClusterName, Principal, ServiceId};
+use picket_core::incident::IncidentStatus;
+use picket_core::incident_record::IncidentRecord;
+use picket_core::pages::ProblemPage;
+use picket_core::parts::{Part, PartReport};
+use picket_core::pod_inspection::PodEvidence;
+use picket_core::signal::{Signal, SignalBatch};
+use picket_core::topics::{self, PublishedFacts, PublishedService};
+use picket_core::usage_history::WorkloadHistory;
+use picket_core::workload_names::WorkloadNames;
+use picket_inventory::activity::Activity;
+use picket_store::services_named_in;
+use serde::de::DeserializeOwned;
+
+/// The first tokens of the topics that an observer writes. The second token is its cluster.
+pub const OBSERVER_TOPICS: [&str; 13] = [
+    "activity",
+    "evidence",
+    "facts",
+    "first-look",
+    "freshness",
+    "graph",
+    "inventory",
+    "marker",
+    "names",
+    "page",
+    "prometheus",
+    "service",
+    "usage",
+];
+/// The same for the topics that the hub's roles write for it.
+const TOPICS_FOR_OBSERVER: [&str; 2] = ["accepted", "wanted"];
+
+/// Returns the first token of a topic whose second token is the cluster.
+fn family_in<'a>(cluster: &ClusterName, topic: &'a str) -> Option<&'a str> {
+    let mut tokens = topic.split('.');
+    let family = tokens.next()?;
+    (tokens.next()? == cluster.as_str()).then_some(family)
+}
+
+fn holds<T: DeserializeOwned>(value: &[u8], check: impl FnOnce(T) -> bool) -> bool {
+    serde_json::from_slice(value).is_ok_and(check)
+}
+
+pub fn may_publish(who: &ClusterIdentity, batch: &SignalBatch) -> bool {
+    let is_own = |signal: &Signal| {
+        signal.resource().service.cluster == who.cluster
+            && !matches!(signal, Signal::Flow(flow) if flow.peer.cluster != who.cluster)
+    };
+    !matches!(who.role, Principal::Actuator(_))
+        && batch.cluster == who.cluster
+        && batch.signals.iter().all(is_own)
+}
+
+pub fn may_pull(who: &ClusterIdentity, filter: &str) -> bool {
+    matches!(who.role, Principal::Observer(_)) && filter == format!("telemetry.{}.>", who.cluster)
+}
+
+/// Returns true if the role may ask for a prefix. It gets only the values that [`belongs_to`] its
+/// cluster, because `facts.east` also matches `facts.east-2`.
+pub fn may_list(who: &ClusterIdentity, prefix: &str) -> bool {
+    matches!(who.role, Principal::Observer(_))
+        && (prefix == IncidentRecord::TOPIC_PREFIX || is_observer_topic(&who.cluster, prefix))
+}
+
+fn is_observer_topic(cluster: &ClusterName, topic: &str) -> bool {
+    family_in(cluster, topic).is_some_and(|family| {
+        OBSERVER_TOPICS.contains(&family) || TOPICS_FOR_OBSERVER.contains(&family)
+    })
+}
+
+pub fn belongs_to(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool {
+    if topic.starts_with(IncidentRecord::TOPIC_PREFIX) {
+        return holds(value, |record: IncidentRecord| {
+            record.incident.service.cluster == *cluster
+        });
+    }
+    is_observer_topic(cluster, topic)
+}
+
+pub fn may_write(who: &ClusterIdentity, topic: &str, value: &[u8]) -> bool {
+    let cluster = who.cluster.clone();
+    let part = match who.role {
+        Principal::Observer(_) => Part::Observer { cluster },
+        Principal::Actuator(_) => Part::Actuator { cluster },
+        _ => Part::ClusterGateway { cluster },
+    };
+    if topic == part.topic() || failure_topic(&part).as_deref() == Some(topic) {
+        return holds(value, |report: PartReport| report.part == part);
+    }
+    match who.role {
+        Principal::Observer(_) if topic.starts_with(IncidentRecord::TOPIC_PREFIX) => {
+            holds(value, |record: IncidentRecord| {
+                topic == IncidentRecord::topic(&record.incident.id)
+                    && is_observers_incident(&who.cluster, &record)
+            })
+        }
+        Principal::Observer(_) => is_observers_value(&who.cluster, topic, value),
+        Principal::Actuator(_) => topic == topics::stop_report_topic(&who.cluster),
+        _ => false,
+    }
+}
+
+/// The id of such an incident comes from its workload, so it cannot replace any other.
+fn is_observers_incident(cluster: &ClusterName, record: &IncidentRecord) -> bool {
+    let incident = &record.incident;
+    let workload = Digest::of(incident.service.to_string().as_bytes());
+    let start = format!("{}{}-", IncidentRecord::API_ID_PREFIX, &workload.0[..12]);
+    let mut named = services_named_in(record).into_iter();
+    incident.id.as_str().starts_with(&start)
+        && incident.service.cluster == *cluster
+        && named.all(|service| service.cluster == *cluster)
+        && record.entry.is_none()
+        // The observer resolves its incident when an agent's takes over, and names that one.
+        && (incident.merged_into.is_none() || incident.status == IncidentStatus::Resolved)
+}
+
+fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool {
+    let Some(family) = family_in(cluster, topic) else {
+        return false;
+    };
+    let own = |service: &ServiceId| service.cluster == *cluster;
+    let own_facts = |facts: &ServiceFacts| facts.dependants.iter().all(own);
+    match family {
+        "inventory" => true,
+        "activity" => holds(value, |one: Activity| one.cluster == *cluster),
+        "evidence" => holds(value, |one: PodEvidence| {
+            own(&one.service) && one.connections.iter().all(|call| own(&call.peer))
+        }),
+        "service" => holds(value, |one: PublishedService| {
+            let is_own_failure = one.readings.failure.iter().all(|failure| {
+                failure.problem.iter().all(|problem| own(&problem.workload))
+                    && failure.suspects.iter().all(|one| own(&one.workload))
+            });
+            own(&one.service) && one.facts.iter().all(own_facts) && is_own_failure
+        }),
+        "names" => holds(value, |names: WorkloadNames| own(&names.workload)),
+        "page" => holds(value, |page: ProblemPage| own(&page.workload)),
+        "usage" => holds(value, |usage: WorkloadHistory| own(&usage.workload)),
+        // The rest of these topics is the name of a cluster.
+        _ if topic.split('.').count() != 2 => false,
+        "facts" => holds(value, |all: PublishedFacts| {
+            all.facts.cluster == *cluster
+                && all.facts.services.keys().all(own)
+                && all.facts.services.values().all(own_facts)
+                && all.readings.keys().all(own)
+        }),
+        "graph" => holds(value, |graph: GraphSnapshot| {
+            let mut calls = graph.calls.iter();
+            graph.services.iter().all(own) && calls.all(|c| own(&c.caller) && own(&c.callee))
+        }),
+        family => OBSERVER_TOPICS.contains(&family),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn observer_names_another_incident_only_when_it_resolves_its_own() {
+        let stored = include_str!("../../../../tests/fixtures/stored/incident.json");
+        let mut record: IncidentRecord = serde_json::from_str(stored).unwrap();
+        let workload = Digest::of(record.incident.service.to_string().as_bytes());
+        let id = format!("{}{}-1", IncidentRecord::API_ID_PREFIX, &workload.0[..12]);
+        (record.incident.id, record.entry) = (id.into(), None);
+        record.incident.merged_into = Some("inc-sre-east-1".into());
+        for (status, is_accepted) in [
+            (IncidentStatus::Resolved, true),
+            (IncidentStatus::Open, false),
+        ] {
+            record.incident.status = status;
+            assert_eq!(is_observers_incident(&"east".into(), &record), is_accepted);
+        }
+    }
+}

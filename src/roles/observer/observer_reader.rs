@@ -1,0 +1,324 @@
+//! Reads the data for a cluster's observer: from the cluster's API, and from cloud providers for
+//! services that run outside the cluster.
+
+use crate::roles::observer::history_file::{self, HistoryFile};
+use crate::setup::side_files;
+use crate::setup::wiring::{Wiring, build_cluster_reader, read_only_api_client};
+use picket_built_in_agents::problem_finders;
+use picket_clouds::CloudReader;
+use picket_core::change::Suspect;
+use picket_core::cluster_problem::{ClusterProblem, FailureSigns};
+use picket_core::config::Cluster;
+use picket_core::facts::ServiceFacts;
+use picket_core::ids::{ClusterName, EntryId, ServiceId};
+use picket_core::outcome::Receipt;
+use picket_core::owner::ManagingTool;
+use picket_core::pod_inspection::PodInspection;
+use picket_core::ports::{ClusterReader, PortResult, Readings};
+use picket_core::signal::SignalBatch;
+use picket_core::time::Timestamp;
+use picket_core::workload_names::WorkloadNames;
+use picket_inventory::published::ObjectSource;
+use picket_kubernetes::{KubernetesReader, Prober, WatchingReader};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long the observer waits for a configured Prometheus at startup, in real time. Its history
+/// must be loaded first, because baselines ignore samples older than their newest one.
+const PROMETHEUS_STARTUP_WAIT: Duration = Duration::from_secs(120);
+/// How long the facts wait for the clouds, and how old a late answer may be.
+const CLOUD_WAIT: Duration = Duration::from_secs(1);
+const CLOUD_AGE_MAX: Duration = Duration::from_secs(10);
+const SIMULATED_PROBE_TIMEOUT_MS: u64 = 2_000;
+const DISCOVERY_TIMEOUT_MS: u64 = 2_000;
+
+/// Reads a cluster's state from its API server and, if configured, from cloud providers.
+pub struct ObserverReader {
+    cluster: ClusterApiReader,
+    clouds: Option<CloudServices>,
+    /// Whether the cluster's actuator may commit changes of any workload.
+    has_gitops_file: bool,
+    server: picket_kubernetes::ApiObjects,
+    has_amazon_network: tokio::sync::OnceCell<bool>,
+    /// Until this time, the observer does not read CPU and memory usage from the cluster's metrics
+    /// server.
+    usage_from: Option<Instant>,
+    /// `None` without watches.
+    pub history_file: Option<HistoryFile>,
+}
+
+type Services = Vec<(ServiceId, ServiceFacts, Readings)>;
+
+/// Reads the clouds in a task of their own, so that a slow one does not age the cluster's facts.
+struct CloudServices {
+    reader: CloudReader,
+    running: tokio::sync::Mutex<Option<(Instant, tokio::task::JoinHandle<Services>)>>,
+    last: std::sync::Mutex<Option<(Instant, Services)>>,
+}
+
+impl CloudServices {
+    fn new(reader: CloudReader) -> Self {
+        Self {
+            reader,
+            running: Default::default(),
+            last: Default::default(),
+        }
+    }
+
+    /// Returns the newest result, unless it is too old to act on.
+    async fn read(
+        &self,
+        reserved: &BTreeMap<EntryId, u32>,
+        targets: &BTreeSet<ServiceId>,
+    ) -> Services {
+        let mut running = self.running.lock().await;
+        let wait = if running.is_some() {
+            Duration::ZERO
+        } else {
+            CLOUD_WAIT
+        };
+        let (began, task) = running.get_or_insert_with(|| {
+            let (reader, reserved, targets) =
+                (self.reader.clone(), reserved.clone(), targets.clone());
+            let read = async move { reader.read(&reserved, &targets).await.unwrap_or_default() };
+            (Instant::now(), tokio::spawn(read))
+        });
+        let (began, ended) = (*began, tokio::time::timeout(wait, task).await);
+        let mut last = self
+            .last
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        if let Ok(services) = ended {
+            (*running, *last) = (None, Some((began, services.unwrap_or_default())));
+        }
+        let fresh = last.as_ref().filter(|(at, _)| at.elapsed() < CLOUD_AGE_MAX);
+        fresh
+            .map(|(_, services)| services.clone())
+            .unwrap_or_default()
+    }
+}
+
+/// Reads a cluster's API.
+pub enum ClusterApiReader {
+    /// Keeps its copy of the objects up to date with Kubernetes watches.
+    Followed(Box<WatchingReader>),
+    /// Lists the objects on every read. Used if a demo speeds up the mesh's clock, because the data
+    /// would then expire before a watch confirms that they are complete.
+    Listed(Box<KubernetesReader>),
+}
+
+impl ObserverReader {
+    /// Creates the readers from the configuration and the files that it refers to, with read-only
+    /// credentials.
+    ///
+    /// # Errors
+    /// Returns an error if a file cannot be read or the settings are invalid.
+    pub async fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
+        let usage_from =
+            (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_STARTUP_WAIT);
+        let name = ClusterName::from(cluster.name.as_str());
+        let clouds = side_files::read_cloud_settings(&wiring.config, cluster)?
+            .map(|settings| CloudReader::new(&name, &settings))
+            .transpose()?
+            .map(CloudServices::new);
+        let has_gitops_file = !cluster.gitops_file.is_empty();
+        let prober = if cluster.simulated {
+            Prober::simulated(read_only_api_client(cluster, SIMULATED_PROBE_TIMEOUT_MS).await?)
+        } else {
+            Prober::tcp()
+        };
+        let lists = build_cluster_reader(cluster)
+            .await?
+            .with_prober(prober)
+            .with_protected(wiring.config.safety.protected.clone());
+        let (mut history_file, server) = (
+            None,
+            read_only_api_client(cluster, DISCOVERY_TIMEOUT_MS).await?,
+        );
+        let cluster = if wiring.clock.speed() > 1.0 {
+            ClusterApiReader::Listed(Box::new(lists))
+        } else {
+            let (config, clock) = (&wiring.config, wiring.clock);
+            let path =
+                Path::new(&config.mesh.data_dir).join(format!("observer-{name}/history.jsonl"));
+            let namespaces = config.history.config_map_namespaces.iter().cloned();
+            let history = history_file::load(&path, namespaces.collect());
+            let reader =
+                WatchingReader::with_history(lists, history, Some(Arc::new(move || clock.now())))
+                    .with_problem_finders(problem_finders());
+            let history = reader.history();
+            history_file = Some(HistoryFile { path, history });
+            ClusterApiReader::Followed(Box::new(reader))
+        };
+        Ok(Self {
+            cluster,
+            clouds,
+            has_gitops_file,
+            server,
+            has_amazon_network: tokio::sync::OnceCell::new(),
+            usage_from,
+            history_file,
+        })
+    }
+
+    /// Returns the source of the objects that checks read. They come from watches on a faster clock
+    /// too, because they may be older than facts.
+    #[must_use]
+    pub fn object_source(&self) -> Arc<dyn ObjectSource> {
+        match &self.cluster {
+            ClusterApiReader::Followed(reader) => reader.object_source(),
+            ClusterApiReader::Listed(reader) => reader.object_source(),
+        }
+    }
+}
+
+impl ClusterApiReader {
+    /// Returns the source of the objects that checks read; `None` without watches.
+    #[must_use]
+    pub fn object_source(&self) -> Option<Arc<dyn ObjectSource>> {
+        match self {
+            Self::Followed(reader) => Some(reader.object_source()),
+            Self::Listed(_) => None,
+        }
+    }
+}
+
+impl ClusterReader for ClusterApiReader {
+    async fn read(
+        &self,
+        reserved: &BTreeMap<EntryId, u32>,
+        targets: &BTreeSet<ServiceId>,
+    ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
+        match self {
+            Self::Followed(reader) => reader.read(reserved, targets).await,
+            Self::Listed(reader) => reader.read(reserved, targets).await,
+        }
+    }
+
+    async fn inspect_pod(
+        &self,
+        service: &ServiceId,
+        pod: &str,
+        with_record: bool,
+    ) -> PortResult<PodInspection> {
+        match self {
+            Self::Followed(reader) => reader.inspect_pod(service, pod, with_record).await,
+            Self::Listed(reader) => reader.inspect_pod(service, pod, with_record).await,
+        }
+    }
+
+    async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {
+        match self {
+            Self::Followed(reader) => reader.shows(receipt).await,
+            Self::Listed(reader) => reader.shows(receipt).await,
+        }
+    }
+
+    fn set_idle(&self, is_idle: bool) {
+        if let Self::Followed(reader) = self {
+            reader.set_idle(is_idle);
+        }
+    }
+
+    fn staleness_ms(&self) -> i64 {
+        match self {
+            Self::Followed(reader) => reader.staleness_ms(),
+            Self::Listed(_) => 0,
+        }
+    }
+
+    async fn problems(&self, now: Timestamp) -> Option<Vec<ClusterProblem>> {
+        match self {
+            Self::Followed(reader) => reader.problems(now).await,
+            Self::Listed(_) => None,
+        }
+    }
+
+    async fn suspects(&self, signs: &FailureSigns) -> Vec<Suspect> {
+        match self {
+            Self::Followed(reader) => reader.suspects(signs).await,
+            Self::Listed(_) => Vec::new(),
+        }
+    }
+
+    fn names(&self) -> Option<Vec<WorkloadNames>> {
+        match self {
+            Self::Followed(reader) => reader.names(),
+            Self::Listed(_) => None,
+        }
+    }
+
+    async fn usage(&self) -> Vec<SignalBatch> {
+        match self {
+            Self::Followed(reader) => reader.usage().await,
+            Self::Listed(_) => Vec::new(),
+        }
+    }
+}
+
+impl ClusterReader for ObserverReader {
+    async fn read(
+        &self,
+        reserved: &BTreeMap<EntryId, u32>,
+        targets: &BTreeSet<ServiceId>,
+    ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
+        let mut services = self.cluster.read(reserved, targets).await?;
+        let ask = || self.server.serves_group("networking.k8s.aws");
+        let has_amazon_network = self.has_amazon_network.get_or_try_init(ask).await;
+        for (_, facts, readings) in &mut services {
+            facts.shares_network_rules = has_amazon_network != Ok(&false);
+            let owner = &readings.circumstances.owner;
+            facts.needs_preview = self.has_gitops_file
+                || matches!(
+                    owner,
+                    Some(ManagingTool::ArgoCd { .. } | ManagingTool::Flux { .. })
+                );
+        }
+        if let Some(clouds) = &self.clouds {
+            services.extend(clouds.read(reserved, targets).await);
+        }
+        Ok(services)
+    }
+
+    async fn inspect_pod(
+        &self,
+        service: &ServiceId,
+        pod: &str,
+        with_record: bool,
+    ) -> PortResult<PodInspection> {
+        self.cluster.inspect_pod(service, pod, with_record).await
+    }
+
+    async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {
+        self.cluster.shows(receipt).await
+    }
+
+    fn set_idle(&self, is_idle: bool) {
+        self.cluster.set_idle(is_idle);
+    }
+
+    fn staleness_ms(&self) -> i64 {
+        self.cluster.staleness_ms()
+    }
+
+    async fn problems(&self, now: Timestamp) -> Option<Vec<ClusterProblem>> {
+        self.cluster.problems(now).await
+    }
+
+    async fn suspects(&self, signs: &FailureSigns) -> Vec<Suspect> {
+        self.cluster.suspects(signs).await
+    }
+
+    fn names(&self) -> Option<Vec<WorkloadNames>> {
+        self.cluster.names()
+    }
+
+    async fn usage(&self) -> Vec<SignalBatch> {
+        if self.usage_from.is_some_and(|from| Instant::now() < from) {
+            return Vec::new();
+        }
+        self.cluster.usage().await
+    }
+}

@@ -1,0 +1,164 @@
+//! Reads the configuration file. It is YAML, and `${NAME}` is replaced by environment variables.
+
+use crate::setup::yaml_file::{self, Mistake, Parsed};
+use anyhow::{Context as _, bail};
+use picket_core::config::Config;
+use std::path::Path;
+
+/// Reads and checks a configuration.
+///
+/// # Errors
+/// Returns one line that says what is wrong, where, and what to do.
+pub fn load(path: &Path) -> anyhow::Result<Config> {
+    let parsed = parse(path)?;
+    let problems = find_value_problems(&parsed);
+    let mut all = parsed.mistakes.iter().chain(&problems);
+    if let Some(first) = all.next() {
+        let more = match all.count() {
+            0 => String::new(),
+            more => format!(" (and {more} more: `picket config validate`)"),
+        };
+        bail!("{}: {first}{more}", path.display());
+    }
+    parsed.into_value()
+}
+
+/// Reads a configuration without checking the ranges of its values.
+///
+/// # Errors
+/// Returns an error if the file cannot be read.
+pub fn parse(path: &Path) -> anyhow::Result<Parsed<Config>> {
+    Ok(yaml_file::parse(
+        &read_with_variables(path)?,
+        hint_for_misplaced_key,
+    ))
+}
+
+/// Returns the values that are out of range or would break an invariant. Leaves out keys that could
+/// not be read.
+#[must_use]
+pub fn find_value_problems(parsed: &Parsed<Config>) -> Vec<Mistake> {
+    let is_read = |key: &str| {
+        !parsed
+            .mistakes
+            .iter()
+            .any(|mistake| mistake.key.starts_with(key))
+    };
+    (parsed.value.iter().flat_map(Config::problems))
+        .filter(|problem| is_read(&problem.key))
+        .map(|problem| Mistake {
+            line: line_of_key(parsed, &problem.key),
+            key: problem.key,
+            why: problem.why,
+        })
+        .collect()
+}
+
+/// Returns the line of a key, or else of the nearest section around it.
+fn line_of_key(parsed: &Parsed<Config>, key: &str) -> Option<usize> {
+    let line = parsed.lines.get(key).copied();
+    line.or_else(|| line_of_key(parsed, key.rsplit_once('.')?.0))
+}
+
+/// Reads a YAML file that the configuration refers to, in the same way as the configuration.
+///
+/// # Errors
+/// Returns an error if the file cannot be read or has mistakes.
+pub fn parse_referenced_file<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+    yaml_file::parse(&read_with_variables(path)?, |_| None)
+        .into_value()
+        .with_context(|| path.display().to_string())
+}
+
+fn read_with_variables(path: &Path) -> anyhow::Result<String> {
+    let text = picket_files::read_text(path)
+        .with_context(|| format!("{}: cannot be read", path.display()))?;
+    Ok(substitute_variables(&text, |name| std::env::var(name).ok()))
+}
+
+/// Replaces `${NAME}` by the variable's value. An unset variable becomes empty text, which switches
+/// the feature off.
+fn substitute_variables(text: &str, variable: impl Fn(&str) -> Option<String>) -> String {
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once("${")
+        && let Some((name, tail)) = after.split_once('}')
+    {
+        out.push_str(before);
+        // A quote or line break in the value could change the structure of the document. Therefore
+        // it is escaped as inside double quotes.
+        let value = variable(name).unwrap_or_default();
+        out.push_str(
+            &value
+                .replace('\\', "\\\\")
+                .replace('"', "\\\"")
+                .replace('\n', "\\n"),
+        );
+        rest = tail;
+    }
+    out.push_str(rest);
+    out
+}
+
+fn hint_for_misplaced_key(key: &str) -> Option<String> {
+    fn has_key(schema: &serde_json::Value, key: &str) -> bool {
+        let mut parts = schema.as_object().into_iter().flat_map(|map| map.values());
+        schema["properties"].get(key).is_some() || parts.any(|part| has_key(part, key))
+    }
+    has_key(schemars::schema_for!(Config).as_value(), key)
+        .then(|| "that key belongs elsewhere (`picket config schema`)".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse_text(text: &str) -> anyhow::Result<Config> {
+        yaml_file::parse(text, hint_for_misplaced_key).into_value()
+    }
+
+    #[test]
+    fn unknown_key_reports_line_and_suggestion() {
+        let error = parse_text("safety:\n  policies:\n    cooldown_window_minuts: 5\n")
+            .unwrap_err()
+            .to_string();
+        assert_eq!(
+            error,
+            "line 3: safety.policies.cooldown_window_minuts: unknown key \
+             `cooldown_window_minuts`; the nearest known key is `cooldown_window_minutes`"
+        );
+    }
+
+    #[test]
+    fn misplaced_key_reports_line() {
+        let text = "orchestration:\n  distributed_locks:\n    ttl_seconds: 60\ndiagnostics:\n  ttl_seconds: 5\n";
+        let error = parse_text(text).unwrap_err().to_string();
+        assert_eq!(
+            error,
+            "line 5: diagnostics.ttl_seconds: unknown key `ttl_seconds`; that key belongs \
+             elsewhere (`picket config schema`)"
+        );
+    }
+
+    #[test]
+    fn checks_the_other_values_despite_a_mistake() {
+        let text = "detection:\n  baseline_window: 0h20m0s\n  anomaly_threshold_sigma: 99\n\
+                    safety:\n  policies:\n    cooldown_window_minutes: 10m\norchestration:\n";
+        let parsed = yaml_file::parse(text, hint_for_misplaced_key);
+        let lines = |found: &[Mistake]| found.iter().map(|one| one.line).collect::<Vec<_>>();
+        assert_eq!(lines(&parsed.mistakes), [Some(6)]);
+        assert_eq!(lines(&find_value_problems(&parsed)), [Some(3)]);
+        assert_eq!(
+            parsed.value.unwrap().detection.baseline_window.ms(),
+            20 * 60_000
+        );
+    }
+
+    #[test]
+    fn substitutes_and_escapes_variables() {
+        let text = substitute_variables("a: \"${X}\"\nb: \"${Y}\"", |name| {
+            (name == "X").then(|| "1\"\nc: 2".to_owned())
+        });
+        assert_eq!(text, "a: \"1\\\"\\nc: 2\"\nb: \"\"");
+    }
+}

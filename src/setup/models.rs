@@ -1,0 +1,253 @@
+//! Creates the language models that the configuration adds to the built-in reasoner.
+
+use anyhow::Context as _;
+use picket_core::config::{Config, ModelServer, Models, ReasonerProvider, provider_of};
+use picket_core::ports::Bus;
+use picket_diagnosis::model::{AnswerCache, ModelPanel};
+use picket_models::{
+    ASSUMED_PRICE, ApiKey, Budget, HttpModel, ModelSettings, effort_of, price_of,
+    reserved_micro_usd,
+};
+use std::time::Duration;
+
+/// About the size of the smallest request for a diagnosis.
+const SMALL_REQUEST_BYTES: usize = 6000;
+
+/// Returns a semantic cache that counts its hits and the cost that they save.
+#[must_use]
+pub fn build_answer_cache(config: &Config) -> AnswerCache {
+    AnswerCache::new(config.diagnostics.models.cache_ttl.ms(), |hit| {
+        let labels = [("model", hit.model.to_owned())];
+        metrics::counter!("picket_model_cache_hits_total", &labels).increment(1);
+        metrics::counter!("picket_model_cache_saved_micro_usd_total", &labels)
+            .increment(hit.micro_usd);
+    })
+}
+
+/// Returns the configured model, and then the one for a second opinion. A model is left out with a
+/// warning if its provider needs a key that is not set. `variable` reads environment variables.
+///
+/// # Errors
+/// Returns an error if the file of a key or CA cannot be read, or if an address cannot be used.
+pub fn build_models(
+    config: &Config,
+    bus: &(impl Bus + Clone + 'static),
+    variable: impl Fn(&str) -> Option<String>,
+) -> anyhow::Result<Vec<HttpModel>> {
+    Ok(build_model_panel(config, bus, 0, variable)?.models)
+}
+
+/// Returns the models of an agent, like [`build_models`]. `interval_ms` is the agent's interval in
+/// real time. It is subtracted from the deadline, because the agent only uses an answer at its next
+/// step.
+///
+/// # Errors
+/// See [`build_models`].
+pub fn build_model_panel(
+    config: &Config,
+    bus: &(impl Bus + Clone + 'static),
+    interval_ms: u64,
+    variable: impl Fn(&str) -> Option<String>,
+) -> anyhow::Result<ModelPanel<HttpModel>> {
+    let settings = &config.diagnostics.models;
+    let budget = Budget::new(bus.clone(), settings, rand::random::<f64>);
+    let mut models = Vec::new();
+    for model in configured_models(config) {
+        let Some(client) = model.client(budget.clone(), interval_ms, &variable)? else {
+            let (key, variable) = (model.key, model.key_variable());
+            tracing::warn!(
+                model = model.name,
+                "{key}: {variable} is not set, so this model is disabled; the built-in reasoner \
+                 continues without it"
+            );
+            continue;
+        };
+        if let Some(problem) = model.spending_problem() {
+            tracing::warn!(model = model.name, "{problem}");
+        }
+        models.push(client);
+    }
+    // The agent does not wait for a model. It checks for answers in its next step.
+    Ok(ModelPanel {
+        models,
+        output_tokens_max: settings.max_output_tokens,
+        wait_ms: 0,
+        compressor: None,
+    })
+}
+
+/// A model that the configuration names.
+pub(crate) struct ConfiguredModel<'a> {
+    /// The configuration key that names it.
+    pub key: &'static str,
+    pub name: &'a str,
+    pub settings: &'a Models,
+    provider: ReasonerProvider,
+}
+
+impl ConfiguredModel<'_> {
+    fn server(&self) -> &ModelServer {
+        match self.provider {
+            ReasonerProvider::Anthropic => &self.settings.anthropic,
+            _ => &self.settings.openai,
+        }
+    }
+
+    pub fn key_variable(&self) -> &str {
+        self.server().key_variable(self.provider)
+    }
+
+    /// Returns `None` if the provider needs a key that is not set.
+    pub fn client(
+        &self,
+        budget: Budget,
+        interval_ms: u64,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> anyhow::Result<Option<HttpModel>> {
+        let (server, provider) = (self.server(), self.provider);
+        let key = ApiKey::read(server, provider, &variable)?;
+        if key.is_none() && server.needs_key(provider) {
+            return Ok(None);
+        }
+        let ca_pem = match server.ca_file.as_str() {
+            "" => None,
+            path => Some(picket_files::read_pem(path).with_context(|| {
+                format!("{path}: cannot be read; it is named in diagnostics.models")
+            })?),
+        };
+        let deadline_ms = u64::try_from(self.settings.deadline.ms()).unwrap_or_default();
+        Ok(Some(HttpModel::new(ModelSettings {
+            provider,
+            address: server.address(provider).to_owned(),
+            model: self.name.to_owned(),
+            key,
+            ca_pem,
+            own: server.needs_key(provider),
+            token_limit_parameter: server.token_limit_parameter.clone(),
+            effort: effort_of(self.name, self.settings),
+            price: price_of(self.name, self.settings).unwrap_or(ASSUMED_PRICE),
+            budget,
+            redact: picket_diagnosis::redact::redact,
+            deadline: Duration::from_millis(
+                deadline_ms.saturating_sub(interval_ms).max(deadline_ms / 2),
+            ),
+            draw: rand::random::<f64>,
+        })?))
+    }
+
+    /// Returns what to correct if the caps permit no call, or if the price is only assumed.
+    pub fn spending_problem(&self) -> Option<String> {
+        let settings = self.settings;
+        let price = price_of(self.name, settings);
+        let tokens = settings.max_output_tokens;
+        let usd = reserved_micro_usd(price.unwrap_or(ASSUMED_PRICE), SMALL_REQUEST_BYTES, tokens)
+            as f64
+            / 1e6;
+        let unknown = price.is_none().then(|| {
+            format!(
+                "the price is unknown, so {} and {} US dollars per million input and output tokens \
+                 are assumed: set diagnostics.models.prices",
+                ASSUMED_PRICE.input_usd_per_million, ASSUMED_PRICE.output_usd_per_million
+            )
+        });
+        let blocked = (usd > settings.hour_cap_usd.min(settings.incident_cap_usd)).then(|| {
+            format!(
+                "the model is never called, because a call reserves at least {usd:.2} US dollars: \
+                 raise the caps or lower max_output_tokens in diagnostics.models"
+            )
+        });
+        let problems: Vec<_> = blocked.into_iter().chain(unknown).collect();
+        (!problems.is_empty()).then(|| problems.join("; "))
+    }
+}
+
+pub(crate) fn configured_models(config: &Config) -> Vec<ConfiguredModel<'_>> {
+    let diagnostics = &config.diagnostics;
+    let mut found = Vec::new();
+    if diagnostics.llm_provider != ReasonerProvider::Evidence {
+        found.push((
+            "diagnostics.model",
+            diagnostics.llm_provider,
+            diagnostics.model.as_str(),
+        ));
+    }
+    let second = diagnostics.validation.second_opinion_model.as_str();
+    if !second.is_empty() {
+        let provider = diagnostics
+            .validation
+            .second_opinion_provider
+            .unwrap_or_else(|| provider_of(second));
+        found.push((
+            "diagnostics.validation.second_opinion_model",
+            provider,
+            second,
+        ));
+    }
+    let model = |(key, provider, name)| ConfiguredModel {
+        key,
+        name,
+        settings: &diagnostics.models,
+        provider,
+    };
+    found.into_iter().map(model).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use picket_core::ports::ModelClient as _;
+
+    fn reference_config() -> Config {
+        serde_saphyr::from_str(include_str!("../../tests/fixtures/sre-agent-config.yaml")).unwrap()
+    }
+
+    /// Creates the clients, which sends nothing.
+    fn model_names(config: &Config, variable: impl Fn(&str) -> Option<String>) -> Vec<String> {
+        drop(rustls::crypto::ring::default_provider().install_default());
+        let bus = picket_adapters::in_memory::InMemoryBus::default();
+        let models = build_models(config, &bus, variable).unwrap();
+        models
+            .iter()
+            .map(|model| model.model().to_owned())
+            .collect()
+    }
+
+    #[test]
+    fn uses_only_models_with_keys() {
+        let mut config = reference_config();
+        assert!(model_names(&config, |_| None).is_empty());
+        let one = |name: &str| (name == "OPENAI_API_KEY").then(|| "k".to_owned());
+        assert_eq!(model_names(&config, one), ["gpt-4o"]);
+        let both = |_: &str| Some("k".to_owned());
+        assert_eq!(model_names(&config, both), ["claude-3-5-sonnet", "gpt-4o"]);
+        assert!(
+            model_names(&Config::default(), both).is_empty(),
+            "the default configuration should use no language model"
+        );
+        config.diagnostics.models.openai.base_url = "http://127.0.0.1:8080/v1".to_owned();
+        assert_eq!(
+            model_names(&config, |_| None),
+            ["gpt-4o"],
+            "a local server needs no key"
+        );
+    }
+
+    #[test]
+    fn warns_about_an_unknown_price_and_a_cap_that_permits_no_call() {
+        let mut config = reference_config();
+        let problem = |config: &Config| configured_models(config)[0].spending_problem();
+        assert_eq!(problem(&config), None);
+        config.diagnostics.model = "claude-next".to_owned();
+        assert!(
+            problem(&config)
+                .unwrap()
+                .starts_with("the price is unknown")
+        );
+        config.diagnostics.models.max_output_tokens = 16_000;
+        assert!(
+            problem(&config)
+                .unwrap()
+                .starts_with("the model is never called")
+        );
+    }
+}

@@ -1,0 +1,203 @@
+//! Reads the files that the configuration refers to and that only some roles need: the settings for
+//! GitOps, cloud providers, and chat and paging. They are separate files because they name secrets,
+//! which no other role's machine should have.
+
+use crate::setup::config_file;
+use anyhow::bail;
+use picket_chatops::settings::ChatOpsSettings;
+use picket_clouds::CloudSettings;
+use picket_core::config::{Cluster, Config, GitOps};
+use picket_core::secret::Secret;
+use picket_gitops::{GitOpsSettings, Route};
+use std::path::Path;
+
+/// Returns which namespaces of a cluster are changed by commits, and in which repositories. `None`
+/// if none are configured.
+///
+/// # Errors
+/// Returns an error if the file cannot be read, or if it contradicts the configuration.
+pub fn read_gitops_settings(
+    config: &Config,
+    cluster: &Cluster,
+) -> anyhow::Result<Option<GitOpsSettings>> {
+    let fallback = config.safety.remediation.gitops_fallback;
+    let file = cluster.gitops_file.as_str();
+    if file.is_empty() {
+        if fallback != GitOps::None {
+            tracing::warn!(
+                cluster = %cluster.name,
+                "safety.remediation.gitops_fallback has no effect until mesh.clusters[].gitops_file names repositories (docs/guides/gitops.md)"
+            );
+        }
+        return Ok(None);
+    }
+    let settings: GitOpsSettings = config_file::parse_referenced_file(Path::new(file))?;
+    if let Some(problem) = settings.problems().first() {
+        bail!("{file}: {problem}");
+    }
+    let falls_back = |entry: &&picket_gitops::GitOpsEntry| {
+        entry.cluster == cluster.name && entry.route == Route::Fallback
+    };
+    if fallback == GitOps::None && settings.entries.iter().any(|entry| falls_back(&entry)) {
+        bail!(
+            "{file}: `route: fallback` needs safety.remediation.gitops_fallback (`argocd` or \
+             `flux`); write `route: git` to always commit"
+        );
+    }
+    // The actuator raises its own write timeout to that of a push. It must fit twice into the
+    // deadline, with time to spare.
+    let timing = &config.timing;
+    let (needed_ms, have_ms) = (
+        settings.write_timeout_ms(),
+        timing
+            .write_timeout
+            .ms()
+            .max(timing.act_deadline.ms() * 2 / 5),
+    );
+    if i64::try_from(needed_ms).unwrap_or(i64::MAX) > have_ms {
+        bail!(
+            "{file}: a push may take {needed_ms} ms: raise timing.act_deadline to {} s, or lower git_timeout_s",
+            (needed_ms * 5).div_ceil(2000)
+        );
+    }
+    Ok(Some(settings))
+}
+
+/// Returns which services of a cluster run on AWS or Azure. `None` if no file is configured.
+///
+/// # Errors
+/// Returns an error if the file cannot be read, or if it contradicts the configuration.
+pub fn read_cloud_settings(
+    config: &Config,
+    cluster: &Cluster,
+) -> anyhow::Result<Option<CloudSettings>> {
+    let file = cluster.clouds_file.as_str();
+    if file.is_empty() {
+        return Ok(None);
+    }
+    let settings: CloudSettings = config_file::parse_referenced_file(Path::new(file))?;
+    if let Err(error) = settings.validate() {
+        bail!("{file}: {error}");
+    }
+    let (needed_ms, have_ms) = (settings.write_timeout_ms, config.timing.write_timeout.ms());
+    if i64::try_from(needed_ms).unwrap_or(i64::MAX) > have_ms {
+        bail!(
+            "{file}: write_timeout_ms is {needed_ms} ms, and timing.write_timeout is {have_ms} \
+             ms: raise timing.write_timeout, or lower write_timeout_ms"
+        );
+    }
+    Ok(Some(settings))
+}
+
+/// Returns the channels for chat and paging. Without configuration, all of them are off.
+///
+/// # Errors
+/// Returns an error if the file cannot be read, or if a value in it is wrong.
+pub fn read_chat_settings(config: &Config) -> anyhow::Result<ChatOpsSettings> {
+    let chatops = &config.orchestration.chatops;
+    let file = chatops.channels_file.as_str();
+    let mut settings: ChatOpsSettings = if file.is_empty() {
+        ChatOpsSettings::default()
+    } else {
+        config_file::parse_referenced_file(Path::new(file))?
+    };
+    if !chatops.slack_webhook.is_empty() {
+        if !settings.slack.webhook.is_empty() {
+            bail!(
+                "orchestration.chatops.slack_webhook: {file} also sets a Slack webhook; remove \
+                 one of the two"
+            );
+        }
+        settings.slack.webhook = Secret::new(chatops.slack_webhook.as_str());
+    }
+    let known = |cluster: &str| {
+        config
+            .mesh
+            .clusters
+            .iter()
+            .any(|known| known.name == cluster)
+    };
+    if let Some(one) = settings
+        .answers
+        .silences
+        .iter()
+        .find(|one| !one.cluster.is_empty() && !known(&one.cluster))
+    {
+        bail!(
+            "{file}: answers.silences: mesh.clusters has no cluster named `{}`",
+            one.cluster
+        );
+    }
+    if let Some(problem) = settings.find_problems("chatops").first() {
+        bail!(
+            "{}: {problem}",
+            if file.is_empty() {
+                "orchestration.chatops"
+            } else {
+                file
+            }
+        );
+    }
+    Ok(settings)
+}
+
+/// Returns the problems in all of these files, for `picket config validate`. A file that does not
+/// exist on this machine belongs to a role on another machine and is skipped.
+#[must_use]
+pub fn find_problems(config: &Config) -> Vec<String> {
+    let here = |file: &str| !file.is_empty() && Path::new(file).exists();
+    let mut found = Vec::new();
+    for cluster in &config.mesh.clusters {
+        if here(&cluster.gitops_file) {
+            let is_known = |name: &str| config.mesh.clusters.iter().any(|known| known.name == name);
+            match read_gitops_settings(config, cluster) {
+                // Clusters of different meshes may share the file, so one match is enough.
+                Ok(Some(GitOpsSettings { entries, .. }))
+                    if !entries.iter().any(|one| is_known(&one.cluster)) =>
+                {
+                    let ignored = entries.first().map(|one| &one.cluster);
+                    found.extend(ignored.map(|name| {
+                        format!(
+                            "{}: mesh.clusters has no cluster `{name}`, so no entry applies",
+                            cluster.gitops_file
+                        )
+                    }));
+                }
+                Ok(_) => {}
+                Err(error) => found.push(format!("{error:#}")),
+            }
+        }
+        if here(&cluster.clouds_file) {
+            found.extend(
+                read_cloud_settings(config, cluster)
+                    .err()
+                    .map(|error| format!("{error:#}")),
+            );
+        }
+    }
+    if here(&config.orchestration.chatops.channels_file) {
+        found.extend(
+            read_chat_settings(config)
+                .err()
+                .map(|error| format!("{error:#}")),
+        );
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gitops_fallback_without_repositories_has_no_effect() {
+        let text = include_str!("../../tests/fixtures/sre-agent-config.yaml");
+        let config: Config = serde_saphyr::from_str(text).unwrap();
+        assert_eq!(config.safety.remediation.gitops_fallback, GitOps::Argocd);
+        assert!(
+            read_gitops_settings(&config, &Cluster::default())
+                .unwrap()
+                .is_none()
+        );
+    }
+}
