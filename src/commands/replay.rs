@@ -1,11 +1,12 @@
 //! `picket replay PATH --speed X`: sends recorded telemetry through the real gateway and bus. The
 //! agent can only observe.
 
-use crate::roles::agent::{agent_profile, load_shared_retriever};
+use crate::roles::agent::load_shared_retriever;
 use crate::roles::notifier::pager::Pager;
 use picket_adapters::clock::RunClock;
 use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
+use picket_built_in_agents::agent_profile;
 use picket_built_in_agents::built_in_catalogue;
 use picket_core::diagnosis::Verdict;
 use picket_core::ids::{AgentKind, ClusterName, Principal};

@@ -11,7 +11,7 @@ use crate::process::counted::InstrumentedPort;
 use crate::process::parts;
 use crate::setup::wiring::{Wiring, build_kubernetes_executor};
 use cluster_executor::ClusterExecutor;
-use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings, WriteGate};
+use picket_actuator::{ActuatorPorts, WriteGate};
 use picket_adapters::journal::FileJournal;
 use picket_coordinator::pki;
 use picket_core::config::{Span, Timing};
@@ -30,9 +30,6 @@ const STEP_INTERVAL_MS: u64 = 20;
 
 /// Real time between two checks that the GitOps controllers sync Picket's commits.
 const GITOPS_POLL_INTERVAL: Duration = Duration::from_secs(20);
-/// Maximum number of actions in the journal, which a restore needs. This is some megabytes on disk,
-/// and weeks of actions in one cluster.
-const JOURNAL_ENTRIES_MAX: usize = 4096;
 
 /// How long an action in progress may delay the exit. Kubernetes kills a pod after 30 seconds.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(25);
@@ -79,15 +76,7 @@ pub async fn run_with_wrapped_ports<
         write_timeout: Span::from_ms(cluster_executor.write_timeout_ms),
         ..wiring.config.timing.clone()
     };
-    let settings = ActuatorSettings {
-        cluster: cluster.into(),
-        key: pki::read_verifying_key(wiring.pki_dir())?,
-        deadline_ms: timing.actuator_deadline_ms(),
-        write_timeout_ms: timing.write_timeout.ms(),
-        demonstration: known.simulated || known.sandbox,
-        journal_age_ms: timing.journal_age.ms(),
-        journal_entries_max: JOURNAL_ENTRIES_MAX,
-    };
+    let key = pki::read_verifying_key(wiring.pki_dir())?;
     let (clock, routing) = (wiring.clock_fn(), cluster_executor.cluster.clone());
     let deliveries = routing.gitops_executor().sync_status_poller();
     tokio::spawn(log_gitops_sync_problems(deliveries, clock.clone()));
@@ -109,8 +98,11 @@ pub async fn run_with_wrapped_ports<
         .await?,
         journal: FileJournal::open(wiring.ensure_data_dir(&format!("actuator-{cluster}"))?)?,
     });
-    let mut actuator = Actuator::new(settings, ports, outer_lock::from_config(&wiring.config)?)
-        .with_idle_wait(REST_MAX.as_millis() as u64);
+    let demonstration = known.simulated || known.sandbox;
+    let lock = outer_lock::from_config(&wiring.config)?;
+    let mut actuator =
+        picket_assembly::actuator(timing, cluster.into(), key, demonstration, ports, lock)
+            .with_idle_wait(REST_MAX.as_millis() as u64);
     let reporter = WriteAccessReporter::new(parts::health_reporter(
         wiring,
         Part::Actuator {

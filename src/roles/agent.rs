@@ -26,8 +26,9 @@ use anyhow::Context as _;
 use clusters::WatchedClusters;
 use duty::ReporterOnDuty;
 use picket_agent_runtime::AgentPolicyCheck;
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
-use picket_built_in_agents::built_in_catalogue;
+use picket_agent_runtime::{AgentPorts, AgentProfile};
+use picket_assembly::AgentProcess;
+use picket_built_in_agents::agent_profile;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::incident::IncidentStatus;
@@ -35,9 +36,9 @@ use picket_core::parts::Part;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, DiagnosticEngine};
 use picket_core::scope::FencingToken;
+use picket_diagnosis::EvidenceEngine;
 use picket_diagnosis::investigating::InvestigatingEngine;
 use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
-use picket_diagnosis::{EngineSettings, EvidenceEngine};
 use picket_models::HttpModel;
 use picket_nats::JetStreamBus;
 use picket_rules::AgentSideRuleCheck;
@@ -67,49 +68,6 @@ const WAKING_TOPICS: &[&str] = &[
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The topic whose loss tells the agents that the bus has lost all its values.
 const MARKER_TOPIC: &str = "agents.marker";
-
-/// Returns the profile of a built-in agent.
-#[must_use]
-pub fn agent_profile(kind: AgentKind) -> AgentProfile {
-    match kind {
-        AgentKind::Sre => picket_agent_sre::profile(),
-        AgentKind::FinOps => picket_agent_finops::profile(),
-        AgentKind::SecOps => picket_agent_secops::profile(),
-        AgentKind::Named(_) => unreachable!("the {kind} agent is a program of its own"),
-    }
-}
-
-/// Returns an agent's settings from the configuration.
-#[must_use]
-pub fn agent_settings(wiring: &Wiring, name: &str, replay: bool) -> AgentSettings {
-    let started = Instant::now();
-    AgentSettings {
-        name: name.to_owned(),
-        clusters: wiring.cluster_names(),
-        replay,
-        tick_ms: wiring.config.mesh.look_interval.ms(),
-        settle_ms: wiring.config.mesh.look_interval.ms(),
-        again_ms: wiring.config.mesh.look_interval.ms(),
-        page_after_ms: 30_000,
-        attempts_max: 4,
-        detection: wiring.detection_settings(),
-        correlation: wiring.correlation_settings(),
-        stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
-    }
-}
-
-/// Returns the settings of the diagnosis engine from the configuration.
-#[must_use]
-pub fn engine_settings(wiring: &Wiring) -> EngineSettings {
-    let rules = wiring.config.limit_rules();
-    EngineSettings {
-        min_confidence: rules.min_confidence,
-        min_confidence_irreversible: rules.min_confidence_irreversible,
-        evidence_ttl_ms: rules.evidence_ttl_ms,
-        top_k: wiring.config.diagnostics.rag.top_k_retrieval as usize,
-        ..EngineSettings::default()
-    }
-}
 
 /// Refreshes the copy of the policy rules that the agent checks before it proposes an action. A
 /// stale copy is safe, because the coordinator checks each proposal again.
@@ -157,8 +115,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
         StoreRunbookLibrary::new(bus.clone(), team_library::DIAGNOSIS_SEARCH_TIMEOUT);
     let retriever = Arc::new(retriever.with_team_library(Arc::new(team_runbooks)));
     let agent = |(&kind, panel)| {
-        let settings = engine_settings(wiring);
-        let evidence = EvidenceEngine::new(built_in_catalogue(), retriever.clone(), settings);
+        let evidence = picket_assembly::built_in_engine(&wiring.config, retriever.clone());
         (
             agent_profile(kind),
             with_models(wiring, &bus, evidence, panel, replay),
@@ -170,7 +127,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
 
 /// Runs an agent that is not built in. It knows only its own causes and runbooks.
 pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::Result<()> {
-    let evidence = profile.engine(engine_settings(wiring))?;
+    let evidence = profile.engine(picket_assembly::engine_settings(&wiring.config))?;
     let bus = wiring.start_bus().await?;
     let engine = with_models(wiring, &bus, evidence, model_panel(wiring, &bus)?, false);
     run_together(wiring, bus, vec![(profile, engine)], false).await
@@ -224,9 +181,16 @@ async fn run_together(
         .iter()
         .map(|&kind| parts::health_reporter(wiring, Part::Agent { kind }, Some(bus.clone())))
         .collect();
-    let mut settings = agent_settings(wiring, "", replay);
-    settings.clusters.clear();
-    let mut agents = AgentGroup::new(members, settings, 0);
+    let started = Instant::now();
+    // The lease supplies the name, the nonce and the clusters.
+    let process = AgentProcess {
+        name: String::new(),
+        nonce: 0,
+        clusters: Vec::new(),
+        replay,
+        stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
+    };
+    let mut agents = picket_assembly::agents(&wiring.config, process, members);
     // The replicas of a process ask under the same name, in whichever order they list the agents.
     let role = Principal::Agent(*kinds.iter().min().context("no agent is given")?);
     let coordinator = wiring.coordinator_client(&role)?;

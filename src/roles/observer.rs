@@ -18,9 +18,6 @@ use picket_core::ids::Principal;
 use picket_core::parts::Part;
 use picket_core::topics;
 use picket_detection::exporters::raw_queried_series_names;
-use picket_inventory::activity::ActivitySource;
-use picket_observer::{Observer, ObserverSettings};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Real time between two iterations of the observer's loop.
@@ -39,17 +36,6 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     let configured = wiring.cluster_config(cluster)?;
     crate::setup::sandbox::check_cluster_matches_ca(wiring, configured)?;
     let config = &wiring.config;
-    let settings = ObserverSettings {
-        cluster: cluster.into(),
-        // Each process uses a new bus consumer name, so that it reads the telemetry stream from the
-        // oldest message and learns the baselines again.
-        name: format!("observer-{}", rand::random::<u32>()),
-        facts_period_ms: config.timing.facts_period.ms(),
-        graph_refresh_ms: config.observability.dependency_graph_refresh_interval.ms(),
-        tick_ms: config.mesh.look_interval.ms(),
-        monitor_window_ms: config.safety.remediation.post_action_monitor_window.ms(),
-        detection: wiring.detection_settings(),
-    };
     let role = Principal::Observer(cluster.into());
     let coordinator = InstrumentedPort(wiring.coordinator_client(&role)?);
     let rest = Rest::until_news(coordinator.0.clone());
@@ -60,7 +46,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         },
         bus.clone(),
     );
-    let reader = ObserverReader::new(wiring, configured).await?;
+    let (source, history_file) = ObserverReader::open(wiring, configured).await?;
     // Use a separate task, so that a slow Prometheus cannot delay the observer.
     let metrics = (!configured.prometheus_url.is_empty()).then(|| {
         let cluster = configured.clone();
@@ -81,14 +67,18 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
     // The hub sends the pages of a joined cluster.
     let paging = (!config.hub.is_joined())
         .then(|| tokio::spawn(pages::forward_pages(bus.clone(), cluster.into(), pager)));
-    let history_file = reader.history_file.clone();
-    let saving = (history_file.clone()).map(|file| tokio::spawn(file.save_regularly()));
-    let objects = Some(reader.object_source());
-    let activity =
-        (history_file.clone()).map(|file| Arc::new(file.history) as Arc<dyn ActivitySource>);
-    let mut observer = Observer::new(settings, bus.clone(), coordinator, reader)
-        .with_objects(objects)
-        .with_activity(activity);
+    let saving = tokio::spawn(history_file.clone().save_regularly());
+    // Each process uses a new bus consumer name, so that it reads the telemetry stream from the
+    // oldest message and learns the baselines again.
+    let name = format!("observer-{}", rand::random::<u32>());
+    let mut observer = picket_assembly::observer(
+        config,
+        cluster.into(),
+        &name,
+        bus.clone(),
+        coordinator,
+        source,
+    );
     let mut marker = BusMarker::new(topics::marker_topic(&cluster.into()));
     let poll_ms = if config.hub.is_joined() {
         LINK_POLL_MS
@@ -108,10 +98,8 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         Ok(Duration::from_millis(idle_ms).div_f64(wiring.clock.speed()))
     })
     .await;
-    if let Some((saving, file)) = saving.zip(history_file) {
-        saving.abort();
-        file.save().await;
-    }
+    saving.abort();
+    history_file.save().await;
     if let Some(paging) = paging {
         paging.abort();
     }

@@ -7,7 +7,6 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::{Cluster, Config};
 use picket_core::ids::{ClusterName, Principal};
 use picket_core::time::Clock;
-use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_files::TokenFile;
 use picket_kubernetes::{
     ApiObjects, ClusterAccess, Kubeconfig, KubernetesExecutor, KubernetesReader, build_client,
@@ -156,30 +155,6 @@ impl Wiring {
             .iter()
             .map(|c| ClusterName::from(c.name.as_str()))
             .collect()
-    }
-
-    #[must_use]
-    pub fn detection_settings(&self) -> DetectionSettings {
-        let detection = &self.config.detection;
-        DetectionSettings {
-            baseline_window_ms: detection.baseline_window.ms(),
-            threshold_sigma: detection.anomaly_threshold_sigma,
-            contamination: detection.isolation_forest_contamination,
-            idle_window_ms: detection.idle_window.ms(),
-            interval_ms: self.config.mesh.look_interval.ms(),
-            request_metrics: detection.request_metrics.clone(),
-            ..DetectionSettings::default()
-        }
-    }
-
-    #[must_use]
-    pub fn correlation_settings(&self) -> CorrelationSettings {
-        let engine = &self.config.detection.correlation_engine;
-        CorrelationSettings {
-            dedup_window_ms: engine.deduplication_window.ms(),
-            max_incidents_per_service: engine.max_incidents_per_service as usize,
-            ..CorrelationSettings::default()
-        }
     }
 }
 

@@ -16,6 +16,16 @@ pub fn built_in_profiles() -> [AgentProfile; 3] {
     ]
 }
 
+/// Returns the profile of a built-in agent.
+///
+/// # Panics
+/// Panics for an agent that is a program of its own.
+#[must_use]
+pub fn agent_profile(kind: AgentKind) -> AgentProfile {
+    let profile = built_in_profiles().into_iter().find(|p| p.kind == kind);
+    profile.expect("the agent is built in")
+}
+
 /// Returns the functions with which the observer and `picket up` find problems.
 #[must_use]
 pub fn problem_finders() -> Vec<FindProblems> {

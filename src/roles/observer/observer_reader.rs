@@ -4,7 +4,7 @@
 use crate::roles::observer::history_file::{self, HistoryFile};
 use crate::setup::side_files;
 use crate::setup::wiring::{Wiring, build_cluster_reader, read_only_api_client};
-use picket_built_in_agents::problem_finders;
+use picket_assembly::ClusterSource;
 use picket_clouds::CloudReader;
 use picket_core::change::Suspect;
 use picket_core::cluster_problem::{ClusterProblem, FailureSigns};
@@ -18,11 +18,9 @@ use picket_core::ports::{ClusterReader, PortResult, Readings};
 use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
 use picket_core::workload_names::WorkloadNames;
-use picket_inventory::published::ObjectSource;
-use picket_kubernetes::{KubernetesReader, Prober, WatchingReader};
+use picket_kubernetes::{Prober, WatchingReader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long the observer waits for a configured Prometheus at startup, in real time. Its history
@@ -36,7 +34,7 @@ const DISCOVERY_TIMEOUT_MS: u64 = 2_000;
 
 /// Reads a cluster's state from its API server and, if configured, from cloud providers.
 pub struct ObserverReader {
-    cluster: ClusterApiReader,
+    cluster: WatchingReader,
     clouds: Option<CloudServices>,
     /// Whether the cluster's actuator may commit changes of any workload.
     has_gitops_file: bool,
@@ -45,8 +43,6 @@ pub struct ObserverReader {
     /// Until this time, the observer does not read CPU and memory usage from the cluster's metrics
     /// server.
     usage_from: Option<Instant>,
-    /// `None` without watches.
-    pub history_file: Option<HistoryFile>,
 }
 
 type Services = Vec<(ServiceId, ServiceFacts, Readings)>;
@@ -100,22 +96,16 @@ impl CloudServices {
     }
 }
 
-/// Reads a cluster's API.
-pub enum ClusterApiReader {
-    /// Keeps its copy of the objects up to date with Kubernetes watches.
-    Followed(Box<WatchingReader>),
-    /// Lists the objects on every read. Used if a demo speeds up the mesh's clock, because the data
-    /// would then expire before a watch confirms that they are complete.
-    Listed(Box<KubernetesReader>),
-}
-
 impl ObserverReader {
     /// Creates the readers from the configuration and the files that it refers to, with read-only
     /// credentials.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or the settings are invalid.
-    pub async fn new(wiring: &Wiring, cluster: &Cluster) -> anyhow::Result<Self> {
+    pub async fn open(
+        wiring: &Wiring,
+        cluster: &Cluster,
+    ) -> anyhow::Result<(ClusterSource<Self>, HistoryFile)> {
         let usage_from =
             (!cluster.prometheus_url.is_empty()).then(|| Instant::now() + PROMETHEUS_STARTUP_WAIT);
         let name = ClusterName::from(cluster.name.as_str());
@@ -133,128 +123,23 @@ impl ObserverReader {
             .await?
             .with_prober(prober)
             .with_protected(wiring.config.safety.protected.clone());
-        let (mut history_file, server) = (
-            None,
-            read_only_api_client(cluster, DISCOVERY_TIMEOUT_MS).await?,
-        );
-        let cluster = if wiring.clock.speed() > 1.0 {
-            ClusterApiReader::Listed(Box::new(lists))
-        } else {
-            let (config, clock) = (&wiring.config, wiring.clock);
-            let path =
-                Path::new(&config.mesh.data_dir).join(format!("observer-{name}/history.jsonl"));
-            let namespaces = config.history.config_map_namespaces.iter().cloned();
-            let history = history_file::load(&path, namespaces.collect());
-            let reader =
-                WatchingReader::with_history(lists, history, Some(Arc::new(move || clock.now())))
-                    .with_problem_finders(problem_finders());
-            let history = reader.history();
-            history_file = Some(HistoryFile { path, history });
-            ClusterApiReader::Followed(Box::new(reader))
-        };
-        Ok(Self {
+        let server = read_only_api_client(cluster, DISCOVERY_TIMEOUT_MS).await?;
+        let config = &wiring.config;
+        let path = Path::new(&config.mesh.data_dir).join(format!("observer-{name}/history.jsonl"));
+        let namespaces = config.history.config_map_namespaces.iter().cloned();
+        let history = history_file::load(&path, namespaces.collect());
+        let (clock, speed) = (wiring.clock_fn(), wiring.clock.speed());
+        let watches = WatchingReader::with_history(lists, history, Some(clock), speed);
+        let history = watches.history();
+        let source = ClusterSource::watched(watches).map_reader(|cluster| Self {
             cluster,
             clouds,
             has_gitops_file,
             server,
             has_amazon_network: tokio::sync::OnceCell::new(),
             usage_from,
-            history_file,
-        })
-    }
-
-    /// Returns the source of the objects that checks read. They come from watches on a faster clock
-    /// too, because they may be older than facts.
-    #[must_use]
-    pub fn object_source(&self) -> Arc<dyn ObjectSource> {
-        match &self.cluster {
-            ClusterApiReader::Followed(reader) => reader.object_source(),
-            ClusterApiReader::Listed(reader) => reader.object_source(),
-        }
-    }
-}
-
-impl ClusterApiReader {
-    /// Returns the source of the objects that checks read; `None` without watches.
-    #[must_use]
-    pub fn object_source(&self) -> Option<Arc<dyn ObjectSource>> {
-        match self {
-            Self::Followed(reader) => Some(reader.object_source()),
-            Self::Listed(_) => None,
-        }
-    }
-}
-
-impl ClusterReader for ClusterApiReader {
-    async fn read(
-        &self,
-        reserved: &BTreeMap<EntryId, u32>,
-        targets: &BTreeSet<ServiceId>,
-    ) -> PortResult<Vec<(ServiceId, ServiceFacts, Readings)>> {
-        match self {
-            Self::Followed(reader) => reader.read(reserved, targets).await,
-            Self::Listed(reader) => reader.read(reserved, targets).await,
-        }
-    }
-
-    async fn inspect_pod(
-        &self,
-        service: &ServiceId,
-        pod: &str,
-        with_record: bool,
-    ) -> PortResult<PodInspection> {
-        match self {
-            Self::Followed(reader) => reader.inspect_pod(service, pod, with_record).await,
-            Self::Listed(reader) => reader.inspect_pod(service, pod, with_record).await,
-        }
-    }
-
-    async fn shows(&self, receipt: &Receipt) -> PortResult<bool> {
-        match self {
-            Self::Followed(reader) => reader.shows(receipt).await,
-            Self::Listed(reader) => reader.shows(receipt).await,
-        }
-    }
-
-    fn set_idle(&self, is_idle: bool) {
-        if let Self::Followed(reader) = self {
-            reader.set_idle(is_idle);
-        }
-    }
-
-    fn staleness_ms(&self) -> i64 {
-        match self {
-            Self::Followed(reader) => reader.staleness_ms(),
-            Self::Listed(_) => 0,
-        }
-    }
-
-    async fn problems(&self, now: Timestamp) -> Option<Vec<ClusterProblem>> {
-        match self {
-            Self::Followed(reader) => reader.problems(now).await,
-            Self::Listed(_) => None,
-        }
-    }
-
-    async fn suspects(&self, signs: &FailureSigns) -> Vec<Suspect> {
-        match self {
-            Self::Followed(reader) => reader.suspects(signs).await,
-            Self::Listed(_) => Vec::new(),
-        }
-    }
-
-    fn names(&self) -> Option<Vec<WorkloadNames>> {
-        match self {
-            Self::Followed(reader) => reader.names(),
-            Self::Listed(_) => None,
-        }
-    }
-
-    async fn usage(&self) -> Vec<SignalBatch> {
-        match self {
-            Self::Followed(reader) => reader.usage().await,
-            Self::Listed(_) => Vec::new(),
-        }
+        });
+        Ok((source, HistoryFile { path, history }))
     }
 }
 

@@ -10,15 +10,14 @@ use crate::history::IncidentHistory;
 use crate::simulator::WARMUP_S;
 use ed25519_dalek::SigningKey;
 use on_call::SimOnCall;
-use picket::roles::agent::agent_profile;
 use picket::roles::coordinator::set_day_length;
-use picket::roles::observer::observer_reader::ClusterApiReader;
-use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_actuator::{Actuator, ActuatorPorts};
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::AgentPolicyCheck;
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentSettings};
-use picket_built_in_agents::built_in_catalogue;
+use picket_agent_runtime::{AgentGroup, AgentPorts};
+use picket_assembly::{AgentProcess, ClusterSource};
+use picket_built_in_agents::agent_profile;
 use picket_core::action::Digest;
 use picket_core::config::{Config, Span};
 use picket_core::coordination::Command;
@@ -27,9 +26,8 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::phase::Phase;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
-use picket_detection::{CorrelationSettings, DetectionSettings};
+use picket_diagnosis::Retriever;
 use picket_diagnosis::model::ModelAssistedEngine;
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_kubernetes::{
     ApiObjects, KubernetesExecutor, KubernetesReader, WatchingReader, client_from_router,
 };
@@ -44,7 +42,7 @@ use picket_loadtest::scenario::{
 };
 use picket_loadtest::truth::TruthRecord;
 use picket_mesh_simulation::inspection;
-use picket_observer::{Observer, ObserverSettings};
+use picket_observer::Observer;
 use picket_otlp::{
     normalise_falco, normalise_logs, normalise_metrics, normalise_samples, normalise_traces,
 };
@@ -82,7 +80,7 @@ fn lock_cluster(cluster: &SharedSimCluster) -> MutexGuard<'_, SimCluster> {
 }
 
 type SimAgents = AgentGroup<InMemoryBus, InMemoryHandle, SimEngine, AgentPolicyCheck, SimOnCall>;
-type SimObserver = Observer<InMemoryBus, InMemoryHandle, ClusterApiReader>;
+type SimObserver = Observer<InMemoryBus, InMemoryHandle, WatchingReader>;
 type SimActuator =
     Actuator<InMemoryHandle, KubernetesExecutor, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
@@ -136,8 +134,7 @@ pub struct SimulatedWorld {
     actuators: Vec<SimActuator>,
     agents: SimAgents,
     pending_since: BTreeMap<EntryId, Timestamp>,
-    /// Sends the observers the changes of their clusters' objects. Empty if the observers read
-    /// lists instead.
+    /// Sends the observers the changes of their clusters' objects.
     change_feeds: BTreeMap<ClusterName, ChangeFeed>,
     emitter: Option<MonitoringSetup>,
     /// True if the on-call person denies all requests.
@@ -253,48 +250,31 @@ impl SimulatedWorld {
             };
             let lists = KubernetesReader::new(name.clone(), api("read"))
                 .with_prober(inspection::prober(&sim));
-            let reader = if emitter.is_some() {
-                let (reader, changes) = WatchingReader::without_watches(lists);
-                let reader = reader.with_problem_finders(picket_built_in_agents::problem_finders());
-                change_feeds.insert(name.clone(), ChangeFeed::new(changes));
-                ClusterApiReader::Followed(Box::new(reader))
-            } else {
-                ClusterApiReader::Listed(Box::new(lists))
-            };
-            let objects = reader
-                .object_source()
-                .unwrap_or_else(|| inspection::object_source(&sim));
-            let observer = Observer::new(
-                ObserverSettings {
-                    cluster: name.clone(),
-                    name: "observer".into(),
-                    facts_period_ms: config.timing.facts_period.ms(),
-                    graph_refresh_ms: config.observability.dependency_graph_refresh_interval.ms(),
-                    tick_ms: config.mesh.look_interval.ms(),
-                    monitor_window_ms: config.safety.remediation.post_action_monitor_window.ms(),
-                    detection: DetectionSettings::default(),
-                },
+            let (reader, changes) = WatchingReader::without_watches(lists);
+            change_feeds.insert(name.clone(), ChangeFeed::new(changes));
+            observers.push(picket_assembly::observer(
+                &config,
+                name.clone(),
+                "observer",
                 bus.clone(),
                 coordinator.handle_for(Principal::Observer(name.clone())),
-                reader,
-            );
-            observers.push(observer.with_objects(Some(objects)));
-            let settings = ActuatorSettings {
-                cluster: name.clone(),
-                key: key.verifying_key(),
-                deadline_ms: config.timing.actuator_deadline_ms(),
-                write_timeout_ms: config.timing.write_timeout.ms(),
-                demonstration: true,
-                journal_age_ms: config.timing.journal_age.ms(),
-                journal_entries_max: 1024,
-            };
+                ClusterSource::watched(reader),
+            ));
             let ports = ActuatorPorts {
                 coordinator: coordinator.handle_for(Principal::Actuator(name.clone())),
                 executor: KubernetesExecutor::new(api("write")),
                 audit: InMemoryAuditLog::default(),
                 journal: FileJournal::open(journals.join(name.as_str()))?,
             };
-            actuators.push(Actuator::new(settings, ports, None));
+            let (timing, key) = (&config.timing, key.verifying_key());
+            actuators.push(picket_assembly::actuator(
+                timing,
+                name.clone(),
+                key,
+                true,
+                ports,
+                None,
+            ));
             clusters.insert(name.clone(), sim);
         }
         let person = SimOnCall {
@@ -307,20 +287,21 @@ impl SimulatedWorld {
                 coordinator: coordinator.handle_for(Principal::Agent(kind)),
                 engine: SimEngine {
                     shadow: shadow.cloned(),
-                    evidence: EvidenceEngine::new(
-                        built_in_catalogue(),
-                        retriever.clone(),
-                        EngineSettings {
-                            top_k: 5,
-                            ..EngineSettings::default()
-                        },
-                    ),
+                    evidence: picket_assembly::built_in_engine(&config, retriever.clone()),
                 },
                 policy: AgentPolicyCheck { rules },
                 notifier: person.clone(),
             };
             (agent_profile(kind), ports)
         });
+        let started = std::time::Instant::now();
+        let process = AgentProcess {
+            name: "eval".to_owned(),
+            nonce: seed,
+            clusters: names.clone(),
+            replay: false,
+            stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
+        };
         // Each cluster's telemetry is disturbed by its own random numbers.
         let channels = (0..)
             .zip(&names)
@@ -354,11 +335,7 @@ impl SimulatedWorld {
             clusters,
             observers,
             actuators,
-            agents: AgentGroup::new(
-                agents,
-                agent_settings(&names, config.mesh.look_interval.ms()),
-                seed,
-            ),
+            agents: picket_assembly::agents(&config, process, agents),
             pending_since: BTreeMap::new(),
             denies: false,
             keeps_assist: false,
@@ -510,22 +487,5 @@ impl SimulatedWorld {
             },
             trace,
         ))
-    }
-}
-
-fn agent_settings(clusters: &[ClusterName], look_ms: i64) -> AgentSettings {
-    let started = std::time::Instant::now();
-    AgentSettings {
-        name: "eval".to_owned(),
-        clusters: clusters.to_vec(),
-        replay: false,
-        tick_ms: look_ms,
-        settle_ms: look_ms,
-        again_ms: look_ms,
-        page_after_ms: 30_000,
-        attempts_max: 4,
-        detection: DetectionSettings::default(),
-        correlation: CorrelationSettings::default(),
-        stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
     }
 }

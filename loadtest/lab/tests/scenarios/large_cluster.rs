@@ -2,11 +2,13 @@
 
 use ed25519_dalek::SigningKey;
 use picket_adapters::in_memory::InMemoryBus;
+use picket_assembly::ClusterSource;
+use picket_core::config::Config;
 use picket_core::ids::Principal;
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
 use picket_kubernetes::{InMemoryObjects, ObjectReader};
-use picket_observer::{Observer, ObserverSettings};
+use picket_observer::Observer;
 use picket_state_machine::{InMemoryCoordinator, InMemoryHandle, Settings};
 use serde_json::json;
 use std::sync::Arc;
@@ -21,21 +23,15 @@ fn observer_of(
     coordinator: &InMemoryCoordinator,
     bus: &InMemoryBus,
 ) -> Observer<InMemoryBus, InMemoryHandle, ObjectReader<InMemoryObjects>> {
-    let settings = ObserverSettings {
-        cluster: "east".into(),
-        name: "observer".into(),
-        facts_period_ms: 2000,
-        graph_refresh_ms: 30_000,
-        tick_ms: 5000,
-        monitor_window_ms: 600_000,
-        detection: Default::default(),
-    };
     let client = coordinator.handle_for(Principal::Observer("east".into()));
-    Observer::new(
-        settings,
+    let source = ClusterSource::listed(ObjectReader::new("east".into(), objects));
+    picket_assembly::observer(
+        &Config::default(),
+        "east".into(),
+        "observer",
         bus.clone(),
         client,
-        ObjectReader::new("east".into(), objects),
+        source,
     )
 }
 

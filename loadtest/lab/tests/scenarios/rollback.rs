@@ -2,7 +2,9 @@
 
 use ed25519_dalek::SigningKey;
 use picket_adapters::in_memory::InMemoryBus;
+use picket_assembly::ClusterSource;
 use picket_core::action::RemediationKind;
+use picket_core::config::Config;
 use picket_core::coordination::LedgerEntry;
 use picket_core::ids::{Principal, ServiceId};
 use picket_core::ledger::EntryState;
@@ -20,7 +22,6 @@ use picket_loadtest::disturbance::Disturbance;
 use picket_loadtest::kubernetes_api::{ApiTokens, router};
 use picket_loadtest::scenario::Scenario;
 use picket_loadtest::store::ObjectKey;
-use picket_observer::{Observer, ObserverSettings};
 use picket_state_machine::{InMemoryCoordinator, Settings};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -35,15 +36,6 @@ async fn observe_rollback_target(
     let now = cluster.lock().unwrap().now();
     let key = SigningKey::from_bytes(&[7; 32]);
     let coordinator = InMemoryCoordinator::new(Settings::default(), key, Arc::new(move || now));
-    let settings = ObserverSettings {
-        cluster: "east".into(),
-        name: "observer".into(),
-        facts_period_ms: 2000,
-        graph_refresh_ms: 30_000,
-        tick_ms: 5000,
-        monitor_window_ms: 600_000,
-        detection: Default::default(),
-    };
     let tokens = ApiTokens {
         read: "read".into(),
         write: "write".into(),
@@ -51,7 +43,15 @@ async fn observe_rollback_target(
     let api = client_from_router(router(cluster.clone(), tokens), "read");
     let reader = ObjectReader::new("east".into(), ApiObjects::new(api, 30_000));
     let client = coordinator.handle_for(Principal::Observer("east".into()));
-    let mut observer = Observer::new(settings, bus.clone(), client, reader);
+    let (config, source) = (Config::default(), ClusterSource::listed(reader));
+    let mut observer = picket_assembly::observer(
+        &config,
+        "east".into(),
+        "observer",
+        bus.clone(),
+        client,
+        source,
+    );
     observer.step(now).await.unwrap();
     let topic = topics::service_topic(&ServiceId::new("east", "logistics", "tracking"));
     let message = bus.latest(&topic, 0).await.unwrap().remove(0);

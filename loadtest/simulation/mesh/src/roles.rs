@@ -7,23 +7,23 @@ use crate::fabricating::{FabricatingEngine, FabricatingModel, FaultyEngine};
 use crate::inspection;
 use crate::site::SimClusterEnvironment;
 use crate::transport::{ApiAccessLevel, SimTransport};
-use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_actuator::{ActuatorPorts, OuterLockConfig};
 use picket_adapters::in_memory::InMemoryOuterLock;
 use picket_adapters::journal::FileJournal;
 use picket_agent_runtime::AgentPolicyCheck;
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings, ReplicaLease};
-use picket_built_in_agents::built_in_catalogue;
+use picket_agent_runtime::{AgentPorts, AgentProfile, ReplicaLease};
+use picket_assembly::{AgentProcess, ClusterSource};
+use picket_built_in_agents::agent_profile;
 use picket_coordinator_simulation::client::Client;
 use picket_coordinator_simulation::{SimEvent, World, executor};
+use picket_core::config::{Config, Span};
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::limits::LimitRules;
 use picket_core::ports::{Notifier, PortResult};
 use picket_core::time::Timestamp;
-use picket_detection::{CorrelationSettings, DetectionSettings};
+use picket_diagnosis::Retriever;
 use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
-use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
 use picket_kubernetes::{ApiObjects, ObjectReader};
-use picket_observer::{Observer, ObserverSettings};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use std::future::Future;
@@ -104,6 +104,19 @@ macro_rules! steps {
 }
 
 impl RoleContext {
+    /// Returns the default configuration with the shortened times of the run's coordinator.
+    fn config(&self) -> Config {
+        let (mut config, settings) = (Config::default(), &self.world.options.settings);
+        config.observability.dependency_graph_refresh_interval = Span::from_s(5);
+        config.safety.remediation.post_action_monitor_window =
+            Span::from_ms(settings.monitor_window_ms);
+        config.timing.act_deadline = Span::from_ms(settings.act_deadline_ms);
+        config.timing.write_timeout = Span::from_ms(2 * crate::transport::CALL_DEADLINE_MS as i64);
+        // An actuator's clock is wrong by a constant here.
+        (config.timing.clock_drift, config.timing.clock_jump) = (0.0, Span::from_s(0));
+        config
+    }
+
     fn client(&self, principal: Principal, name: &str, salt: u64) -> Client {
         Client::new(&self.world, principal, name, self.seed ^ salt)
     }
@@ -128,12 +141,6 @@ impl RoleContext {
             is_paused: is_paused.clone(),
         });
         let client = self.client(Principal::Agent(kind), &name, salt);
-        let profile = match kind {
-            AgentKind::Sre => picket_agent_sre::profile(),
-            AgentKind::FinOps => picket_agent_finops::profile(),
-            AgentKind::SecOps => picket_agent_secops::profile(),
-            AgentKind::Named(_) => unreachable!("only built-in agents are simulated"),
-        };
         let ports = AgentPorts {
             bus: lease.guard(self.site.bus.clone()),
             coordinator: lease.guard(SimCoordinator::new(&self.world, client, role)),
@@ -143,12 +150,15 @@ impl RoleContext {
             },
             notifier: lease.guard(OnCallNotifier(self.site.clone())),
         };
-        let settings = agent_settings(&name, &self.site);
-        let mut agent = AgentGroup::new(
-            [(without_waiting_for_other_incidents(profile), ports)],
-            settings,
-            incarnation,
-        );
+        let process = AgentProcess {
+            name: name.clone(),
+            nonce: incarnation,
+            clusters: vec![self.site.name.clone()],
+            replay: false,
+            stopwatch: Arc::new(|| 0.0),
+        };
+        let profile = without_waiting_for_other_incidents(agent_profile(kind));
+        let mut agent = picket_assembly::agents(&self.config(), process, [(profile, ports)]);
         let mut terms = 0;
         let stepping = async {
             steps!(self.world, &name, STEP_INTERVAL_MS, async {
@@ -178,16 +188,7 @@ impl RoleContext {
     }
 
     fn build_diagnosis_engine(&self, fabricates: bool, seed: u64) -> FaultyEngine {
-        let honest = || {
-            EvidenceEngine::new(
-                built_in_catalogue(),
-                self.retriever.clone(),
-                EngineSettings {
-                    top_k: 5,
-                    ..EngineSettings::default()
-                },
-            )
-        };
+        let honest = || picket_assembly::built_in_engine(&self.config(), self.retriever.clone());
         if fabricates {
             return FaultyEngine::Fabricating(Box::new(FabricatingEngine::new(
                 honest(),
@@ -226,18 +227,15 @@ impl RoleContext {
             )),
         )
         .with_prober(inspection::prober(&self.site.sim));
-        let settings = ObserverSettings {
-            cluster: self.site.name.clone(),
-            name: name.clone(),
-            facts_period_ms: 2_000,
-            graph_refresh_ms: 5_000,
-            tick_ms: 5_000,
-            monitor_window_ms: 40_000,
-            detection: DetectionSettings::default(),
+        // Lists instead of watches, so that each reading meets the faults of the network.
+        let source = ClusterSource {
+            objects: Some(inspection::object_source(&self.site.sim)),
+            ..ClusterSource::listed(reader)
         };
         let coordinator = SimCoordinator::new(&self.world, client, CallerRole::Observer);
-        let mut observer = Observer::new(settings, self.site.bus.clone(), coordinator, reader)
-            .with_objects(Some(inspection::object_source(&self.site.sim)));
+        let (cluster, bus) = (self.site.name.clone(), self.site.bus.clone());
+        let mut observer =
+            picket_assembly::observer(&self.config(), cluster, &name, bus, coordinator, source);
         steps!(
             self.world,
             &name,
@@ -257,15 +255,6 @@ impl RoleContext {
             Ok(journal) => journal,
             Err(error) => return trace_error(&self.world, &name, Err(error)),
         };
-        let settings = ActuatorSettings {
-            cluster: self.site.name.clone(),
-            key: self.world.key.verifying_key(),
-            deadline_ms: 6_000,
-            write_timeout_ms: 2 * crate::transport::CALL_DEADLINE_MS as i64,
-            demonstration: true,
-            journal_age_ms: 24 * 3_600_000,
-            journal_entries_max: 1_024,
-        };
         let role = CallerRole::Actuator {
             audit: on.audit.clone(),
             site: self.site.clone(),
@@ -283,7 +272,10 @@ impl RoleContext {
         };
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed ^ salt);
         let clock = skewed_clock(rng.random_range(-60_000..60_000));
-        let mut actuator = Actuator::<_, _, _, _, InMemoryOuterLock>::new(settings, ports, None);
+        let (cluster, key) = (self.site.name.clone(), self.world.key.verifying_key());
+        let lock = None::<OuterLockConfig<InMemoryOuterLock>>;
+        let mut actuator =
+            picket_assembly::actuator(&self.config().timing, cluster, key, true, ports, lock);
         steps!(
             self.world,
             &name,
@@ -299,22 +291,6 @@ fn without_waiting_for_other_incidents(profile: AgentProfile) -> AgentProfile {
     AgentProfile {
         patient: false,
         ..profile
-    }
-}
-
-fn agent_settings(name: &str, site: &SimClusterEnvironment) -> AgentSettings {
-    AgentSettings {
-        name: name.to_owned(),
-        clusters: vec![site.name.clone()],
-        replay: false,
-        tick_ms: 5_000,
-        settle_ms: 5_000,
-        again_ms: 5_000,
-        page_after_ms: 30_000,
-        attempts_max: 4,
-        detection: DetectionSettings::default(),
-        correlation: CorrelationSettings::default(),
-        stopwatch: Arc::new(|| 0.0),
     }
 }
 

@@ -9,14 +9,13 @@ use anyhow::{Context as _, ensure};
 use ed25519_dalek::SigningKey;
 use metered::{MeteredPort, NullBus};
 use picket_adapters::clock::RunClock;
+use picket_assembly::ClusterSource;
 use picket_core::config::Config;
 use picket_core::ids::Principal;
 use picket_core::ports::PortError;
-use picket_detection::DetectionSettings;
 use picket_kubernetes::{
     ApiObjects, ClusterAccess, KubernetesReader, WatchingReader, build_client,
 };
-use picket_observer::{Observer, ObserverSettings};
 use picket_state_machine::InMemoryCoordinator;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -192,15 +191,6 @@ async fn measure_observer(
 ) -> anyhow::Result<ObserverReport> {
     let config = Config::default();
     let clock = RunClock::real();
-    let settings = ObserverSettings {
-        cluster: CLUSTER.into(),
-        name: "observer".into(),
-        facts_period_ms: config.timing.facts_period.ms(),
-        graph_refresh_ms: config.observability.dependency_graph_refresh_interval.ms(),
-        tick_ms: config.mesh.look_interval.ms(),
-        monitor_window_ms: config.safety.remediation.post_action_monitor_window.ms(),
-        detection: DetectionSettings::default(),
-    };
     let key = SigningKey::from_bytes(&[7; 32]);
     let coordinator = InMemoryCoordinator::new(
         picket::roles::coordinator::state_machine_settings(&config, true),
@@ -220,11 +210,15 @@ async fn measure_observer(
         CLUSTER.into(),
         ApiObjects::new(build_client(&access)?, CALL_TIMEOUT_MS),
     );
-    let reader =
-        WatchingReader::new(lists).with_problem_finders(picket_built_in_agents::problem_finders());
-    let objects = Some(reader.object_source());
-    let mut observer =
-        Observer::new(settings, bus.clone(), coordinator.clone(), reader).with_objects(objects);
+    let source = ClusterSource::watched(WatchingReader::new(lists));
+    let mut observer = picket_assembly::observer(
+        &config,
+        CLUSTER.into(),
+        "observer",
+        bus.clone(),
+        coordinator.clone(),
+        source,
+    );
     let mut ticker = tokio::time::interval(STEP_INTERVAL);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut first_reading_s = None;

@@ -2,12 +2,12 @@
 //! objects and the telemetry.
 
 use ed25519_dalek::SigningKey;
-use picket::roles::agent::agent_profile;
-use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings};
+use picket_actuator::{Actuator, ActuatorPorts};
 use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryBus, InMemoryOuterLock};
 use picket_adapters::journal::FileJournal;
-use picket_agent_runtime::{AgentGroup, AgentPolicyCheck, AgentPorts, AgentSettings};
-use picket_built_in_agents::{built_in_catalogue, built_in_documents};
+use picket_agent_runtime::{AgentGroup, AgentPolicyCheck, AgentPorts};
+use picket_assembly::{AgentProcess, ClusterSource};
+use picket_built_in_agents::{agent_profile, built_in_documents};
 use picket_core::action::Digest;
 use picket_core::config::{Config, Span};
 use picket_core::coordination::{Answer, Command, LedgerEntry};
@@ -26,7 +26,7 @@ use picket_lab::eval::change_feed::ChangeFeed;
 use picket_loadtest::SimCluster;
 use picket_loadtest::kubernetes_api::{ApiTokens, router};
 use picket_loadtest::store::ObjectKey;
-use picket_observer::{Observer, ObserverSettings};
+use picket_observer::Observer;
 use picket_state_machine::{InMemoryCoordinator, InMemoryHandle};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -86,17 +86,22 @@ impl TestMesh {
         let cluster = Arc::new(Mutex::new(cluster));
         let lists = KubernetesReader::new(CLUSTER.into(), api_client(&cluster, "read"));
         let (reader, changes) = WatchingReader::without_watches(lists);
-        let reader = reader.with_problem_finders(picket_built_in_agents::problem_finders());
         let (bus, pager) = (InMemoryBus::default(), RecordingPager::default());
         let journal = tempfile::tempdir().unwrap();
         let observer = coordinator.handle_for(Principal::Observer(CLUSTER.into()));
-        let object_source = Some(reader.object_source());
+        let source = ClusterSource::watched(reader);
         let mesh = Self {
             step_s: 5,
             agents: Some(build_agents(&config, &coordinator, &bus, &pager)),
             actuator: Some(build_actuator(&config, &coordinator, &cluster, &journal)),
-            observer: Observer::new(observer_settings(&config), bus.clone(), observer, reader)
-                .with_objects(object_source),
+            observer: picket_assembly::observer(
+                &config,
+                CLUSTER.into(),
+                "observer",
+                bus.clone(),
+                observer,
+                source,
+            ),
             coordinator,
             changes: ChangeFeed::new(changes),
             cluster,
@@ -301,40 +306,20 @@ fn api_client(cluster: &Cluster, token: &str) -> ApiObjects {
     ApiObjects::new(client, CALL_TIMEOUT_MS)
 }
 
-fn observer_settings(config: &Config) -> ObserverSettings {
-    ObserverSettings {
-        cluster: CLUSTER.into(),
-        name: "observer".into(),
-        facts_period_ms: config.timing.facts_period.ms(),
-        graph_refresh_ms: config.observability.dependency_graph_refresh_interval.ms(),
-        tick_ms: config.mesh.look_interval.ms(),
-        monitor_window_ms: config.safety.remediation.post_action_monitor_window.ms(),
-        detection: Default::default(),
-    }
-}
-
 fn build_actuator(
     config: &Config,
     coordinator: &InMemoryCoordinator,
     cluster: &Cluster,
     journal: &TempDir,
 ) -> ClusterActuator {
-    let settings = ActuatorSettings {
-        cluster: CLUSTER.into(),
-        key: signing_key().verifying_key(),
-        deadline_ms: config.timing.actuator_deadline_ms(),
-        write_timeout_ms: config.timing.write_timeout.ms(),
-        demonstration: true,
-        journal_age_ms: config.timing.journal_age.ms(),
-        journal_entries_max: 16,
-    };
     let ports = ActuatorPorts {
         coordinator: coordinator.handle_for(Principal::Actuator(CLUSTER.into())),
         executor: KubernetesExecutor::new(api_client(cluster, "write")),
         audit: InMemoryAuditLog::default(),
         journal: FileJournal::open(journal.path().join(CLUSTER)).unwrap(),
     };
-    Actuator::new(settings, ports, None)
+    let key = signing_key().verifying_key();
+    picket_assembly::actuator(&config.timing, CLUSTER.into(), key, true, ports, None)
 }
 
 fn build_agents(
@@ -349,29 +334,18 @@ fn build_agents(
         let ports = AgentPorts {
             bus: bus.clone(),
             coordinator: coordinator.handle_for(Principal::Agent(kind)),
-            engine: EvidenceEngine::new(
-                built_in_catalogue(),
-                retriever.clone(),
-                Default::default(),
-            ),
+            engine: picket_assembly::built_in_engine(config, retriever.clone()),
             policy: AgentPolicyCheck { rules },
             notifier: pager.clone(),
         };
         (agent_profile(kind), ports)
     });
-    let look_ms = config.mesh.look_interval.ms();
-    let settings = AgentSettings {
+    let process = AgentProcess {
         name: "test".into(),
+        nonce: 1,
         clusters: vec![CLUSTER.into()],
         replay: false,
-        tick_ms: look_ms,
-        settle_ms: look_ms,
-        again_ms: look_ms,
-        page_after_ms: 30_000,
-        attempts_max: 4,
-        detection: Default::default(),
-        correlation: Default::default(),
         stopwatch: Arc::new(|| 0.0),
     };
-    AgentGroup::new(members, settings, 1)
+    picket_assembly::agents(config, process, members)
 }

@@ -74,13 +74,6 @@ impl KubernetesReader {
         }
         Ok(missing)
     }
-
-    /// Returns a new source of the objects that checks read. It watches a kind once it is asked for.
-    #[must_use]
-    pub fn object_source(&self) -> Arc<dyn ObjectSource> {
-        let (objects, namespaces) = (self.objects().clone(), self.allowed_namespaces());
-        Arc::new(WatchedObjects::standalone(objects, namespaces))
-    }
 }
 
 /// Reads a cluster through watches, or through lists if the credentials do not allow watches.
@@ -92,6 +85,7 @@ pub struct WatchingReader {
     is_idle: watch::Sender<bool>,
     /// The age in ms of the oldest watch data that the last `read` call used.
     unseen_ms: AtomicI64,
+    speed: f64,
     /// Only the first of consecutive failures is logged.
     has_usage_failed: AtomicBool,
     problem_state: tokio::sync::Mutex<ProblemState>,
@@ -168,13 +162,19 @@ impl WatchingReader {
     /// Creates the reader and starts its watches. Call this inside a tokio runtime.
     #[must_use]
     pub fn new(lists: KubernetesReader) -> Self {
-        Self::with_history(lists, History::default(), None)
+        Self::with_history(lists, History::default(), None, 1.0)
     }
 
     /// Like [`Self::new`], and continues `history`. Without a clock, a change for which the API has
-    /// no time gets that of the last search for problems.
+    /// no time gets that of the last search for problems. `speed` says how much faster than real time
+    /// the clock runs, as in the demo.
     #[must_use]
-    pub fn with_history(lists: KubernetesReader, history: History, clock: Option<Clock>) -> Self {
+    pub fn with_history(
+        lists: KubernetesReader,
+        history: History,
+        clock: Option<Clock>,
+        speed: f64,
+    ) -> Self {
         let (sender, mut updates) = mpsc::channel(QUEUED_UPDATES_MAX);
         let (notify, changed) = watch::channel(());
         let mirror = Arc::new(Mutex::new(ClusterMirror::with_namespace_count(
@@ -190,10 +190,12 @@ impl WatchingReader {
             .filter(|kind| !facts.contains(kind))
             .collect();
         let is_idle = watch::Sender::new(false);
+        // The API takes whole seconds.
+        let watch_s = WATCH_DURATION.div_f64(speed).as_secs().max(1);
         let mut tasks = follower
             .clone()
             .with_idle_switch(is_idle.subscribe())
-            .with_watch_duration(WATCH_DURATION)
+            .with_watch_duration(Duration::from_secs(watch_s))
             .start(&facts, &sender);
         let mut others = follower.start(&problem_kinds, &sender);
         drop(sender);
@@ -215,6 +217,7 @@ impl WatchingReader {
             changed,
             is_idle,
             unseen_ms: AtomicI64::new(0),
+            speed,
             has_usage_failed: AtomicBool::new(false),
             problem_state: tokio::sync::Mutex::default(),
             _tasks: tasks,
@@ -241,6 +244,7 @@ impl WatchingReader {
                 changed,
                 is_idle: watch::Sender::new(false),
                 unseen_ms: AtomicI64::new(0),
+                speed: 1.0,
                 has_usage_failed: AtomicBool::new(false),
                 problem_state,
                 _tasks: JoinSet::new(),
@@ -346,7 +350,8 @@ impl ClusterReader for WatchingReader {
             );
         }
         let mut mirror = lock_mirror(&self.mirror);
-        let unseen_ms = i64::try_from(mirror.staleness().as_millis()).unwrap_or(i64::MAX);
+        let unseen = mirror.staleness().mul_f64(self.speed);
+        let unseen_ms = i64::try_from(unseen.as_millis()).unwrap_or(i64::MAX);
         self.unseen_ms.store(unseen_ms, Ordering::Relaxed);
         Ok(mirror.services(&self.lists, &direct, reserved))
     }

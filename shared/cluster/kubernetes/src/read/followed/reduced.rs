@@ -1,7 +1,7 @@
 //! Keeps the reduced objects that checks read, and watches further kinds once they are asked for.
 
 use super::{QUEUED_UPDATES_MAX, is_always_watched};
-use crate::{ApiObjects, ClusterWatcher};
+use crate::ClusterWatcher;
 use picket_inventory::published::{ObjectSource, ObjectTexts};
 use picket_inventory::{InventoryUpdate, Kind, KindAccess, NamespacedName, reduce};
 use serde_json::Value;
@@ -185,8 +185,6 @@ pub(super) struct WatchedObjects {
     reduced: Arc<ReducedObjects>,
     /// `None` if all changes arrive through a `ChangeSink`.
     watcher: Option<ClusterWatcher>,
-    /// Returns true for the kinds that others watch and pass to `reduced`.
-    is_watched_by_others: fn(Kind) -> bool,
     watches: Mutex<BTreeMap<Kind, JoinSet<()>>>,
 }
 
@@ -195,18 +193,7 @@ impl WatchedObjects {
         Self {
             reduced,
             watcher,
-            is_watched_by_others: is_always_watched,
             watches: Mutex::default(),
-        }
-    }
-
-    /// Creates a source that watches every kind itself.
-    pub fn standalone(objects: ApiObjects, namespaces: &[String]) -> Self {
-        let reduced = Arc::new(ReducedObjects::new(namespaces));
-        let watcher = ClusterWatcher::new(objects, namespaces.to_vec());
-        Self {
-            is_watched_by_others: |_| false,
-            ..Self::new(reduced, Some(watcher))
         }
     }
 
@@ -228,7 +215,7 @@ impl ObjectSource for WatchedObjects {
     fn objects(&self, kind: Kind) -> Result<Arc<ObjectTexts>, String> {
         if let Some(watcher) = &self.watcher
             && Kind::FOR_CHECKS.contains(&kind)
-            && !(self.is_watched_by_others)(kind)
+            && !is_always_watched(kind)
         {
             let mut watches = self.watches.lock().unwrap_or_else(PoisonError::into_inner);
             watches
@@ -345,20 +332,6 @@ mod tests {
         tokio::time::timeout(deadline, scenario).await.unwrap();
         let services = reader.read(&BTreeMap::new(), &[].into()).await.unwrap();
         assert!(!services.is_empty() && count(Kind::Deployment).unwrap() > 0);
-    }
-
-    #[tokio::test]
-    async fn reader_that_lists_watches_every_kind_that_is_asked_for() {
-        let server = SimulatedServer::new();
-        let source = KubernetesReader::new("east".into(), server.objects("reads")).object_source();
-        let listed = async {
-            while source.objects(Kind::Deployment).is_err() {
-                tokio::task::yield_now().await;
-            }
-        };
-        let deadline = std::time::Duration::from_secs(30);
-        tokio::time::timeout(deadline, listed).await.unwrap();
-        assert!(!source.objects(Kind::Deployment).unwrap().is_empty());
     }
 
     #[test]
