@@ -21,7 +21,6 @@ pub mod report;
 pub mod scenario;
 pub mod showcase;
 pub mod store;
-pub mod telemetry;
 pub mod topology;
 pub mod truth;
 

@@ -1,7 +1,7 @@
 //! Sends telemetry to the gateway over OTLP/HTTP as gzipped protobuf, with a bounded queue and
 //! limited retries.
 
-use crate::telemetry::Telemetry;
+use crate::emitters::Telemetry;
 use bytes::Bytes;
 use flate2::{Compression, write::GzEncoder};
 use prost::Message as _;

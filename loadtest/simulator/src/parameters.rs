@@ -30,8 +30,8 @@ pub struct SimParameters {
     pub visitor_service: bool,
     /// Services that the cluster lacks. No other service may call them.
     pub omitted_services: &'static [&'static str],
-    /// The monitoring setup to simulate. `None` selects the demo's telemetry, which is frequent and
-    /// complete, so that incidents appear within seconds.
+    /// The monitoring setup to simulate. `None` selects the demo's five-second setup, which is
+    /// frequent and complete, so that incidents appear within seconds.
     pub emitter: Option<MonitoringSetup>,
     /// Slowdown of faults relative to the demo. With 10, they develop ten times as slowly.
     pub pace: f64,

@@ -83,7 +83,7 @@ impl SimCluster {
                             "Back-off restarting failed container {} in pod {name}",
                             self.services[at].spec.name
                         );
-                        self.log_event(at, Some(name.clone()), 13, "BackOff", back_off, None);
+                        self.log_event(at, Some(name.clone()), "BackOff", back_off, None);
                     } else {
                         let now = self.now;
                         let pod = &mut self.services[at].pods[index];
@@ -105,7 +105,7 @@ impl SimCluster {
                         "Memory cgroup out of memory: killed process of container {} in pod {name}",
                         self.services[at].spec.name
                     );
-                    self.log_event(at, Some(name.clone()), 17, "OOMKilling", killed, None);
+                    self.log_event(at, Some(name.clone()), "OOMKilling", killed, None);
                     self.write_pod(at, &name);
                 }
                 _ => {}
@@ -142,7 +142,6 @@ impl SimCluster {
         &mut self,
         at: usize,
         pod: Option<String>,
-        severity: i32,
         reason: &'static str,
         body: String,
         revision: Option<i64>,
@@ -151,7 +150,6 @@ impl SimCluster {
             at: self.now,
             service: at,
             pod,
-            severity,
             body,
             reason: Some(reason),
             revision,
@@ -199,7 +197,7 @@ impl SimCluster {
                 "Scaled {} from {before} to {} replicas",
                 spec.name, view.replicas
             );
-            self.log_event(at, None, 9, "SuccessfulRescale", body, None);
+            self.log_event(at, None, "SuccessfulRescale", body, None);
         }
         self.services[at].deployment = Some(view.clone());
         let replica_set = format!("{}-{}", spec.name, view.template_hash);
@@ -323,7 +321,7 @@ impl SimCluster {
             spec.name,
             objects::image_tag(&view.image)
         );
-        self.log_event(at, None, 9, "ScalingReplicaSet", body, Some(revision));
+        self.log_event(at, None, "ScalingReplicaSet", body, Some(revision));
         self.prune_old_replica_sets(at);
     }
 

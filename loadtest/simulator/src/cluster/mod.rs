@@ -19,11 +19,11 @@ mod stateful;
 pub mod traffic;
 mod volumes;
 
+use crate::emitters::ExportState;
 use crate::faults::lifecycle::ActiveFault;
 use crate::objects;
 use crate::parameters::SimParameters;
 use crate::store::{ObjectStore, hash_text};
-use crate::telemetry::{ExportState, ExpositionState};
 use crate::topology;
 use crate::truth::SpecWrite;
 use background::BackgroundPods;
@@ -46,8 +46,6 @@ pub struct LogLine {
     pub service: usize,
     /// Name of the pod.
     pub pod: Option<String>,
-    /// OpenTelemetry severity number.
-    pub severity: i32,
     pub body: String,
     /// `k8s.event.reason`, for Kubernetes events.
     pub reason: Option<&'static str>,
@@ -101,7 +99,6 @@ pub struct SimCluster {
     pub(crate) log_lines: Vec<LogLine>,
     pub(crate) faults: Vec<ActiveFault>,
     pub(crate) exported: ExportState,
-    pub(crate) exposed: ExpositionState,
     pub(crate) routines: Vec<routine::RoutineActivity>,
     /// How the cluster depends on its services, by the index of the service.
     pub(crate) dependences: BTreeMap<usize, ClusterDependency>,
@@ -136,7 +133,6 @@ impl SimCluster {
             log_lines: Vec::new(),
             faults: Vec::new(),
             exported: ExportState::default(),
-            exposed: ExpositionState::default(),
             routines: Vec::new(),
             dependences: BTreeMap::new(),
             background: BackgroundPods::default(),

@@ -4,9 +4,11 @@ use super::measured::{ContainerMeasurements, PodMeasurements, jitter};
 use super::points::{MeasurementPeriod, cumulative_sum, resource_metrics, string_attribute};
 use super::{BatchBuilder, ExportIntervals, is_due};
 use crate::topology::NODES;
+use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::metrics::v1 as otlp;
+use picket_core::time::Timestamp;
 
-const RECEIVER_SCOPE_NAME: &str =
+pub(super) const RECEIVER_SCOPE_NAME: &str =
     "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kubeletstatsreceiver";
 pub(super) const COLLECTOR_VERSION: &str = "0.158.0";
 /// Disk and memory of each node.
@@ -84,6 +86,14 @@ fn network_metrics(prefix: &str, span: MeasurementPeriod, bytes: f64) -> [otlp::
     ]
 }
 
+fn pod_identity(pod: &PodMeasurements<'_>) -> Vec<KeyValue> {
+    vec![
+        string_attribute("k8s.namespace.name", pod.namespace),
+        string_attribute("k8s.pod.name", pod.name),
+        string_attribute("k8s.pod.uid", pod.uid),
+    ]
+}
+
 impl BatchBuilder<'_> {
     pub(super) fn add_kubelet_metrics(
         &self,
@@ -95,13 +105,20 @@ impl BatchBuilder<'_> {
             .into_iter()
             .filter(|node| is_due(node, intervals.containers, second))
         {
-            self.add_node_metrics(node, sent);
+            if !self.is_five_seconds {
+                self.add_node_metrics(node, sent);
+            }
             for pod in self
                 .pods
                 .iter()
                 .filter(|pod| pod.node == node && pod.phase == 2)
             {
-                self.add_pod_metrics(pod, sent);
+                if !self.is_five_seconds {
+                    self.add_pod_metrics(pod, sent);
+                }
+                let running = pod.containers.iter().filter(|one| one.is_running);
+                let now = self.cluster.now;
+                sent.extend(running.map(|one| self.container_metrics(pod, one, now)));
             }
         }
     }
@@ -161,13 +178,6 @@ impl BatchBuilder<'_> {
                 .iter()
                 .filter(|container| container.is_running)
         };
-        let identity = || {
-            vec![
-                string_attribute("k8s.namespace.name", pod.namespace),
-                string_attribute("k8s.pod.name", pod.name),
-                string_attribute("k8s.pod.uid", pod.uid),
-            ]
-        };
         let limits: Option<f64> = pod
             .containers
             .iter()
@@ -194,28 +204,31 @@ impl BatchBuilder<'_> {
             span,
             REQUEST_BYTES * pod.requests,
         ));
-        let mut attributes = identity();
+        let mut attributes = pod_identity(pod);
         self.add_pod_attributes(&mut attributes, pod, None);
         sent.push(resource_metrics(
             attributes,
             vec![(RECEIVER_SCOPE_NAME, COLLECTOR_VERSION, metrics)],
         ));
-        for container in running() {
-            let mut attributes = identity();
-            attributes.push(string_attribute("k8s.container.name", container.name));
-            self.add_pod_attributes(&mut attributes, pod, Some(container));
-            let metrics = self.usage_of(pod, container).metrics(
-                "container.",
-                MeasurementPeriod {
-                    from: container.since,
-                    at,
-                },
-            );
-            sent.push(resource_metrics(
-                attributes,
-                vec![(RECEIVER_SCOPE_NAME, COLLECTOR_VERSION, metrics)],
-            ));
-        }
+    }
+
+    pub(super) fn container_metrics(
+        &self,
+        pod: &PodMeasurements<'_>,
+        container: &ContainerMeasurements<'_>,
+        at: Timestamp,
+    ) -> otlp::ResourceMetrics {
+        let mut attributes = pod_identity(pod);
+        attributes.push(string_attribute("k8s.container.name", container.name));
+        self.add_pod_attributes(&mut attributes, pod, Some(container));
+        let from = container.since;
+        let metrics = self
+            .usage_of(pod, container)
+            .metrics("container.", MeasurementPeriod { from, at });
+        resource_metrics(
+            attributes,
+            vec![(RECEIVER_SCOPE_NAME, COLLECTOR_VERSION, metrics)],
+        )
     }
 
     fn usage_of(

@@ -28,12 +28,14 @@ pub(super) struct Event {
     times: u32,
     at: Timestamp,
     node: Option<&'static str>,
+    revision: Option<i64>,
 }
 
 impl SimCluster {
-    /// Converts the simulator's log lines to events. There is no event for an OOM kill, because the
-    /// kubelet does not create one.
+    /// Converts the simulator's log lines to events. The kubelet creates no event for an OOM kill
+    /// and none names a revision, so only the five-second setup has these.
     pub(super) fn events_from_log_lines(&mut self, lines: &[LogLine]) -> Vec<Event> {
+        let is_five_seconds = self.parameters.emitter.is_none();
         let mut events = Vec::new();
         for line in lines {
             let (spec, pods) = (
@@ -56,6 +58,11 @@ impl SimCluster {
                         note,
                     )
                 }
+                (Some("OOMKilling"), Some(pod)) if is_five_seconds => (
+                    "OOMKilling",
+                    ("v1", "Pod", pod.name.clone(), pod.uid.clone()),
+                    line.body.clone(),
+                ),
                 (Some("ScalingReplicaSet" | "SuccessfulRescale"), _) => {
                     let uid = self
                         .store
@@ -104,6 +111,7 @@ impl SimCluster {
                 times: *times,
                 at: line.at,
                 node: pod.map(|pod| pod.node),
+                revision: line.revision.filter(|_| is_five_seconds),
             });
         }
         events
@@ -140,7 +148,7 @@ impl Event {
             string_attribute("kind", "Event"),
             string_attribute(
                 "type",
-                if self.reason == "BackOff" {
+                if matches!(self.reason, "BackOff" | "OOMKilling") {
                     "Warning"
                 } else {
                     "Normal"
@@ -184,7 +192,7 @@ impl BatchBuilder<'_> {
                     map_attribute("object", event.object_fields()),
                 ],
             };
-            let record = otlp::LogRecord {
+            let mut record = otlp::LogRecord {
                 observed_time_unix_nano: unix_nanos(event.at),
                 body: Some(AnyValue {
                     value: Some(Value::KvlistValue(body)),
@@ -196,6 +204,11 @@ impl BatchBuilder<'_> {
                 ],
                 ..otlp::LogRecord::default()
             };
+            record.attributes.extend(
+                event
+                    .revision
+                    .map(|revision| int_attribute("k8s.deployment.revision", revision)),
+            );
             let mut attributes = vec![string_attribute("k8s.namespace.name", event.namespace)];
             self.add_namespace_attribute(&mut attributes, event.namespace);
             otlp::ResourceLogs {

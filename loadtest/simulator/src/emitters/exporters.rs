@@ -7,6 +7,8 @@
 
 use super::measured::{ContainerMeasurements, PodMeasurements, jitter};
 use super::{BatchBuilder, is_due};
+use crate::cluster::SimCluster;
+use crate::cluster::histogram::BUCKET_BOUNDS_S;
 use crate::cluster::pod::Pod;
 use crate::store::hash_text;
 use crate::topology::NODES;
@@ -87,6 +89,41 @@ impl Scrape<'_> {
 
 fn node_address(node: &str, port: u16) -> String {
     format!("10.0.0.{}:{port}", 10 + hash_text(node) % 200)
+}
+
+impl SimCluster {
+    /// Returns the current value of every series, named `NAME{LABEL="VALUE",…}`, for a real
+    /// Prometheus to scrape. Here, the applications also expose their requests.
+    #[must_use]
+    pub fn prometheus_series(&self) -> BTreeMap<String, f64> {
+        let (pods, mut samples) = (self.measured_pods(), Vec::new());
+        let sender = BatchBuilder::new(self, &pods, &self.exported.cpu_times);
+        let mut scrape = Scrape {
+            target: &[],
+            at: self.now,
+            samples: &mut samples,
+        };
+        sender.add_kube_state_series(&mut scrape);
+        sender.add_request_series(&mut scrape);
+        for node in NODES {
+            scrape.add("kube_node_info", &[&[("node", node)]], 1.0);
+            sender.add_volume_series(node, &mut scrape);
+        }
+        for node in NODES {
+            let mut scrape = Scrape {
+                target: &[("node", node)],
+                at: self.now,
+                samples: &mut samples,
+            };
+            sender.add_cadvisor_series(node, &mut scrape);
+        }
+        let named = samples.into_iter().map(|(mut labels, _, value)| {
+            let name = labels.remove("__name__").unwrap_or_default();
+            let labels: Vec<_> = labels.iter().map(|(k, v)| format!("{k}={v:?}")).collect();
+            (format!("{name}{{{}}}", labels.join(",")), value)
+        });
+        named.collect()
+    }
 }
 
 impl BatchBuilder<'_> {
@@ -338,10 +375,27 @@ impl BatchBuilder<'_> {
         }
     }
 
-    /// Returns the simulated pod, or `None` for a background pod.
-    fn simulated_pod(&self, pod: &PodMeasurements<'_>) -> Option<&Pod> {
-        pod.place
-            .map(|(service, process)| &self.cluster.services[service].pods[process])
+    /// Adds the histograms that the applications' Prometheus clients expose.
+    fn add_request_series(&self, scrape: &mut Scrape<'_>) {
+        for pod in self.pods {
+            let served = self.simulated_pod(pod).into_iter().flat_map(|p| &p.server);
+            for (code, histogram) in served.filter(|(_, histogram)| histogram.count() > 0) {
+                let code = code.to_string();
+                let labels: Labels<'_> = &[
+                    ("namespace", pod.namespace),
+                    ("pod", pod.name),
+                    ("code", &code),
+                ];
+                let bounds = BUCKET_BOUNDS_S.iter().map(ToString::to_string);
+                let mut up_to = 0.0;
+                for (bound, count) in bounds.chain(["+Inf".to_owned()]).zip(histogram.counts) {
+                    up_to += count as f64;
+                    let name = "http_request_duration_seconds_bucket";
+                    scrape.add(name, &[labels, &[("le", &bound)]], up_to);
+                }
+                scrape.add("http_request_duration_seconds_count", &[labels], up_to);
+            }
+        }
     }
 
     fn volume_claim_name(&self, pod: &PodMeasurements<'_>) -> Option<String> {

@@ -44,7 +44,7 @@ impl BatchBuilder<'_> {
                 .enumerate()
             {
                 let mut lines = Vec::new();
-                if super::is_due(pod.uid, ACCESS_LOG_INTERVAL_S, second) {
+                if !self.is_five_seconds && super::is_due(pod.uid, ACCESS_LOG_INTERVAL_S, second) {
                     lines.push((
                         "stdout",
                         format!(

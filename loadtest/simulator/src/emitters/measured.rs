@@ -27,6 +27,7 @@ pub(super) struct PodMeasurements<'a> {
     pub place: Option<(usize, usize)>,
 }
 
+#[derive(Clone)]
 pub(super) struct ContainerMeasurements<'a> {
     pub name: &'a str,
     pub image: &'a str,

@@ -1,11 +1,15 @@
 //! Generates telemetry as the Collector and SDKs send it by default, or as Prometheus scrapes it
 //! from exporters. Names, units, attributes and intervals match recordings of real emitters. Data
-//! that the recordings lack is not sent.
+//! that the recordings lack is not sent, except by the demo's setup in `five_seconds`.
 
+mod batch;
 mod containers;
 mod cpu_time;
 mod events;
 mod exporters;
+mod falco;
+mod five_seconds;
+mod history;
 mod k8sattributes;
 mod logs;
 mod measured;
@@ -13,21 +17,22 @@ mod objects;
 mod points;
 mod programs;
 mod runtime;
+mod sampling;
 mod spans;
 mod visible;
 
-pub(crate) use cpu_time::CpuTimes;
+pub(crate) use batch::ExportState;
+pub use batch::Telemetry;
+pub(crate) use history::IDLE_HISTORY_MS;
 
 use crate::cluster::SimCluster;
+use crate::cluster::pod::Pod;
 use crate::parameters::SimParameters;
 use crate::scenario::Scenario;
 use crate::store::hash_text;
-use crate::telemetry::Telemetry;
+use cpu_time::CpuTimes;
 pub use exporters::ScrapedSample;
 use measured::PodMeasurements;
-use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
-use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use std::fmt;
 
 /// Interval at which the Collector sends batches, in seconds. All other intervals are multiples of
@@ -160,48 +165,51 @@ fn is_due(sender: &str, interval_s: i64, second: i64) -> bool {
 
 impl SimCluster {
     /// Returns true if the Collector's next batch is due.
-    pub(crate) fn batch_is_due(&self, emitter: MonitoringSetup) -> bool {
-        emitter != MonitoringSetup::ApiOnly
-            && self
-                .now
-                .since_ms(self.exported.until.unwrap_or(self.started_at))
-                >= BATCH_INTERVAL_S * 1000
+    #[must_use]
+    pub fn telemetry_is_due(&self) -> bool {
+        let interval_s = match self.parameters.emitter {
+            Some(MonitoringSetup::ApiOnly) => return false,
+            Some(_) => BATCH_INTERVAL_S,
+            None => self.parameters.metric_interval_s,
+        };
+        self.now
+            .since_ms(self.exported.until.unwrap_or(self.started_at))
+            >= interval_s * 1000
     }
 
-    /// Returns the Collector's next batch.
-    pub(crate) fn next_batch(&mut self, emitter: MonitoringSetup) -> Telemetry {
+    /// Returns the telemetry since the last call. Call this whenever it is due, because gauges
+    /// contain the current values.
+    pub fn export_telemetry(&mut self) -> Telemetry {
+        let emitter = self.parameters.emitter;
         let since = self.exported.until.unwrap_or(self.started_at);
         let lines = std::mem::take(&mut self.log_lines);
-        let mut requests = self.sample_traces(since, TRACES_PER_BATCH);
-        self.trace_small_services(since, &mut requests);
         let failed: Vec<f64> = self
             .services
             .iter_mut()
             .map(|service| std::mem::take(&mut service.failed_requests))
             .collect();
-        for service in &mut self.services {
-            service.flow_bytes.clear();
-        }
-        let mut telemetry = Telemetry {
-            metrics: ExportMetricsServiceRequest::default(),
-            traces: ExportTraceServiceRequest::default(),
-            logs: ExportLogsServiceRequest::default(),
-            falco: Vec::new(),
-            samples: Vec::new(),
+        let mut telemetry = Telemetry::default();
+        let (requests, intervals, second) = if let Some(emitter) = emitter {
+            let mut requests = self.sample_traces(since, TRACES_PER_BATCH);
+            self.trace_small_services(since, &mut requests);
+            let second = self.now.since_ms(self.started_at) / 1000;
+            (requests, emitter.intervals(), second)
+        } else {
+            let requests = self.sample_traces(since, self.parameters.traces_per_interval);
+            telemetry.falco = self.export_falco();
+            // Every sender is due at second 0, so it reports in each batch, whatever the interval.
+            (requests, Some(five_seconds::INTERVALS), 0)
         };
-        let second = self.now.since_ms(self.started_at) / 1000;
-        if let Some(intervals) = emitter.intervals() {
-            let events = self.events_from_log_lines(&lines);
-            let mut cpu_times = std::mem::take(&mut self.exported.cpu_times);
-            let pods = self.measured_pods();
-            cpu_times.accumulate(&pods);
-            let sender = BatchBuilder {
-                cluster: self,
-                pods: &pods,
-                cpu_times: &cpu_times,
-                k8sattributes: emitter.has_k8sattributes(),
-            };
+        let events = self.events_from_log_lines(&lines);
+        let mut cpu_times = std::mem::take(&mut self.exported.cpu_times);
+        let pods = self.measured_pods();
+        cpu_times.accumulate(&pods);
+        let sender = BatchBuilder::new(self, &pods, &cpu_times);
+        if let Some(intervals) = intervals {
             let metrics = &mut telemetry.metrics.resource_metrics;
+            if sender.is_five_seconds && self.exported.until.is_none() {
+                sender.add_history(metrics);
+            }
             sender.add_kubelet_metrics(&intervals, second, metrics);
             if second % intervals.objects == 0 {
                 sender.add_object_metrics(metrics);
@@ -213,21 +221,17 @@ impl SimCluster {
                 .logs
                 .resource_logs
                 .extend(sender.event_records(events));
-            self.exported.cpu_times = cpu_times;
         }
-        if emitter == MonitoringSetup::Exporters {
-            let mut cpu_times = std::mem::take(&mut self.exported.cpu_times);
-            let pods = self.measured_pods();
-            cpu_times.accumulate(&pods);
-            let sender = BatchBuilder {
-                cluster: self,
-                pods: &pods,
-                cpu_times: &cpu_times,
-                k8sattributes: false,
-            };
+        if sender.is_five_seconds {
+            five_seconds::drop_unread_data(&mut telemetry);
+            self.add_optional_metrics(since, &mut telemetry.metrics.resource_metrics);
+        } else if emitter == Some(MonitoringSetup::Exporters) {
             telemetry.samples = sender.scrape_due_targets(second);
-            self.exported.cpu_times = cpu_times;
         }
+        for service in &mut self.services {
+            service.flow_bytes.clear();
+        }
+        self.exported.cpu_times = cpu_times;
         self.exported.until = Some(self.now);
         telemetry
     }
@@ -240,9 +244,32 @@ struct BatchBuilder<'a> {
     cpu_times: &'a CpuTimes,
     /// True if the Collector has a `k8sattributes` processor.
     k8sattributes: bool,
+    /// True for the demo's setup, which the module `five_seconds` describes.
+    is_five_seconds: bool,
 }
 
 impl<'a> BatchBuilder<'a> {
+    fn new(
+        cluster: &'a SimCluster,
+        pods: &'a [PodMeasurements<'a>],
+        cpu_times: &'a CpuTimes,
+    ) -> Self {
+        let emitter = cluster.parameters.emitter;
+        Self {
+            cluster,
+            pods,
+            cpu_times,
+            k8sattributes: emitter.is_none_or(MonitoringSetup::has_k8sattributes),
+            is_five_seconds: emitter.is_none(),
+        }
+    }
+
+    /// Returns the simulated pod, or `None` for a background pod.
+    fn simulated_pod(&self, pod: &PodMeasurements<'_>) -> Option<&'a Pod> {
+        pod.place
+            .map(|(service, process)| &self.cluster.services[service].pods[process])
+    }
+
     /// Returns the pod with this name.
     fn pod(&self, name: &str) -> Option<&'a PodMeasurements<'a>> {
         self.pods.iter().find(|pod| pod.name == name)

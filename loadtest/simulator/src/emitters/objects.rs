@@ -134,6 +134,10 @@ impl BatchBuilder<'_> {
         for (api_version, kind, prefix, fields) in METRICS_BY_KIND {
             for object in self.cluster.store.list(api_version, kind, None) {
                 let named = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
+                // No controller writes the status of the workloads that a test adds.
+                if self.is_five_seconds && self.cluster.service_index(named("name")).is_none() {
+                    continue;
+                }
                 let mut attributes = vec![
                     string_attribute(&format!("{prefix}.name"), named("name")),
                     string_attribute(&format!("{prefix}.uid"), named("uid")),
@@ -183,12 +187,14 @@ impl BatchBuilder<'_> {
                     string_attribute("k8s.pod.uid", pod.uid),
                 ]
             };
-            let mut attributes = identity();
-            self.add_pod_attributes(&mut attributes, pod, None);
-            push(
-                attributes,
-                vec![span.int_gauge("k8s.pod.phase", "", pod.phase as f64)],
-            );
+            if !self.is_five_seconds {
+                let mut attributes = identity();
+                self.add_pod_attributes(&mut attributes, pod, None);
+                push(
+                    attributes,
+                    vec![span.int_gauge("k8s.pod.phase", "", pod.phase as f64)],
+                );
+            }
             for container in &pod.containers {
                 let (image, tag) = container
                     .image
@@ -202,6 +208,7 @@ impl BatchBuilder<'_> {
                     string_attribute("k8s.container.name", container.name),
                 ]);
                 self.add_pod_attributes(&mut attributes, pod, Some(container));
+                attributes.extend(self.status_reasons(pod));
                 let limits = [
                     container.cpu_request.map(|value| {
                         span.double_gauge("k8s.container.cpu_request", "{cpu}", value)

@@ -85,7 +85,7 @@ pub(super) fn resource_metrics(
     }
 }
 
-fn metric(name: &str, unit: &str, data: otlp::metric::Data) -> otlp::Metric {
+pub(super) fn metric(name: &str, unit: &str, data: otlp::metric::Data) -> otlp::Metric {
     otlp::Metric {
         name: name.to_owned(),
         unit: unit.to_owned(),

@@ -107,7 +107,7 @@ impl BatchBuilder<'_> {
                 from: process.serving_since,
                 at: self.cluster.now,
             };
-            let scopes = match service.spec.program {
+            let mut scopes = match service.spec.program {
                 ApplicationKind::Flask => self.flask_metrics(service, process, span),
                 ApplicationKind::Express => self.express_metrics(service, process, span),
                 ApplicationKind::Celery => celery_metrics(service, process, span),
@@ -115,6 +115,7 @@ impl BatchBuilder<'_> {
                     continue;
                 }
             };
+            scopes.extend(self.pool_metrics(service, process, span));
             sent.push(resource_metrics(
                 self.program_resource(service, pod, process),
                 scopes,
@@ -181,7 +182,7 @@ impl BatchBuilder<'_> {
         calls.filter(|(callee, _, calls)| calls.count() > 0 && callee.spec.program.uses_http())
     }
 
-    fn flask_metrics(
+    pub(super) fn flask_metrics(
         &self,
         service: &ServiceState,
         process: &Pod,
@@ -197,10 +198,11 @@ impl BatchBuilder<'_> {
                 string_attribute("http.flavor", "1.1"),
             ]
         };
+        let reports_zero = self.is_five_seconds && service.spec.reports_zero;
         let served = process
             .server
             .iter()
-            .filter(|(_, served)| served.count() > 0)
+            .filter(|(code, served)| served.count() > 0 || (reports_zero && **code == 200))
             .map(|(code, served)| {
                 let mut attributes = of_request();
                 attributes.extend([
@@ -220,6 +222,7 @@ impl BatchBuilder<'_> {
                 string_attribute("net.peer.name", host),
                 int_attribute("net.peer.port", PROGRAM_PORT),
             ];
+            attributes.extend(self.peer_service(callee));
             if code != NO_RESPONSE_STATUS {
                 attributes.extend([
                     int_attribute("http.status_code", i64::from(code)),

@@ -6,8 +6,8 @@ use super::programs::{
     NODE_HTTP_INSTRUMENTATION_VERSION, PROGRAM_PORT, PYTHON_INSTRUMENTATION_VERSION,
     service_host_name,
 };
+use super::sampling::{SampledSpan, SpansByPod};
 use crate::cluster::service::ServiceState;
-use crate::telemetry::traces::{SampledSpan, SpansByPod};
 use crate::topology::ApplicationKind;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::trace::v1 as otlp;
@@ -91,7 +91,10 @@ impl BatchBuilder<'_> {
                     ApplicationKind::Flask | ApplicationKind::Express | ApplicationKind::Grpc
                 ) =>
             {
-                client_fields(program, &self.cluster.services[callee], sample, answered)
+                let callee = &self.cluster.services[callee];
+                let mut fields = client_fields(program, callee, sample, answered)?;
+                fields.attributes.extend(self.peer_service(callee));
+                Some(fields)
             }
             Some(_) => None,
         }

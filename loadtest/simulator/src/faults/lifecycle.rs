@@ -3,9 +3,9 @@
 use super::{FaultClass, FaultKind, FaultPlan, RemedyOutcome};
 use crate::cluster::SimCluster;
 use crate::cluster::service::DEFAULT_ERROR_MESSAGE;
+use crate::emitters::IDLE_HISTORY_MS;
 use crate::objects;
 use crate::showcase::VISITOR_SERVICE;
-use crate::telemetry::history::IDLE_HISTORY_MS;
 use crate::topology::NODES;
 use crate::truth::{FaultEndedBy, TruthRecord};
 use picket_core::ids::ServiceId;

@@ -98,12 +98,12 @@ fn backfills_metrics_for_initial_waste() {
             / 3_600_000
     };
     assert_eq!(
-        oldest_h("http.server.request.duration"),
+        oldest_h("http.server.duration"),
         359,
         "the idle service should have 15 days of request history"
     );
     assert_eq!(
-        oldest_h("http.server.request.duration"),
+        oldest_h("http.server.duration"),
         0,
         "the history is sent only once"
     );
@@ -120,7 +120,7 @@ fn faults_are_visible_in_telemetry() {
         }
         all
     };
-    let text = |all: &[crate::telemetry::Telemetry]| {
+    let text = |all: &[crate::emitters::Telemetry]| {
         all.iter()
             .map(|t| {
                 format!(
@@ -135,7 +135,7 @@ fn faults_are_visible_in_telemetry() {
             })
             .collect::<String>()
     };
-    let last = |all: &[crate::telemetry::Telemetry], service: &str, name: &str| {
+    let last = |all: &[crate::emitters::Telemetry], service: &str, name: &str| {
         max_gauge_value(&all.last().unwrap().metrics.resource_metrics, service, name).unwrap()
     };
 

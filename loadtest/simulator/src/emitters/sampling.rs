@@ -1,14 +1,9 @@
 //! Samples requests as pairs of client and server spans for each call between services.
 
-use super::attributes::{
-    instrumentation_scope, int_attribute, pod_attributes, resource, string_attribute,
-};
-use super::unix_nanos;
+use super::points::unix_nanos;
 use crate::cluster::SimCluster;
 use crate::cluster::histogram::LOG_LATENCY_STD_DEV;
 use crate::topology::ApplicationKind;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1 as otlp;
 use picket_core::time::Timestamp;
 use rand::RngExt as _;
 use std::collections::BTreeMap;
@@ -20,10 +15,10 @@ const CALL_DEPTH_MAX: usize = 6;
 const UNSAMPLED_RPS_MAX: f64 = 15.0;
 
 /// Spans by the index of the service and of its pod.
-pub(crate) type SpansByPod = BTreeMap<(usize, usize), Vec<SampledSpan>>;
+pub(super) type SpansByPod = BTreeMap<(usize, usize), Vec<SampledSpan>>;
 
 /// A span before it is converted to the format of an SDK.
-pub(crate) struct SampledSpan {
+pub(super) struct SampledSpan {
     pub trace_id: Vec<u8>,
     pub span_id: Vec<u8>,
     pub parent_span_id: Vec<u8>,
@@ -43,69 +38,8 @@ struct TracedRequest<'a> {
 }
 
 impl SimCluster {
-    pub(super) fn export_traces(&mut self, since: Timestamp) -> ExportTraceServiceRequest {
-        let sampled = self.sample_traces(since, self.parameters.traces_per_interval);
-        let resource_spans = sampled
-            .into_iter()
-            .map(|((at, pod), samples)| otlp::ResourceSpans {
-                resource: resource(pod_attributes(
-                    &self.services[at],
-                    &self.services[at].pods[pod],
-                )),
-                scope_spans: vec![otlp::ScopeSpans {
-                    scope: instrumentation_scope(),
-                    spans: samples
-                        .into_iter()
-                        .map(|sample| self.to_otlp_span(at, sample))
-                        .collect(),
-                    ..otlp::ScopeSpans::default()
-                }],
-                ..otlp::ResourceSpans::default()
-            })
-            .collect();
-        ExportTraceServiceRequest { resource_spans }
-    }
-
-    fn to_otlp_span(&self, at: usize, sample: SampledSpan) -> otlp::Span {
-        let (name, kind, attributes) = match sample.called {
-            Some((callee, _)) => {
-                let callee = self.services[callee].spec.name;
-                let code = if sample.failed { 503 } else { 200 };
-                (
-                    format!("GET {callee}"),
-                    otlp::span::SpanKind::Client,
-                    vec![
-                        string_attribute("peer.service", callee),
-                        int_attribute("http.response.status_code", code),
-                    ],
-                )
-            }
-            None => {
-                let code = if sample.failed { 500 } else { 200 };
-                let name = format!("GET /{}", self.services[at].spec.name);
-                (
-                    name,
-                    otlp::span::SpanKind::Server,
-                    vec![int_attribute("http.response.status_code", code)],
-                )
-            }
-        };
-        otlp::Span {
-            trace_id: sample.trace_id,
-            span_id: sample.span_id,
-            parent_span_id: sample.parent_span_id,
-            name,
-            kind: kind as i32,
-            start_time_unix_nano: sample.start_ns,
-            end_time_unix_nano: sample.end_ns,
-            attributes,
-            status: span_status(sample.failed),
-            ..otlp::Span::default()
-        }
-    }
-
     /// Traces a sample of the requests since `since` through all services.
-    pub(crate) fn sample_traces(&mut self, since: Timestamp, traces_max: usize) -> SpansByPod {
+    pub(super) fn sample_traces(&mut self, since: Timestamp, traces_max: usize) -> SpansByPod {
         let mut sampled = SpansByPod::new();
         let entries: Vec<usize> = (0..self.services.len())
             .filter(|at| {
@@ -131,7 +65,7 @@ impl SimCluster {
     }
 
     /// Adds the other requests since `since` of the small services that only users call.
-    pub(crate) fn trace_small_services(&mut self, since: Timestamp, sampled: &mut SpansByPod) {
+    pub(super) fn trace_small_services(&mut self, since: Timestamp, sampled: &mut SpansByPod) {
         for at in 0..self.services.len() {
             let service = &self.services[at];
             let ingress_rps = service.spec.ingress_rps;
@@ -279,15 +213,4 @@ impl SimCluster {
         sampled.entry((at, pod)).or_default().push(server);
         Some((end_ns - request.start_ns, failed))
     }
-}
-
-fn span_status(failed: bool) -> Option<otlp::Status> {
-    Some(otlp::Status {
-        code: if failed {
-            otlp::status::StatusCode::Error as i32
-        } else {
-            otlp::status::StatusCode::Unset as i32
-        },
-        ..otlp::Status::default()
-    })
 }

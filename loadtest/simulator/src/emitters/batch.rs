@@ -1,16 +1,7 @@
-//! Generates the telemetry of a simulated cluster: metrics every five seconds, sampled traces,
-//! logs, and Falco's findings.
+//! One batch of telemetry, and the state that the next batch starts from.
 
-mod attributes;
-mod exposition;
-mod falco;
-pub(crate) mod history;
-mod logs;
-mod metrics;
-pub(crate) mod traces;
-
-use crate::cluster::SimCluster;
-use crate::emitters::{CpuTimes, ScrapedSample};
+use super::ScrapedSample;
+use super::cpu_time::CpuTimes;
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
@@ -30,16 +21,8 @@ pub(crate) struct ExportState {
     pub cpu_times: CpuTimes,
 }
 
-/// The last values exposed to Prometheus.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct ExpositionState {
-    pub at: Option<Timestamp>,
-    /// CPU time that each pod has used, in seconds.
-    pub cpu_s: BTreeMap<String, f64>,
-}
-
 /// Telemetry of one interval.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Telemetry {
     pub metrics: ExportMetricsServiceRequest,
     pub traces: ExportTraceServiceRequest,
@@ -77,42 +60,11 @@ impl Telemetry {
         let resources = self.logs.resource_logs.iter_mut();
         let scopes = resources.flat_map(|one| &mut one.scope_logs);
         for record in scopes.flat_map(|one| &mut one.log_records) {
-            postpone(&mut record.time_unix_nano);
+            // Kubernetes events have only the time at which they were observed.
+            postpone(match record.time_unix_nano {
+                0 => &mut record.observed_time_unix_nano,
+                _ => &mut record.time_unix_nano,
+            });
         }
     }
-}
-
-impl SimCluster {
-    /// Returns the telemetry since the last call. Call this every `metric_interval_s` of event
-    /// time, because gauges contain the current values.
-    pub fn export_telemetry(&mut self) -> Telemetry {
-        if let Some(emitter) = self.parameters.emitter {
-            return self.next_batch(emitter);
-        }
-        let since = self.exported.until.unwrap_or(self.started_at);
-        let telemetry = Telemetry {
-            metrics: self.export_metrics(since),
-            traces: self.export_traces(since),
-            logs: self.export_logs(),
-            falco: self.export_falco(),
-            samples: Vec::new(),
-        };
-        self.exported.until = Some(self.now);
-        telemetry
-    }
-
-    /// Returns true if the current interval has ended.
-    #[must_use]
-    pub fn telemetry_is_due(&self) -> bool {
-        if let Some(emitter) = self.parameters.emitter {
-            return self.batch_is_due(emitter);
-        }
-        self.now
-            .since_ms(self.exported.until.unwrap_or(self.started_at))
-            >= self.parameters.metric_interval_s * 1000
-    }
-}
-
-fn unix_nanos(at: Timestamp) -> u64 {
-    at.0.max(0).unsigned_abs() * 1_000_000
 }
