@@ -1,10 +1,7 @@
 //! JSON pointers (RFC 6901).
 
+pub(crate) use picket_core::kinds::{Fields as FieldsByPointer, escape_segment, values_at};
 use serde_json::{Map, Value};
-use std::collections::BTreeMap;
-
-/// Field values by pointer. `null` means that the field is absent.
-pub(crate) type FieldsByPointer = BTreeMap<String, Value>;
 
 /// Splits a pointer into unescaped steps.
 pub(crate) fn split_pointer(pointer: &str) -> Vec<String> {
@@ -13,11 +10,6 @@ pub(crate) fn split_pointer(pointer: &str) -> Vec<String> {
         .skip(1)
         .map(|step| step.replace("~1", "/").replace("~0", "~"))
         .collect()
-}
-
-/// Escapes a key for use as one segment of a JSON pointer.
-pub(crate) fn escape_segment(key: &str) -> String {
-    key.replace('~', "~0").replace('/', "~1")
 }
 
 /// Joins steps to a pointer.
@@ -31,17 +23,6 @@ pub(crate) fn join_steps(steps: &[String]) -> String {
 /// Returns the value at a pointer, or `null`.
 pub(crate) fn value_at<'a>(object: &'a Value, pointer: &str) -> &'a Value {
     object.pointer(pointer).unwrap_or(&Value::Null)
-}
-
-/// Returns the values at the pointers.
-pub(crate) fn values_at<'a>(
-    object: &Value,
-    pointers: impl IntoIterator<Item = &'a String>,
-) -> FieldsByPointer {
-    pointers
-        .into_iter()
-        .map(|pointer| (pointer.clone(), value_at(object, pointer).clone()))
-        .collect()
 }
 
 /// Sets a field and creates missing maps. `null` removes the field and the maps that become empty.

@@ -2,6 +2,7 @@
 
 use crate::hardening::HardeningChange;
 use crate::ids::ServiceId;
+use crate::kinds::Style;
 use crate::requests::RequestChange;
 use crate::revert::Revert;
 use schemars::JsonSchema;
@@ -117,36 +118,13 @@ impl RemediationKind {
     /// Returns true if every action of this kind starts a rollout. See [`Action::replaces_pods`].
     #[must_use]
     pub const fn replaces_pods(self) -> bool {
-        matches!(
-            self,
-            Self::RolloutRestart
-                | Self::Rollback
-                | Self::SetMemoryLimit
-                | Self::SetResources
-                | Self::SetRequests
-                | Self::Harden
-        )
+        self.properties().replaces_pods
     }
 
     /// Returns whether the action can be undone (docs/internals/protocol.md, "Undo").
     #[must_use]
     pub const fn reversibility(self) -> Reversibility {
-        match self {
-            Self::Scale
-            | Self::SetMemoryLimit
-            | Self::SetResources
-            | Self::SetRequests
-            | Self::Quarantine
-            | Self::DenyTraffic
-            | Self::QuarantinePod
-            | Self::Harden
-            | Self::RevertChange
-            | Self::SetReplicaBounds => Reversibility::Exact,
-            Self::Rollback => Reversibility::Compensating,
-            Self::RolloutRestart | Self::ExpandVolume | Self::RenewCertificate => {
-                Reversibility::None
-            }
-        }
+        self.properties().undo
     }
 }
 
@@ -336,74 +314,6 @@ impl Action {
     /// Describes the action in plain text: `scale east/shop/cart to 5 replicas`.
     #[must_use]
     pub fn sentence(&self) -> String {
-        let service = &self.service;
-        match &self.remediation {
-            Remediation::RolloutRestart => format!("restart {service}"),
-            Remediation::Rollback { to_revision } => {
-                format!("roll {service} back to revision {to_revision}")
-            }
-            Remediation::Scale { replicas, from } => {
-                format!("scale {service} from {from} to {replicas} replicas")
-            }
-            Remediation::SetMemoryLimit { limit_bytes, .. } => {
-                format!(
-                    "set the memory limit of {service} to {} MiB",
-                    limit_bytes >> 20
-                )
-            }
-            Remediation::SetResources {
-                cpu_request_millicores,
-                memory_bytes,
-                ..
-            } => {
-                format!(
-                    "set the requests of {service} to {cpu_request_millicores}m CPU and {} MiB",
-                    memory_bytes >> 20
-                )
-            }
-            Remediation::ExpandVolume { claim, size_bytes } => {
-                format!(
-                    "expand volume {claim} of {service} to {:.1} GiB",
-                    *size_bytes as f64 / (1u64 << 30) as f64
-                )
-            }
-            Remediation::RenewCertificate { secret } => {
-                format!("renew certificate {secret} of {service}")
-            }
-            Remediation::Quarantine => format!("quarantine {service} by NetworkPolicy"),
-            Remediation::SetReplicaBounds {
-                autoscaler,
-                min,
-                max,
-                from_max,
-            } => {
-                format!(
-                    "let autoscaler {autoscaler} of {service} choose between {min} and {max} \
-                     replicas (at most {from_max} before)"
-                )
-            }
-            Remediation::SetRequests { changes } => {
-                let changes: Vec<_> = changes.iter().map(ToString::to_string).collect();
-                format!("set the requests of {service}: {}", changes.join(", "))
-            }
-            Remediation::DenyTraffic { cluster_wide } => {
-                let scope = if *cluster_wide { "Cluster" } else { "" };
-                format!("deny the traffic of quarantined pods of {service} by {scope}NetworkPolicy")
-            }
-            Remediation::QuarantinePod { pod } => format!("quarantine pod {pod} of {service}"),
-            Remediation::Harden { changes } => {
-                let changes: Vec<_> = changes.iter().map(ToString::to_string).collect();
-                format!("harden {service}: set {}", changes.join(", "))
-            }
-            Remediation::RevertChange { revert } => {
-                let (kind, name) = (&revert.object.kind, &revert.object.name);
-                let link = if revert.needs_restart {
-                    "and restart"
-                } else {
-                    "for"
-                };
-                format!("revert the change of {kind} {name} {link} {service}")
-            }
-        }
+        self.remediation.describe(Style::Sentence(&self.service))
     }
 }

@@ -54,36 +54,6 @@ impl RemediationKind {
     /// requires that the fields still have the values that the action wrote.
     #[must_use]
     pub const fn preconditions(self) -> &'static [Precondition] {
-        match self {
-            Self::RolloutRestart | Self::Harden => &[
-                Precondition::NotPaused,
-                Precondition::NoBlockingPod,
-                Precondition::NoForeignRollout,
-                Precondition::WithinQuota,
-            ],
-            Self::SetMemoryLimit | Self::SetResources | Self::SetRequests => &[
-                Precondition::NotPaused,
-                Precondition::NoBlockingPod,
-                Precondition::NoForeignRollout,
-                Precondition::ResourcesNotAutoscaled,
-                Precondition::ReachesPods,
-                Precondition::NoGreatLeap,
-                Precondition::WithinQuota,
-            ],
-            // The dry run checks whether the storage class allows expansion.
-            Self::ExpandVolume => &[Precondition::Bound, Precondition::NoGreatLeap],
-            Self::Scale => &[Precondition::NotAutoscaled, Precondition::WithinQuota],
-            Self::SetReplicaBounds => &[
-                Precondition::ScalesTheService,
-                Precondition::BoundsNotManaged,
-            ],
-            Self::RenewCertificate => &[Precondition::CanBeIssued],
-            // A rollback is the remedy for a rollout that does not finish, and ends it.
-            Self::Rollback => &[Precondition::NotPaused, Precondition::WithinQuota],
-            // A quarantine has no preconditions, because it must not be delayed.
-            Self::Quarantine | Self::DenyTraffic | Self::QuarantinePod => &[],
-            // The object must be as the change left it, which is part of the action itself.
-            Self::RevertChange => &[],
-        }
+        self.properties().preconditions
     }
 }

@@ -10,7 +10,9 @@ mod rules;
 mod title;
 
 pub use facts::describe_evidence;
+pub(crate) use figures::{count, format_size};
 pub use figures::{describe_deviation, format_number};
+pub(crate) use repair::Replaced;
 pub use repair::{
     PREVIOUS_REVISION, describe_decision, describe_entry, describe_repair, describe_state,
 };

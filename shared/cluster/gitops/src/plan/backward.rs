@@ -1,7 +1,6 @@
 //! Takes back lines of earlier commits, for a rollback or an undo.
 
 use super::difference::{is_checksum, is_derived};
-use super::fields::restarted_at_pointer;
 use super::search::{Search, has_other_charts, object_in, reached};
 use super::{ACTION_ID_POINTER, LiveTarget};
 use crate::git::PastCommit;
@@ -11,6 +10,7 @@ use crate::render::{Edits, Key, Level};
 use crate::trailer::parse_trailers;
 use crate::yaml::EditResult;
 use picket_core::action::RemediationKind;
+use picket_core::kinds::restart::RESTARTED_AT_POINTER;
 use picket_core::outcome::Receipt;
 use serde_json::Value;
 use similar::{Algorithm, DiffOp, capture_diff_slices};
@@ -227,7 +227,7 @@ impl Search<'_> {
                 .map(|one| one.pointer)
                 .filter(|at| at.starts_with(TEMPLATE))
                 .collect();
-            if pointers.iter().all(|at| *at == restarted_at_pointer()) {
+            if pointers.iter().all(|at| *at == RESTARTED_AT_POINTER) {
                 continue;
             }
             let trailers = parse_trailers(&commit.message);
@@ -281,7 +281,7 @@ impl Search<'_> {
             )
         };
         let all = without(|at| is_checksum(at) || at.ends_with("chart"));
-        let mut fields = without(|at| is_derived(at) || at == restarted_at_pointer());
+        let mut fields = without(|at| is_derived(at) || at == RESTARTED_AT_POINTER);
         self.may_change_chart = true;
         if fields.is_empty() {
             fields = without(|_| false);

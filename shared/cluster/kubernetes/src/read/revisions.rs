@@ -9,7 +9,7 @@ use serde_json::Value;
 const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 /// The annotation with the time of a restart, written by `kubectl rollout restart` and by Picket.
 /// It does not change what runs.
-pub(crate) const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
+const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 /// The label that the controller adds to each template.
 const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
 

@@ -12,5 +12,4 @@ pub(crate) mod patch;
 pub(crate) mod plan;
 pub(crate) mod preconditions;
 pub(crate) mod quarantine;
-pub(crate) mod revert;
 pub(crate) mod stamp;

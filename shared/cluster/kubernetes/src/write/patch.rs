@@ -1,31 +1,7 @@
 //! JSON pointers and merge patches (RFC 6901, RFC 7396).
 
+pub(crate) use picket_core::kinds::{Fields as FieldsByPointer, escape_segment, values_at};
 use serde_json::{Map, Value};
-use std::collections::BTreeMap;
-
-/// Fields by JSON pointer; `null` means that the field is missing.
-pub(crate) type FieldsByPointer = BTreeMap<String, Value>;
-
-/// Escapes one step of a pointer.
-pub(crate) fn escape_segment(key: &str) -> String {
-    key.replace('~', "~0").replace('/', "~1")
-}
-
-/// Returns the object's current values at these pointers.
-pub(crate) fn values_at<'a>(
-    object: &Value,
-    pointers: impl IntoIterator<Item = &'a String>,
-) -> FieldsByPointer {
-    pointers
-        .into_iter()
-        .map(|pointer| {
-            (
-                pointer.clone(),
-                object.pointer(pointer).cloned().unwrap_or(Value::Null),
-            )
-        })
-        .collect()
-}
 
 /// Returns the object with the fields set. Creates missing maps on the path, but no lists.
 ///

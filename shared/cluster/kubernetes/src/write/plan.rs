@@ -2,17 +2,17 @@
 //! only on what was read before the claim [M3].
 
 use super::patch::{FieldsByPointer, values_at, widen_to_new_maps, with_fields};
-use super::{certificate, generation, revert, stamp};
+use super::{certificate, generation, stamp};
 use crate::client::objects::Kind;
-use crate::read::{revisions, workload};
+use crate::read::workload;
 use picket_core::action::{Action, Remediation, Reversibility};
 use picket_core::ids::EntryId;
 use picket_core::isolation::Labels;
+use picket_core::kinds::{Target, restart, revert, rollback};
 use picket_core::outcome::{ObjectRef, Receipt};
-use picket_core::precondition::MEMORY_MIN_BYTES;
 use picket_core::proposal::Work;
+use picket_core::quarantine;
 use picket_core::time::Timestamp;
-use picket_core::{hardening, quantity, quarantine};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -141,36 +141,26 @@ fn action_fields(
     now: Timestamp,
 ) -> Result<FieldsByPointer, String> {
     let target = reading.target.as_ref().ok_or("it does not exist")?;
+    let shared_fields = || {
+        remediation.fields(Target {
+            object: target,
+            is_manifest: false,
+        })
+    };
     Ok(match remediation {
         Remediation::RolloutRestart if workload::kind(target) == Kind::Rollout => {
             // The controller copies the time to the status in whole seconds.
             let time = stamp::rfc3339(Timestamp(now.0 - now.0 % 1000))?;
             FieldsByPointer::from([(RESTART_AT_POINTER.to_owned(), json!(time))])
         }
-        Remediation::RolloutRestart => {
-            FieldsByPointer::from([(restarted_at_pointer(), json!(stamp::rfc3339(now)?))])
-        }
+        Remediation::RolloutRestart => restart::fields(&stamp::rfc3339(now)?),
         Remediation::Rollback { to_revision } => {
-            let template = reading
-                .template
-                .clone()
-                .ok_or_else(|| format!("there is no revision {to_revision}"))?;
-            FieldsByPointer::from([("/spec/template".to_owned(), template)])
+            let template = reading.template.clone();
+            rollback::fields(template.ok_or_else(|| format!("there is no revision {to_revision}"))?)
         }
-        Remediation::Scale { replicas, from } => {
-            let existing = target
-                .pointer("/spec/replicas")
-                .and_then(Value::as_u64)
-                .unwrap_or(1);
-            // The action was evaluated as scaling up or down. If the current replica count reverses
-            // that direction, it would be a different action.
-            if (replicas > from) != (u64::from(*replicas) > existing) {
-                return Err(format!(
-                    "it has {existing} replicas, but had {from} when the action was proposed"
-                ));
-            }
-            let mut fields =
-                FieldsByPointer::from([("/spec/replicas".to_owned(), json!(replicas))]);
+        Remediation::Scale { replicas, .. } => {
+            let mut fields = shared_fields()?;
+            let existing = target["spec"]["replicas"].as_u64().unwrap_or(1);
             // The annotation with the previous number of replicas exists only while the workload is
             // scaled to zero.
             if (*replicas == 0) != (existing == 0) {
@@ -186,107 +176,13 @@ fn action_fields(
             }
             fields
         }
-        Remediation::SetMemoryLimit {
-            limit_bytes: bytes, ..
-        }
-        | Remediation::SetResources {
-            memory_bytes: bytes,
-            ..
-        } if *bytes < MEMORY_MIN_BYTES => {
-            return Err(format!(
-                "{bytes} bytes is too little memory to start a container"
-            ));
-        }
-        Remediation::SetMemoryLimit {
-            container,
-            limit_bytes,
-        } => {
-            let at = container_path(target, container)?;
-            FieldsByPointer::from([
-                container_name_field(&at, container),
-                (
-                    format!("{at}/resources/limits/memory"),
-                    json!(quantity::format_bytes(*limit_bytes)),
-                ),
-            ])
-        }
-        Remediation::SetResources {
-            container,
-            cpu_request_millicores,
-            memory_bytes,
-        } => {
-            let at = container_path(target, container)?;
-            let memory = json!(quantity::format_bytes(*memory_bytes));
-            FieldsByPointer::from([
-                container_name_field(&at, container),
-                (
-                    format!("{at}/resources/requests/cpu"),
-                    json!(quantity::format_millicores(*cpu_request_millicores)),
-                ),
-                (format!("{at}/resources/requests/memory"), memory.clone()),
-                (format!("{at}/resources/limits/memory"), memory),
-            ])
-        }
-        Remediation::SetRequests { changes } => {
-            let mut fields = FieldsByPointer::new();
-            for change in changes {
-                let (at, resource) = (container_path(target, &change.container)?, change.resource);
-                change.check_against(target.pointer(&at).unwrap_or(&Value::Null))?;
-                let pointer = format!("{at}/resources/requests/{}", resource.key());
-                fields.extend([
-                    container_name_field(&at, &change.container),
-                    (pointer, json!(resource.format(change.to))),
-                ]);
-            }
-            fields
-        }
-        Remediation::ExpandVolume { size_bytes, .. } => {
-            let pointer = "/spec/resources/requests/storage";
-            let existing = target
-                .pointer(pointer)
-                .and_then(Value::as_str)
-                .and_then(quantity::parse);
-            if existing.is_none_or(|existing| existing >= *size_bytes as f64) {
-                return Err(format!(
-                    "it already requests {}",
-                    target.pointer(pointer).unwrap_or(&Value::Null)
-                ));
-            }
-            FieldsByPointer::from([(
-                pointer.to_owned(),
-                json!(quantity::format_bytes(*size_bytes)),
-            )])
-        }
         Remediation::RenewCertificate { .. } => FieldsByPointer::from([(
             stamp::annotation_pointer(RENEW_REQUESTED_ANNOTATION),
             json!(entry.as_str()),
         )]),
-        Remediation::SetReplicaBounds {
-            min, max, from_max, ..
-        } => {
-            let existing = target
-                .pointer("/spec/maxReplicas")
-                .and_then(Value::as_u64)
-                .unwrap_or(0);
-            if existing != u64::from(*from_max) {
-                return Err(format!(
-                    "its maximum is {existing} replicas, but was {from_max} when the action was \
-                     proposed"
-                ));
-            }
-            FieldsByPointer::from([
-                ("/spec/minReplicas".to_owned(), json!(min)),
-                ("/spec/maxReplicas".to_owned(), json!(max)),
-            ])
-        }
-        Remediation::Harden { changes } => {
-            let fields = hardening::fields_to_set(changes, target, container_path)?;
-            widen_to_new_maps(target, &fields)?
-        }
-        Remediation::RevertChange { revert } => revert::fields_to_write(revert, target)?,
-        Remediation::Quarantine
-        | Remediation::DenyTraffic { .. }
-        | Remediation::QuarantinePod { .. } => return Err("it changes no workload".to_owned()),
+        Remediation::Harden { .. } => widen_to_new_maps(target, &shared_fields()?)?,
+        Remediation::RevertChange { revert } => revert::fields(revert, target)?,
+        _ => shared_fields()?,
     })
 }
 
@@ -341,7 +237,7 @@ fn undo_fields(
 /// Returns whether the value of a field depends on the entry or the time, which a dry run does not
 /// know.
 pub(crate) fn is_unknown_in_dry_run(pointer: &str) -> bool {
-    pointer == restarted_at_pointer()
+    pointer == restart::RESTARTED_AT_POINTER
         || pointer == RESTART_AT_POINTER
         || pointer == stamp::annotation_pointer(RENEW_REQUESTED_ANNOTATION)
 }
@@ -404,36 +300,6 @@ fn comparable_content(object: &Value) -> Value {
         }
     }
     object
-}
-
-fn restarted_at_pointer() -> String {
-    format!(
-        "/spec/template{}",
-        stamp::annotation_pointer(revisions::RESTARTED_AT_ANNOTATION)
-    )
-}
-
-/// Returns the path of a container. Names are unique among all containers of a pod, including
-/// native sidecars and init containers.
-pub(crate) fn container_path(target: &Value, name: &str) -> Result<String, String> {
-    let place = ["containers", "initContainers"]
-        .into_iter()
-        .find_map(|list| {
-            let containers = target
-                .pointer(&format!("/spec/template/spec/{list}"))?
-                .as_array()?;
-            let index = containers
-                .iter()
-                .position(|container| container["name"] == name)?;
-            Some(format!("/spec/template/spec/{list}/{index}"))
-        });
-    place.ok_or_else(|| format!("it has no container `{name}`"))
-}
-
-/// Returns the container's name as a field of the receipt, so that an undo never changes a
-/// different container at the same index.
-fn container_name_field(at: &str, name: &str) -> (String, Value) {
-    (format!("{at}/name"), json!(name))
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! Checks the preconditions of an action against the current state of the cluster.
 
-use super::{certificate, plan};
+use super::certificate;
 use crate::client::objects::{Kind, VersionedStore};
 use crate::read::namespace::PodSummary;
 use crate::read::{
     autoscalers, limit_ranges, quota, reader, revisions, rollout, stateful, strategy, workload,
 };
 use picket_core::action::{Action, Remediation};
+use picket_core::kinds::{container_pointer, volume::STORAGE_POINTER};
 use picket_core::ports::{PortError, PortResult};
 use picket_core::precondition::{GROWTH_FACTOR_MAX, Precondition};
 use picket_core::quantity;
@@ -51,7 +52,7 @@ pub(crate) async fn find_violation<O: VersionedStore>(
             Precondition::ReachesPods => {
                 describe_rewritten_resources(objects, action, target).await?
             }
-            Precondition::NoGreatLeap => describe_excessive_growth(action, target),
+            Precondition::NoGreatLeap => describe_excessive_growth(action, target, planned),
             Precondition::WithinQuota => {
                 capacity_violation(objects, action, target, planned).await?
             }
@@ -94,61 +95,27 @@ async fn blocking_pod<O: VersionedStore>(
 
 /// Describes the first value that would grow by more than the allowed factor. A value that is not
 /// set yet is not checked.
-fn describe_excessive_growth(action: &Action, target: &Value) -> Option<String> {
-    let container = |name: &str| target.pointer(&plan::container_path(target, name).ok()?);
-    let existing = |object: Option<&Value>, pointer: &str| {
-        quantity::parse_json_field(object?.pointer(pointer)?)
+fn describe_excessive_growth(action: &Action, target: &Value, planned: &Value) -> Option<String> {
+    let is_leap = |(old, new): (f64, f64)| new > old * GROWTH_FACTOR_MAX;
+    let leaps_at = |pointer: &str| {
+        let amount = |object: &Value| quantity::parse_json_field(object.pointer(pointer)?);
+        amount(target).zip(amount(planned)).is_some_and(is_leap)
     };
-    let bytes = |bytes: u64| bytes as f64;
-    let figures = match &action.remediation {
-        Remediation::SetMemoryLimit {
-            container: name,
-            limit_bytes,
-        } => {
-            vec![(
-                "memory limit",
-                existing(container(name), "/resources/limits/memory"),
-                bytes(*limit_bytes),
-            )]
+    let figure = match &action.remediation {
+        Remediation::SetRequests { changes } => {
+            let mut steps = changes.iter().map(|one| (one.from as f64, one.to as f64));
+            steps.any(is_leap).then_some("request")
         }
-        Remediation::SetResources {
-            container: name,
-            cpu_request_millicores,
-            memory_bytes,
-        } => vec![
-            (
-                "CPU request",
-                existing(container(name), "/resources/requests/cpu"),
-                *cpu_request_millicores as f64 / 1000.0,
-            ),
-            (
-                "memory request",
-                existing(container(name), "/resources/requests/memory"),
-                bytes(*memory_bytes),
-            ),
-            (
-                "memory limit",
-                existing(container(name), "/resources/limits/memory"),
-                bytes(*memory_bytes),
-            ),
-        ],
-        Remediation::SetRequests { changes } => changes
-            .iter()
-            .map(|change| ("request", Some(change.from as f64), change.to as f64))
-            .collect(),
-        Remediation::ExpandVolume { size_bytes, .. } => {
-            vec![(
-                "size",
-                existing(Some(target), "/spec/resources/requests/storage"),
-                bytes(*size_bytes),
-            )]
+        Remediation::ExpandVolume { .. } => leaps_at(STORAGE_POINTER).then_some("size"),
+        other => {
+            let at = container_pointer(target, other.resized_containers().first()?).ok()?;
+            let leaps = |field: &str| leaps_at(&format!("{at}/resources/{field}"));
+            (leaps("requests/cpu").then_some("CPU request"))
+                .or(leaps("requests/memory").then_some("memory request"))
+                .or(leaps("limits/memory").then_some("memory limit"))
         }
-        _ => Vec::new(),
     };
-    let leap = figures.into_iter().find(|(_, existing, wanted)| {
-        existing.is_some_and(|existing| *wanted > existing * GROWTH_FACTOR_MAX)
-    });
-    leap.map(|(figure, _, _)| {
+    figure.map(|figure| {
         format!("its {figure} would become more than {GROWTH_FACTOR_MAX} times its current value")
     })
 }

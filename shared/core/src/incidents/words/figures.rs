@@ -18,7 +18,7 @@ pub fn format_number(value: f64) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-pub(super) fn format_size(bytes: f64) -> String {
+pub(crate) fn format_size(bytes: f64) -> String {
     let mebibytes = bytes / f64::from(1 << 20);
     if mebibytes < 1024.0 {
         format!("{} MiB", format_number(mebibytes))
@@ -40,7 +40,7 @@ pub(super) fn format_ms(ms: f64) -> String {
     }
 }
 
-pub(super) fn count(number: i64, thing: &str) -> String {
+pub(crate) fn count(number: i64, thing: &str) -> String {
     format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
 }
 

@@ -1,16 +1,16 @@
 //! Repairs, and how far they have got.
 
-use super::figures::{count, format_size};
 use super::reading::{Reading, changed_tags};
 use super::{one_line, upper_first};
 use crate::action::{Action, Remediation};
 use crate::coordination::LedgerEntry;
 use crate::diagnosis::{Abstention, Verdict};
 use crate::incident_record::IncidentRecord;
+use crate::kinds::Style;
 use crate::ledger::EntryState;
 use crate::outcome::{Receipt, Report};
 use crate::proposal::Work;
-use crate::quantity::{format_millicores, parse_json_field};
+use crate::quantity::parse_json_field;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -19,10 +19,10 @@ pub const PREVIOUS_REVISION: &str = "the previous revision is ";
 
 /// What an action replaces, as far as that is known.
 #[derive(Default)]
-struct Replaced {
-    memory_limit_bytes: Option<f64>,
+pub(crate) struct Replaced {
+    pub memory_limit_bytes: Option<f64>,
     /// The version that a rollback takes out, and the one that it brings back.
-    versions: (Option<String>, Option<String>),
+    pub versions: (Option<String>, Option<String>),
 }
 
 impl Replaced {
@@ -94,81 +94,7 @@ pub fn describe_entry(entry: &LedgerEntry, record: Option<&IncidentRecord>) -> S
 }
 
 fn describe(remediation: &Remediation, replaced: Replaced) -> String {
-    use Remediation as R;
-    let list = |items: Vec<String>| items.join(", ");
-    one_line(&match remediation {
-        R::RolloutRestart => "Restart the pods".to_owned(),
-        R::Rollback { to_revision } => {
-            let (from, to) = replaced.versions;
-            let from = from.map(|version| format!(" from release {version}"));
-            let to = to.unwrap_or_else(|| format!("revision {to_revision}"));
-            format!("Roll back{} to {to}", from.unwrap_or_default())
-        }
-        R::Scale { replicas, from } => {
-            format!(
-                "Scale from {from} to {}",
-                count(i64::from(*replicas), "replica")
-            )
-        }
-        R::SetMemoryLimit { limit_bytes, .. } => {
-            let (bytes, to) = (*limit_bytes as f64, format_size(*limit_bytes as f64));
-            let old = replaced.memory_limit_bytes.filter(|old| *old < bytes);
-            let from = old.map(format_size).map(|from| {
-                let unit = &to[to.len() - " MiB".len()..];
-                format!(" from {}", from.trim_end_matches(unit))
-            });
-            format!("Raise the memory limit{} to {to}", from.unwrap_or_default())
-        }
-        R::SetResources {
-            cpu_request_millicores,
-            memory_bytes,
-            ..
-        } => format!(
-            "Set the requests to {} CPU and {}",
-            format_millicores(*cpu_request_millicores),
-            format_size(*memory_bytes as f64)
-        ),
-        R::SetRequests { changes } => {
-            let verb = if changes.iter().all(|one| one.lowers()) {
-                "Lower"
-            } else {
-                "Change"
-            };
-            let changes = list(changes.iter().map(ToString::to_string).collect());
-            format!("{verb} the requests: {changes}")
-        }
-        R::ExpandVolume { claim, size_bytes } => {
-            format!(
-                "Expand volume {claim} to {}",
-                format_size(*size_bytes as f64)
-            )
-        }
-        R::RenewCertificate { secret } => format!("Renew certificate {secret}"),
-        R::Quarantine => "Quarantine the pods with a NetworkPolicy".to_owned(),
-        R::SetReplicaBounds {
-            autoscaler,
-            min,
-            max,
-            from_max,
-        } => format!(
-            "Let autoscaler {autoscaler} run {min} to {max} replicas, not at most {from_max}"
-        ),
-        R::DenyTraffic { .. } => "Block the traffic of quarantined pods".to_owned(),
-        R::QuarantinePod { pod } => format!("Quarantine pod {pod}"),
-        R::Harden { changes } => {
-            let changes = list(changes.iter().map(ToString::to_string).collect());
-            format!("Harden the pods: set {changes}")
-        }
-        R::RevertChange { revert } => {
-            let (kind, name) = (&revert.object.kind, &revert.object.name);
-            let restart = if revert.needs_restart {
-                " and restart the pods"
-            } else {
-                ""
-            };
-            format!("Revert the change of {kind} {name}{restart}")
-        }
-    })
+    one_line(&remediation.describe(Style::Summary(replaced)))
 }
 
 /// Describes how far a repair has got.

@@ -1,10 +1,12 @@
 //! The changes that the remedy `harden` can make to a pod template. Each takes a privilege away.
 
+use super::{Fields, Properties, Style, Target};
+use crate::action::Reversibility;
 use crate::cause::Cause;
+use crate::precondition::Precondition::{NoBlockingPod, NoForeignRollout, NotPaused, WithinQuota};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// Maximum number of changes in one action.
@@ -12,6 +14,12 @@ pub const CHANGES_MAX: usize = 32;
 
 /// A workload's pods have privileges that its template could give up.
 pub const MISSING_HARDENING: Cause = Cause::named("missing_hardening");
+
+pub(super) const PROPERTIES: Properties = Properties {
+    undo: Reversibility::Exact,
+    replaces_pods: true,
+    preconditions: &[NotPaused, NoBlockingPod, NoForeignRollout, WithinQuota],
+};
 
 /// One field of a pod template. The variant fixes the value, so no change can grant a privilege.
 /// A change without a container sets the field of the pod.
@@ -94,26 +102,23 @@ impl HardeningChange {
     }
 }
 
-/// Returns the fields that the changes set in a workload, by JSON pointer. The names of containers
-/// are among them, so that an undo never changes another container at the same index.
-///
-/// # Errors
-/// Returns the error of `find_container`, or a message if a change would replace a seccomp profile
-/// that may be stricter.
-pub fn fields_to_set(
-    changes: &[HardeningChange],
-    workload: &Value,
-    find_container: fn(&Value, &str) -> Result<String, String>,
-) -> Result<BTreeMap<String, Value>, String> {
+pub(super) fn describe(style: Style<'_>, changes: &[HardeningChange]) -> String {
+    let list = Vec::from_iter(changes.iter().map(ToString::to_string)).join(", ");
+    match style {
+        Style::Sentence(service) => format!("harden {service}: set {list}"),
+        Style::Summary(_) => format!("Harden the pods: set {list}"),
+    }
+}
+
+pub(super) fn fields(target: Target<'_>, changes: &[HardeningChange]) -> Result<Fields, String> {
     const POD: &str = "/spec/template/spec";
-    let mut fields = BTreeMap::new();
+    let mut fields = Fields::new();
     for change in changes {
         let (mut at, path) = (POD.to_owned(), change.path().join("/"));
         if let Some(name) = change.container() {
-            at = find_container(workload, name)?;
-            fields.insert(format!("{at}/name"), json!(name));
+            at = target.container(name, &mut fields)?;
         }
-        let value_below = |parent: &str| workload.pointer(&format!("{parent}/{path}"));
+        let value_below = |parent: &str| target.object.pointer(&format!("{parent}/{path}"));
         let in_force = value_below(&at).or_else(|| value_below(POD));
         if in_force.is_some_and(|profile| profile == "Localhost") {
             return Err(format!(
@@ -139,10 +144,17 @@ mod tests {
     #[test]
     fn own_seccomp_profile_is_not_replaced() {
         let context = json!({"seccompProfile": {"type": "Localhost"}});
-        let workload = json!({"spec": {"template": {"spec": {"securityContext": context}}}});
+        let pod = json!({"securityContext": context, "containers": [{"name": "api"}]});
+        let object = &json!({"spec": {"template": {"spec": pod}}});
         for container in [None, Some("api".to_owned())] {
             let change = HardeningChange::DefaultSeccomp { container };
-            let answer = fields_to_set(&[change], &workload, |_, _| Ok("/elsewhere".into()));
+            let answer = fields(
+                Target {
+                    object,
+                    is_manifest: false,
+                },
+                &[change],
+            );
             assert!(answer.unwrap_err().contains("may be stricter"));
         }
     }

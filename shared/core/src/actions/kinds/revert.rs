@@ -1,9 +1,10 @@
 //! The remedy `revert_change`. The state machine calls these functions, so changing an answer needs
 //! a new rule level.
 
-use crate::action::{Digest, RemediationKind};
+use super::{Fields, Properties, Style, escape_segment, values_at};
+use crate::action::{Digest, RemediationKind, Reversibility};
 use crate::cause::Cause;
-use crate::change::{ChangedObject, FieldChange, FieldValue, PathStep};
+use crate::change::{ChangedObject, FieldChange, FieldPath, FieldValue, PathStep};
 use crate::ids::AgentKind;
 use crate::limits::{Message, Wording};
 use crate::manifest::AgentManifest;
@@ -26,6 +27,26 @@ const ADDRESSES: [&str; 4] = [
     "externalIPs",
     "healthCheckNodePort",
 ];
+
+pub(super) const PROPERTIES: Properties = Properties {
+    undo: Reversibility::Exact,
+    replaces_pods: false,
+    // The object must be as the change left it, which is part of the action itself.
+    preconditions: &[],
+};
+
+pub(super) fn describe(style: Style<'_>, revert: &Revert) -> String {
+    let change = format!(
+        "the change of {} {}",
+        revert.object.kind, revert.object.name
+    );
+    match (style, revert.needs_restart) {
+        (Style::Sentence(service), true) => format!("revert {change} and restart {service}"),
+        (Style::Sentence(service), false) => format!("revert {change} for {service}"),
+        (Style::Summary(_), true) => format!("Revert {change} and restart the pods"),
+        (Style::Summary(_), false) => format!("Revert {change}"),
+    }
+}
 
 /// Sets each field from `after` back to `before`. The coordinator accepts it only if the observer
 /// reports its digest, so an agent cannot choose the values.
@@ -158,6 +179,40 @@ impl Revert {
     }
 }
 
+/// Returns the fields that take the change back in a cluster.
+///
+/// # Errors
+/// Returns a message if the revert is not allowed, or the object has changed again.
+pub fn fields(revert: &Revert, target: &Value) -> Result<Fields, String> {
+    revert.check().map_err(String::from)?;
+    if target["metadata"]["uid"] != revert.object.uid.as_str() {
+        return Err("it was deleted and created again after the change".to_owned());
+    }
+    // The state of a ConfigMap is only a short checksum.
+    let mut fields = revert.fields.iter();
+    let has_other_data = revert.object.kind == "ConfigMap"
+        && fields.any(|field| field.path.get(target) != field.after.parsed().as_ref());
+    if has_other_data || state_of(target) != revert.state {
+        return Err("it has changed again since the change to revert".to_owned());
+    }
+    let mut restored = target.clone();
+    for field in &revert.fields {
+        field.path.set(&mut restored, field.before.parsed());
+    }
+    let pointers: Vec<String> = revert.fields.iter().map(|f| pointer(&f.path)).collect();
+    Ok(values_at(&restored, &pointers))
+}
+
+/// Returns the pointer of the field, or of the first list on its path: a merge patch replaces a
+/// list as a whole, and an index may mean another item by the time of an undo.
+fn pointer(path: &FieldPath) -> String {
+    let keys = path.0.iter().map_while(|step| match step {
+        PathStep::Key(key) => Some(format!("/{}", escape_segment(key))),
+        PathStep::Item { .. } => None,
+    });
+    keys.collect()
+}
+
 fn keys(field: &FieldChange) -> Vec<&str> {
     let steps = field.path.0.iter();
     let keys = steps.filter_map(|step| match step {
@@ -217,7 +272,6 @@ pub fn with_revert_change(mut manifest: AgentManifest) -> AgentManifest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::change::FieldPath;
 
     /// An empty `before` stands for an absent field.
     fn revert(kind: &str, path: &str, before: &str, after: &str) -> Revert {

@@ -1,5 +1,6 @@
 //! Changes of containers' requests, and what Picket remembers about them.
 
+use super::{Fields, Style, Target};
 use crate::action::{Digest, RemediationKind};
 use crate::advice::WorkloadAdvice;
 use crate::cause::Cause;
@@ -23,6 +24,27 @@ const REST_MS: i64 = 86_400_000;
 
 /// Picket lowered requests, and the workload has suffered since.
 pub const REQUESTS_TOO_LOW: Cause = Cause::named("requests_too_low");
+
+pub(super) fn describe(style: Style<'_>, changes: &[RequestChange]) -> String {
+    let list = Vec::from_iter(changes.iter().map(ToString::to_string)).join(", ");
+    let lowers = changes.iter().all(RequestChange::lowers);
+    match style {
+        Style::Sentence(service) => format!("set the requests of {service}: {list}"),
+        Style::Summary(_) if lowers => format!("Lower the requests: {list}"),
+        Style::Summary(_) => format!("Change the requests: {list}"),
+    }
+}
+
+pub(super) fn fields(target: Target<'_>, changes: &[RequestChange]) -> Result<Fields, String> {
+    let mut fields = Fields::new();
+    for change in changes {
+        let at = target.container(&change.container, &mut fields)?;
+        change.check_against(target.value(&at))?;
+        let pointer = format!("{at}/resources/requests/{}", change.resource.key());
+        target.set_quantity(pointer, &change.resource.format(change.to), &mut fields);
+    }
+    Ok(fields)
+}
 
 /// Returns a built-in manifest as it is from rule level 10 on. `set_requests` does less than
 /// `set_resources`, so what the agent has earned covers it.

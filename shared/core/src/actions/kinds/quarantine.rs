@@ -1,6 +1,7 @@
 //! The names that a quarantine uses in a cluster, and its NetworkPolicy before and after it is lifted.
 
-use crate::action::{Digest, RemediationKind};
+use super::{Properties, Style};
+use crate::action::{Digest, RemediationKind, Reversibility};
 use crate::cause::Cause;
 use crate::hardening::MISSING_HARDENING;
 use crate::ids::ServiceId;
@@ -16,6 +17,37 @@ pub const LIFTED: &str = "lifted";
 pub const REMOVED_LABELS_ANNOTATION: &str = "picket.dev/removed-labels";
 /// The annotation of a quarantined pod that names the workload that it was taken from.
 pub const WORKLOAD_ANNOTATION: &str = "picket.dev/quarantined-from";
+
+pub(super) const PROPERTIES: Properties = Properties {
+    undo: Reversibility::Exact,
+    replaces_pods: false,
+    // A quarantine has no preconditions, because it must not be delayed.
+    preconditions: &[],
+};
+
+pub(super) fn describe(style: Style<'_>) -> String {
+    match style {
+        Style::Sentence(service) => format!("quarantine {service} by NetworkPolicy"),
+        Style::Summary(_) => "Quarantine the pods with a NetworkPolicy".to_owned(),
+    }
+}
+
+pub(super) fn describe_denial(style: Style<'_>, cluster_wide: bool) -> String {
+    let scope = if cluster_wide { "Cluster" } else { "" };
+    match style {
+        Style::Sentence(service) => {
+            format!("deny the traffic of quarantined pods of {service} by {scope}NetworkPolicy")
+        }
+        Style::Summary(_) => "Block the traffic of quarantined pods".to_owned(),
+    }
+}
+
+pub(super) fn describe_pod(style: Style<'_>, pod: &str) -> String {
+    match style {
+        Style::Sentence(service) => format!("quarantine pod {pod} of {service}"),
+        Style::Summary(_) => format!("Quarantine pod {pod}"),
+    }
+}
 
 /// Returns the value of [`LABEL`] for a workload's pods: its name, or a digest if the name is too
 /// long for a label, has a kind in front of it, or is [`LIFTED`].
