@@ -4,13 +4,14 @@ mod history;
 
 use super::table;
 use crate::roles::store;
+use crate::roles::store::client::BusStore;
 use crate::setup::wiring::Wiring;
 use anyhow::bail;
 use picket_core::config::Span;
 use picket_store::{
     AnyStore, CopiedTable, KEEP_BASELINES_MS, NEWEST_SCHEMA_VERSION, PostgresStore, RolePrivileges,
-    SqliteStore, Store as _, StoreLocation, StoreRequest, StoreResponse, StoreServiceStatus,
-    StoreStatus, TableStatus, format_utc,
+    SqliteStore, Store as _, StoreClient as _, StoreLocation, StoreRequest, StoreResponse,
+    StoreServiceStatus, StoreStatus, TableStatus, format_utc,
 };
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -82,11 +83,7 @@ pub fn unexpected_response_error<T>() -> anyhow::Result<T> {
 pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
     match command {
         DbCommand::Status { json } => {
-            let StoreResponse::Status { status } =
-                connect_and_query_store(wiring, &StoreRequest::Status).await?
-            else {
-                return unexpected_response_error();
-            };
+            let status = BusStore(&wiring.connect_bus().await?).status().await?;
             if *json {
                 super::print_json(&status)
             } else {
@@ -114,11 +111,7 @@ pub async fn run(wiring: &Wiring, command: &DbCommand) -> anyhow::Result<()> {
             copy_sqlite_to_postgres(wiring, from.as_deref(), *json).await
         }
         DbCommand::Prune { json } => {
-            let StoreResponse::Pruned { pruned } =
-                connect_and_query_store(wiring, &StoreRequest::Prune).await?
-            else {
-                return unexpected_response_error();
-            };
+            let pruned = BusStore(&wiring.connect_bus().await?).prune().await?;
             if *json {
                 return super::print_json(&pruned);
             }

@@ -14,6 +14,7 @@ use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_dashboard_api::findings::AcceptRequest;
 use picket_dashboard_api::routes;
 use picket_nats::JetStreamBus;
@@ -320,7 +321,10 @@ async fn accept(
     match source {
         RecordSource::Bus(bus) => {
             let topic = format!("{}{id}", FindingAcceptance::topic_prefix(&record.cluster));
-            bus.put(&topic, serde_json::to_vec(acceptance)?).await?;
+            topics::FINDING_ACCEPTED
+                .named(topic)
+                .put(bus.as_ref(), acceptance)
+                .await?;
         }
         RecordSource::Dashboard(login) => {
             let request = AcceptRequest {

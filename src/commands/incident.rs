@@ -16,13 +16,14 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::outcome::Adjudication;
 use picket_core::ports::{Bus as _, Coordinator as _};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_core::words::{IncidentWords, describe_decision, describe_evidence, describe_repair};
 use picket_dashboard_api::incidents::JudgeRequest;
 use picket_dashboard_api::routes;
 use picket_dashboard_server::{describe_investigation, describe_way_back};
 use picket_detection::Acceptance;
 use picket_nats::JetStreamBus;
-use picket_store::{GRADE_TOPIC_PREFIX, incident_matches_search};
+use picket_store::incident_matches_search;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -415,9 +416,8 @@ pub(crate) async fn publish_acceptance(
 async fn publish_adjudication(wiring: &Wiring, mut grade: Adjudication) -> anyhow::Result<()> {
     grade.by = super::current_user().to_string();
     grade.at = super::user_client(wiring)?.status().await?.now;
-    let topic = format!("{GRADE_TOPIC_PREFIX}{}", grade.incident);
-    let value = serde_json::to_vec(&grade)?;
-    Ok(wiring.connect_bus().await?.put(&topic, value).await?)
+    let bus = wiring.connect_bus().await?;
+    Ok(topics::GRADE.at(&grade.incident).put(&bus, &grade).await?)
 }
 
 fn print_incident(record: &IncidentRecord) {

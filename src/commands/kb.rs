@@ -4,8 +4,9 @@ mod add;
 mod download;
 mod files;
 
-use super::db::{connect_and_query_store, unexpected_response_error};
+use super::db::connect_and_query_store;
 use super::table;
+use crate::roles::store::client::BusStore;
 use crate::setup::search_models::load_retriever;
 use crate::setup::team_library::StoreRunbookLibrary;
 use crate::setup::wiring::Wiring;
@@ -14,7 +15,9 @@ use picket_coordinator::tls::TlsIdentity;
 use picket_core::action::RemediationKind;
 use picket_core::cause::Cause;
 use picket_core::ids::DocumentId;
-use picket_store::{RunbookConfirmation, RunbookMetadata, StoreRequest, StoreResponse};
+use picket_store::{
+    RunbookConfirmation, RunbookMetadata, StoreClient as _, StoreRequest, read_all_pages,
+};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -219,19 +222,9 @@ fn describe_supported_causes(supports: &[(Cause, Vec<RemediationKind>)]) -> Stri
 
 /// Fetches all documents that users have added to the store.
 async fn fetch_documents(wiring: &Wiring) -> anyhow::Result<Vec<RunbookMetadata>> {
-    let (mut all, mut after) = (Vec::new(), DocumentId::default());
-    loop {
-        let StoreResponse::Documents { documents, next } =
-            connect_and_query_store(wiring, &StoreRequest::Documents { after }).await?
-        else {
-            return unexpected_response_error();
-        };
-        all.extend(documents);
-        match next {
-            Some(next) => after = next,
-            None => return Ok(all),
-        }
-    }
+    let bus = wiring.connect_bus().await?;
+    let store = BusStore(&bus);
+    read_all_pages(|after| store.documents(after.unwrap_or_default())).await
 }
 
 async fn confirm_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyhow::Result<()> {
@@ -246,17 +239,9 @@ async fn confirm_documents(wiring: &Wiring, ids: &[String], json: bool) -> anyho
             document.with_context(|| format!("your team has no document {id}"))?,
         );
         let signature = identity.sign(&confirmation.bytes_to_sign())?;
-        let StoreResponse::Document { document } = connect_and_query_store(
-            wiring,
-            &StoreRequest::ConfirmDocument {
-                confirmation,
-                signature,
-            },
-        )
-        .await?
-        else {
-            return unexpected_response_error();
-        };
+        let document = BusStore(&wiring.connect_bus().await?)
+            .confirm_document(confirmation, signature)
+            .await?;
         if !json {
             println!(
                 "{id} supports {}: {}",

@@ -1,21 +1,20 @@
 //! Reads incidents, findings and decisions for a command: from the bus and the store, or
 //! through the dashboard after `picket login`.
 
-use crate::commands::db::unexpected_response_error;
 use crate::commands::login::session::Login;
 use crate::roles::dashboard::relay;
-use crate::roles::store::client::{query_store, read_stored_findings};
+use crate::roles::store::client::{BusStore, read_stored_findings};
 use crate::setup::wiring::Wiring;
 use picket_core::finding_record::{CheckCoverage, FindingRecord, read_findings};
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::ports::Bus as _;
+
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_nats::JetStreamBus;
 use picket_store::{
-    Decision, FindingQuery, PageQuery, RecordPage, ShadowedAction, StoreRequest, StoreResponse,
+    Decision, FindingQuery, PageQuery, RecordPage, ShadowedAction, StoreClient as _, read_all_pages,
 };
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -96,34 +95,24 @@ impl RecordSource {
     }
 }
 
-/// Skips the values that cannot be read.
-async fn read_topics<T: DeserializeOwned>(
-    bus: &JetStreamBus,
-    prefix: &str,
-) -> anyhow::Result<Vec<T>> {
-    let values = bus.latest(prefix, 0).await?;
-    let read = values
-        .iter()
-        .map(|one| serde_json::from_slice::<T>(&one.value));
-    Ok(read.filter_map(Result::ok).collect())
-}
-
 pub(crate) async fn read_from_mesh(
     bus: &JetStreamBus,
     query: RecordQuery,
 ) -> anyhow::Result<Records> {
-    let mut all = Records::default();
+    let (mut all, store) = (Records::default(), BusStore(bus));
     match query {
         RecordQuery::Incidents { id } => {
-            let topic = id.as_ref().map(IncidentRecord::topic);
-            let prefix = topic.as_deref().unwrap_or(IncidentRecord::TOPIC_PREFIX);
-            all.incidents = read_topics(bus, prefix).await?;
+            let topics = topics::INCIDENT.at(id.as_ref().map_or("", IncidentId::as_str));
+            all.incidents = topics.read(bus).await?.collect();
         }
         RecordQuery::StoredIncidents {
             since_ms,
             id,
             search,
-        } => all.incidents = read_stored_incidents(bus, since_ms, id, search).await?,
+        } => {
+            let page = |after| store.incidents(since_ms, id.clone(), after, search.clone());
+            all.incidents = read_all_pages(page).await?;
+        }
         RecordQuery::Findings { prefix } => {
             anyhow::ensure!(
                 prefix.starts_with(FindingRecord::TOPIC_PREFIX),
@@ -140,72 +129,18 @@ pub(crate) async fn read_from_mesh(
             all.findings = read_stored_findings(bus, query).await?;
         }
         RecordQuery::Decisions { query } => {
-            let question = StoreRequest::DecisionPage { query: *query };
-            let StoreResponse::DecisionPage { page } = query_store(bus, &question).await? else {
-                return unexpected_response_error();
-            };
-            all.decisions = Some(page);
+            all.decisions = Some(store.decision_page(*query).await?)
         }
         RecordQuery::Coverage => {
-            all.coverage = read_topics(bus, CheckCoverage::TOPIC_PREFIX).await?;
+            all.coverage = topics::FINDING_COVERAGE.all().read(bus).await?.collect();
         }
         RecordQuery::Shadow { since_ms, agent } => {
-            all.shadowed = read_shadowed_actions(bus, since_ms, agent).await?;
-            let StoreResponse::Status { status } = query_store(bus, &StoreRequest::Status).await?
-            else {
-                return unexpected_response_error();
-            };
+            all.shadowed =
+                read_all_pages(|after| store.shadowed_acts(since_ms, agent, after)).await?;
+            let status = store.status().await?;
             all.now = status.now;
             all.known_since = status.store.and_then(|store| store.since);
         }
     }
     Ok(all)
-}
-
-async fn read_stored_incidents(
-    bus: &JetStreamBus,
-    since_ms: i64,
-    id: Option<IncidentId>,
-    search: String,
-) -> anyhow::Result<Vec<IncidentRecord>> {
-    let (mut all, mut after) = (Vec::new(), None);
-    loop {
-        let question = StoreRequest::Incidents {
-            since_ms,
-            id: id.clone(),
-            after,
-            search: search.clone(),
-        };
-        let StoreResponse::Incidents { records, next } = query_store(bus, &question).await? else {
-            return unexpected_response_error();
-        };
-        all.extend(records);
-        after = next;
-        if after.is_none() {
-            return Ok(all);
-        }
-    }
-}
-
-async fn read_shadowed_actions(
-    bus: &JetStreamBus,
-    since_ms: i64,
-    agent: Option<AgentKind>,
-) -> anyhow::Result<Vec<ShadowedAction>> {
-    let (mut all, mut after) = (Vec::new(), None);
-    loop {
-        let question = StoreRequest::ShadowedActs {
-            since_ms,
-            agent,
-            after,
-        };
-        let StoreResponse::ShadowedActs { acts, next } = query_store(bus, &question).await? else {
-            return unexpected_response_error();
-        };
-        all.extend(acts);
-        after = next;
-        if after.is_none() {
-            return Ok(all);
-        }
-    }
 }

@@ -52,11 +52,10 @@ pub async fn run(wiring: &Wiring, incident: &str, json: bool) -> anyhow::Result<
     };
     request.signature =
         TlsIdentity::read(wiring.pki_dir(), &person)?.sign(&request.bytes_to_sign())?;
-    bus.put(
-        &format!("{}{incident}", SilenceRequest::TOPIC_PREFIX),
-        serde_json::to_vec(&request)?,
-    )
-    .await?;
+    SilenceRequest::TOPICS
+        .at(incident)
+        .put(&bus, &request)
+        .await?;
     let answer = tokio::time::timeout(RESPONSE_TIMEOUT, async {
         loop {
             if let Some(answer) = latest_value(&bus, &topic, seen.revision).await? {

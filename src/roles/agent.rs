@@ -36,6 +36,7 @@ use picket_core::parts::Part;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator as _, DiagnosticEngine};
 use picket_core::scope::FencingToken;
+use picket_core::topics;
 use picket_diagnosis::EvidenceEngine;
 use picket_diagnosis::investigating::InvestigatingEngine;
 use picket_diagnosis::model::{ModelAssistedEngine, ModelPanel};
@@ -56,18 +57,16 @@ const IDLE_PAUSE: Duration = Duration::from_millis(750);
 /// The topics that end the agents' rest. Facts are left out: they change every two seconds, and
 /// whatever they say about a service is under `service.`.
 const WAKING_TOPICS: &[&str] = &[
-    "accepted.",
-    "finding.",
-    "finding-accepted.",
-    "graph.",
-    "incident.",
-    "names.",
-    "service.",
+    topics::ACCEPTED.prefix,
+    topics::FINDING.prefix,
+    topics::FINDING_ACCEPTED.prefix,
+    topics::GRAPH.prefix,
+    topics::INCIDENT.prefix,
+    topics::NAMES.prefix,
+    topics::SERVICE.prefix,
 ];
 /// The coordinator may be stopping too, and the lease also expires by itself.
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The topic whose loss tells the agents that the bus has lost all its values.
-const MARKER_TOPIC: &str = "agents.marker";
 
 /// Refreshes the copy of the policy rules that the agent checks before it proposes an action. A
 /// stale copy is safe, because the coordinator checks each proposal again.
@@ -201,7 +200,7 @@ async fn run_together(
     };
     let (mut watched, fleet_changed) =
         (WatchedClusters::new(wiring.cluster_names()), Notify::new());
-    let mut marker = BusMarker::new(MARKER_TOPIC.to_owned());
+    let mut marker = BusMarker::new(topics::AGENTS.at("marker").name);
     let mut term = Term::begin(&bus, live_kinds);
     let (mut fleet, mut policy, mut read_at) = (Vec::new(), None, None::<Instant>);
     let mut prices = prices::PriceFeed::new(&wiring.config.cost, live_kinds);

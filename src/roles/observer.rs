@@ -79,7 +79,7 @@ pub async fn run(wiring: &Wiring, cluster: &str) -> anyhow::Result<()> {
         coordinator,
         source,
     );
-    let mut marker = BusMarker::new(topics::marker_topic(&cluster.into()));
+    let mut marker = BusMarker::new(topics::MARKER.of(&cluster.into()).name);
     let poll_ms = if config.hub.is_joined() {
         LINK_POLL_MS
     } else {

@@ -13,16 +13,13 @@ use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::access::{Bindings, Permission, Target};
 use picket_core::config::VectorDb;
-use picket_core::finding_record::FindingRecord;
 use picket_core::ids::Principal;
-use picket_core::incident_record::IncidentRecord;
-use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::{Coordinator as _, HealthReporter, PortResult};
+use picket_core::topics;
 use picket_nats::{IncomingQuestion, JetStreamBus};
 use picket_store::{
-    AnyStore, BatchJournal, GRADE_TOPIC_PREFIX, LedgerAndBusReader, OversightReader,
-    PostgresSettings, QUERY_SUBJECT, Retention, StoreLocation, StoreRequest, StoreResponse,
-    StoreService,
+    AnyStore, BatchJournal, LedgerAndBusReader, OversightReader, PostgresSettings, QUERY_SUBJECT,
+    Retention, StoreLocation, StoreRequest, StoreResponse, StoreService,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -35,10 +32,10 @@ const DATABASE_VARIABLE: &str = "DATABASE_URL";
 const POLL_INTERVAL_MS: u64 = 1_000;
 /// The topics that the store copies.
 const STORED_TOPICS: &[&str] = &[
-    IncidentRecord::TOPIC_PREFIX,
-    GRADE_TOPIC_PREFIX,
-    PodEvidence::TOPIC_PREFIX,
-    FindingRecord::TOPIC_PREFIX,
+    topics::INCIDENT.prefix,
+    topics::GRADE.prefix,
+    topics::EVIDENCE.prefix,
+    topics::FINDING.prefix,
 ];
 /// Real time between two attempts to aggregate stored metrics into longer intervals.
 const ROLL_UP_INTERVAL_MS: u64 = 10_000;

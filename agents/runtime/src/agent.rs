@@ -19,7 +19,6 @@ use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident::{ChangeEvent, Incident};
-use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::phase::PhaseState;
 use picket_core::ports::{
@@ -29,6 +28,7 @@ use picket_core::proposal::Proposal;
 use picket_core::revisions::proposal_severity;
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_core::words::IncidentWords;
 use picket_detection::IncidentEvent;
 use std::collections::BTreeMap;
@@ -256,8 +256,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let Some(case) = self.cases.get(id) else {
             return Ok(());
         };
-        let value = serde_json::to_vec(&case.record()).expect("serialization cannot fail");
-        self.ports.bus.put(&IncidentRecord::topic(id), value).await
+        topics::INCIDENT
+            .at(id)
+            .put(&self.ports.bus, &case.record())
+            .await
     }
 
     pub(crate) fn incidents_due_for_diagnosis(&self, now: Timestamp) -> Vec<IncidentId> {

@@ -16,7 +16,7 @@ use super::{AgentProfile, AgentSettings, WorkloadUsage};
 use context::readings_of_all_services;
 use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::facts::ClusterFacts;
-use picket_core::graph::{GraphSnapshot, ServiceGraph};
+use picket_core::graph::ServiceGraph;
 use picket_core::ids::{AgentKind, ClusterName, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::ports::{Bus, PortResult, Readings};
@@ -257,24 +257,13 @@ impl ClusterView {
     /// Reads the call graph, workload names and cluster state that the observer last published. If
     /// a value is unreadable, the previous one is kept.
     pub(super) async fn refresh<B: Bus>(&mut self, bus: &B) -> PortResult<()> {
-        let topic = topics::graph_topic(&self.cluster);
-        if let Some(value) = bus.get(&topic, self.graph_revision).await? {
-            self.graph_revision = value.revision;
-            if let Ok(snapshot) = serde_json::from_slice::<GraphSnapshot>(&value.value) {
-                self.graph = Arc::new(ServiceGraph::from_snapshot(&snapshot));
-            }
+        let graph = topics::GRAPH.of(&self.cluster);
+        if let Some(snapshot) = graph.get_new(bus, &mut self.graph_revision).await? {
+            self.graph = Arc::new(ServiceGraph::from_snapshot(&snapshot));
         }
-        for value in bus
-            .latest(
-                &topics::workload_names_topic_prefix(&self.cluster),
-                self.names_revision,
-            )
-            .await?
-        {
-            self.names_revision = value.revision;
-            if let Ok(names) = serde_json::from_slice(&value.value) {
-                self.detector.register_workload(names);
-            }
+        let changed = topics::NAMES.of(&self.cluster);
+        for names in changed.read_new(bus, &mut self.names_revision).await? {
+            self.detector.register_workload(names);
         }
         self.facts_cache.refresh(bus, &self.cluster).await
     }

@@ -11,6 +11,7 @@ use picket_core::ports::{Bus, PortResult};
 use picket_core::post_mortem::PostMortem;
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -57,8 +58,7 @@ impl PostMortemStore {
 
     pub(super) async fn publish_again<B: Bus>(&self, bus: &B) -> PortResult<()> {
         for (topic, one) in &self.by_topic {
-            let value = serde_json::to_vec(one).expect("serialization cannot fail");
-            bus.put(topic, value).await?;
+            topics::POST_MORTEM.named(topic).put(bus, one).await?;
         }
         Ok(())
     }
@@ -75,11 +75,7 @@ impl PostMortemStore {
         }
         let topic = PostMortem::topic(&one.service, one.cause, one.remedy);
         let one = one.with_earlier_counts(self.by_topic.get(&topic));
-        bus.put(
-            &topic,
-            serde_json::to_vec(&one).expect("serialization cannot fail"),
-        )
-        .await?;
+        topics::POST_MORTEM.named(&topic).put(bus, &one).await?;
         // Update the cache now, because another action may end before the next refresh.
         self.by_topic.insert(topic, one);
         if self.written.len() >= POST_MORTEMS_MAX {

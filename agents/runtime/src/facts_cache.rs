@@ -22,24 +22,12 @@ pub(super) struct ClusterStateCache {
 impl ClusterStateCache {
     /// Applies new values from the bus. If a value is invalid, the previous one is kept.
     pub async fn refresh<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
-        for value in bus
-            .latest(
-                &topics::service_topic_prefix(cluster),
-                self.services_revision,
-            )
-            .await?
-        {
-            self.services_revision = value.revision;
-            if let Ok(service) = serde_json::from_slice(&value.value) {
-                self.apply_service_update(service);
-            }
+        let (services, facts) = (topics::SERVICE.of(cluster), topics::FACTS.of(cluster));
+        for service in services.read_new(bus, &mut self.services_revision).await? {
+            self.apply_service_update(service);
         }
-        let topic = topics::facts_topic(cluster);
-        if let Some(value) = bus.get(&topic, self.facts_revision).await? {
-            self.facts_revision = value.revision;
-            if let Ok(published) = serde_json::from_slice(&value.value) {
-                self.apply_cluster_facts(published);
-            }
+        if let Some(published) = facts.get_new(bus, &mut self.facts_revision).await? {
+            self.apply_cluster_facts(published);
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
-use picket_core::topics::{self, PublishedService};
+use picket_core::topics;
 use picket_detection::{Acceptance, Detector, IncidentEvent};
 use std::collections::BTreeMap;
 
@@ -42,10 +42,7 @@ impl InheritedIncidents {
         known: &[IncidentId],
         detector: &mut Detector,
     ) -> PortResult<()> {
-        for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await? {
-            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
-                continue;
-            };
+        for record in topics::INCIDENT.all().read(bus).await? {
             let incident = &record.incident;
             let is_ours = !record.is_from_api()
                 && agents.contains(&incident.agent)
@@ -150,8 +147,7 @@ impl InheritedIncidents {
         if let Some(mut record) = self.records.get(id).cloned() {
             (record.incident.status, record.incident.updated_at) = (IncidentStatus::Resolved, now);
             record.needs_person_since = None;
-            let value = serde_json::to_vec(&record).expect("serialization cannot fail");
-            bus.put(&IncidentRecord::topic(id), value).await?;
+            topics::INCIDENT.at(id).put(bus, &record).await?;
             self.records.remove(id);
         }
         Ok(())
@@ -171,11 +167,8 @@ fn is_same_fault(earlier: &Incident, later: &Incident) -> bool {
 
 /// Returns true if the observer has published that the workload no longer exists.
 async fn is_deleted<B: Bus>(bus: &B, service: &ServiceId) -> PortResult<bool> {
-    let values = bus.latest(&topics::service_topic(service), 0).await?;
-    Ok(values.iter().any(|value| {
-        serde_json::from_slice::<PublishedService>(&value.value)
-            .is_ok_and(|published| published.facts.is_none())
-    }))
+    let mut values = topics::SERVICE.of_service(service).read(bus).await?;
+    Ok(values.any(|published| published.facts.is_none()))
 }
 
 #[cfg(test)]

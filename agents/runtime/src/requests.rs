@@ -9,6 +9,7 @@ use picket_core::ports::{Bus, PortResult, Readings};
 use picket_core::proposal::Work;
 use picket_core::requests::{RequestChange, RequestRecord, Requested, WATCH_MS};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A shorter rise in latency is a disturbance, such as the rollout itself.
@@ -34,10 +35,8 @@ impl RequestRecords {
         if self.is_loaded {
             return Ok(());
         }
-        for value in bus.latest(&RequestRecord::topic_prefix(cluster), 0).await? {
-            if let Ok(record) = serde_json::from_slice::<RequestRecord>(&value.value) {
-                self.records.insert(record.service.clone(), record);
-            }
+        for record in topics::REQUESTS.of(cluster).read(bus).await? {
+            self.records.insert(record.service.clone(), record);
         }
         self.is_loaded = true;
         Ok(())
@@ -132,8 +131,10 @@ impl RequestRecords {
         }
         while let Some(service) = self.unwritten.first().cloned() {
             if let Some(record) = self.records.get(&service) {
-                let value = serde_json::to_vec(record).expect("serialization cannot fail");
-                bus.put(&record.topic(), value).await?;
+                topics::REQUESTS
+                    .named(record.topic())
+                    .put(bus, record)
+                    .await?;
             }
             self.unwritten.remove(&service);
         }

@@ -15,7 +15,7 @@ use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::secret::Secret;
 use picket_dashboard_api::routes::{self, ROUTES};
 use picket_sign_in::client::SessionError;
-use picket_store::{StoreRequest, StoreResponse};
+use picket_store::{StoreClient, StoreRequest, StoreResponse};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -251,7 +251,20 @@ impl Caller {
         cluster.ok_or_else(|| Failure::not_found("cluster"))
     }
 
-    pub async fn ask_store(&self, request: StoreRequest) -> Result<StoreResponse, Failure> {
+    /// Waits for a turn at long work, such as an export or a preview, so that STOP stays quick.
+    pub async fn take_turn(&self) -> Result<OwnedSemaphorePermit, Failure> {
+        let turn = self.server.long_work.clone().acquire_owned();
+        let turn = tokio::time::timeout(READ_TIMEOUT, turn).await;
+        turn.ok().and_then(Result::ok).ok_or_else(|| {
+            Failure::unavailable("The dashboard is busy with exports and previews. Try again.")
+        })
+    }
+}
+
+impl StoreClient for Caller {
+    type Error = Failure;
+
+    async fn ask(&self, request: StoreRequest) -> Result<StoreResponse, Failure> {
         let call = self.server.mesh.ask_store(request);
         match with_timeout("the store", READ_TIMEOUT, call).await {
             Ok(StoreResponse::Failed { why }) => Err(why),
@@ -260,13 +273,10 @@ impl Caller {
         .map_err(|why| Failure::unavailable(format!("History is missing: {why}.")))
     }
 
-    /// Waits for a turn at long work, such as an export or a preview, so that STOP stays quick.
-    pub async fn take_turn(&self) -> Result<OwnedSemaphorePermit, Failure> {
-        let turn = self.server.long_work.clone().acquire_owned();
-        let turn = tokio::time::timeout(READ_TIMEOUT, turn).await;
-        turn.ok().and_then(Result::ok).ok_or_else(|| {
-            Failure::unavailable("The dashboard is busy with exports and previews. Try again.")
-        })
+    fn unexpected_response() -> Failure {
+        Failure::unavailable(
+            "The store gave an unexpected answer. Check that it runs this release.",
+        )
     }
 }
 

@@ -43,10 +43,6 @@ impl Failure {
         let message = format!("There is no such {what}, or your role does not cover it.");
         Self::new(StatusCode::NOT_FOUND, message)
     }
-
-    pub fn unexpected_answer() -> Self {
-        Self::unavailable("The store gave an unexpected answer. Check that it runs this release.")
-    }
 }
 
 impl From<PortError> for Failure {

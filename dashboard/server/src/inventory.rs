@@ -13,8 +13,8 @@ use picket_core::outcome::Adjudication;
 use picket_core::ports::PortResult;
 use picket_core::telemetry_coverage::TelemetryCoverage;
 use picket_core::time::Timestamp;
-use picket_core::topics::PublishedService;
-use picket_store::GRADE_TOPIC_PREFIX;
+use picket_core::topic::Topic;
+use picket_core::topics::{self, PublishedService};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -64,7 +64,7 @@ impl Inventory {
     async fn read<T: DeserializeOwned>(
         &mut self,
         mesh: &dyn Mesh,
-        prefix: &'static str,
+        Topic { prefix, .. }: Topic<T>,
     ) -> PortResult<Vec<(String, T)>> {
         let revision = self.revisions.entry(prefix).or_default();
         let values = with_timeout("the bus", CALL_TIMEOUT, mesh.latest(prefix, *revision)).await?;
@@ -81,35 +81,29 @@ impl Inventory {
 
     /// Returns true if findings have changed.
     async fn update(&mut self, mesh: &dyn Mesh) -> PortResult<bool> {
-        for (_, grade) in self.read::<Adjudication>(mesh, GRADE_TOPIC_PREFIX).await? {
+        for (_, grade) in self.read(mesh, topics::GRADE).await? {
             Arc::make_mut(&mut self.grades).insert(grade.incident.clone(), grade);
         }
-        for (_, one) in self.read::<PublishedService>(mesh, "service.").await? {
+        for (_, one) in self.read(mesh, topics::SERVICE).await? {
             if one.facts.is_some() {
                 self.workloads.insert(one.service.clone(), Arc::new(one));
             } else {
                 self.workloads.remove(&one.service);
             }
         }
-        for (topic, graph) in self.read(mesh, "graph.").await? {
+        for (topic, graph) in self.read(mesh, topics::GRAPH).await? {
             self.graphs.insert(topic, Arc::new(graph));
         }
-        for (_, one) in self
-            .read::<TelemetryCoverage>(mesh, TelemetryCoverage::TOPIC_PREFIX)
-            .await?
-        {
+        for (_, one) in self.read(mesh, topics::TELEMETRY_COVERAGE).await? {
             self.coverage.insert(one.cluster.clone(), Arc::new(one));
         }
-        for (_, one) in self
-            .read::<DetectionLag>(mesh, DetectionLag::TOPIC_PREFIX)
-            .await?
-        {
+        for (_, one) in self.read(mesh, topics::DETECTION_LAG).await? {
             self.lags.insert(one.cluster.clone(), one);
         }
-        for (topic, checks) in self.read(mesh, CheckCoverage::TOPIC_PREFIX).await? {
+        for (topic, checks) in self.read(mesh, topics::FINDING_COVERAGE).await? {
             self.checks.insert(topic, checks);
         }
-        let pages = self.read(mesh, FindingRecord::TOPIC_PREFIX).await?;
+        let pages = self.read(mesh, topics::FINDING).await?;
         let has_changed = !pages.is_empty();
         for (topic, page) in pages {
             self.finding_pages.insert(topic, Arc::new(page));

@@ -10,6 +10,7 @@ use picket_core::incident_record::{Freshness, IncidentRecord};
 use picket_core::parts::ComponentHealthProvider;
 use picket_core::ports::{HealthReporter, PortResult, TopicValue};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
@@ -21,8 +22,7 @@ const RECENT_RECORDS_MAX: usize = 80;
 const OPEN_INCIDENTS_MAX: usize = 5_000;
 /// Maximum size of a bus record. Larger ones are ignored, because no valid incident is that large.
 const RECORD_BYTES_MAX: usize = 1 << 20;
-/// Prefix of the topics on which agents publish telemetry that belongs to no workload.
-const UNATTRIBUTED_TOPIC_PREFIX: &str = "unattributed.";
+
 /// Timeout for one call to the coordinator or the bus.
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -111,7 +111,7 @@ impl Poller {
             ask_coordinator(mesh.roles()),
             ask_bus(mesh.latest(IncidentRecord::TOPIC_PREFIX, cursor.incidents)),
             ask_bus(mesh.latest(Freshness::TOPIC_PREFIX, cursor.freshness)),
-            ask_bus(mesh.latest(UNATTRIBUTED_TOPIC_PREFIX, cursor.unattributed)),
+            ask_bus(mesh.latest(topics::UNATTRIBUTED.prefix, cursor.unattributed)),
         );
         // A coordinator of an earlier release has no roles, which is no fault.
         if let Ok(roles) = roles {

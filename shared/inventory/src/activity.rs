@@ -5,6 +5,8 @@ use crate::Inventory;
 use picket_core::ids::ClusterName;
 use picket_core::signal::sanitize_subject_token;
 use picket_core::time::Timestamp;
+use picket_core::topic::Topic;
+use picket_core::topics;
 use picket_knowledge::redact::redact;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,9 +55,11 @@ pub struct Activity {
 }
 
 impl Activity {
+    pub const TOPICS: Topic<Self> = topics::ACTIVITY.bind();
+
     #[must_use]
     pub fn cluster_prefix(cluster: &ClusterName) -> String {
-        format!("activity.{}.", sanitize_subject_token(cluster.as_str()))
+        topics::ACTIVITY.of(cluster).name
     }
 
     #[must_use]

@@ -10,8 +10,8 @@ use crate::{Kind, NamespacedName};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use picket_core::action::Digest;
 use picket_core::ids::ClusterName;
-use picket_core::signal::sanitize_subject_token;
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -120,7 +120,7 @@ pub fn digest_of_shards<'a>(shards: impl IntoIterator<Item = &'a Digest>) -> Dig
 /// observers write.
 #[must_use]
 pub fn request_topic_prefix(cluster: &ClusterName) -> String {
-    format!("wanted.{}.", sanitize_subject_token(cluster.as_str()))
+    topics::WANTED.of(cluster).name
 }
 
 /// Returns the topic on which all agents ask for a kind; value: [`KindRequest`].
@@ -133,13 +133,11 @@ pub fn request_topic(cluster: &ClusterName, kind: Kind) -> String {
 /// a read on NATS fetches all topics that differ only from the last token on.
 #[must_use]
 pub fn index_topic(cluster: &ClusterName) -> String {
-    let cluster = sanitize_subject_token(cluster.as_str());
-    format!("inventory.{cluster}.index.latest")
+    topics::INVENTORY.of(cluster).name + "index.latest"
 }
 
 /// Returns the prefix of the topics of a kind's shards. The number of the shard follows.
 #[must_use]
 pub fn shard_topic_prefix(cluster: &ClusterName, kind: Kind) -> String {
-    let cluster = sanitize_subject_token(cluster.as_str());
-    format!("inventory.{cluster}.{}.", kind.plural())
+    format!("{}{}.", topics::INVENTORY.of(cluster).name, kind.plural())
 }

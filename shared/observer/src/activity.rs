@@ -84,10 +84,8 @@ impl ActivityPublisher {
         now: Timestamp,
     ) -> PortResult<()> {
         if !self.has_restored {
-            for published in bus.latest(&Activity::cluster_prefix(cluster), 0).await? {
-                if let Ok(activity) = serde_json::from_slice(&published.value) {
-                    self.log.restore(activity);
-                }
+            for activity in Activity::TOPICS.of(cluster).read(bus).await? {
+                self.log.restore(activity);
             }
             self.has_restored = true;
         }

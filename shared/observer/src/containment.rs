@@ -3,7 +3,7 @@
 
 use super::evidence::redact_record;
 use super::isolated::IsolatedPod;
-use super::{Observer, mark_if_due, to_json_bytes};
+use super::{Observer, mark_if_due};
 use crate::grading::IsolationCheck;
 use picket_core::action::Remediation;
 use picket_core::coordination::LedgerEntry;
@@ -14,6 +14,7 @@ use picket_core::pod_inspection::{KnownConnection, PodEvidence, PodRecord};
 use picket_core::ports::{Bus, ClusterReader, Coordinator, PortResult};
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
+use picket_core::topics;
 
 const INSPECTION_INTERVAL_MS: i64 = 3_000;
 /// How often the observer tries to read the evidence in one state of the action.
@@ -114,8 +115,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
                 let record = pod.record.take();
                 if let Some(record) = record.filter(|_| is_before || !suspect.has_evidence) {
                     let evidence = self.to_evidence(&id, &suspect, record, is_before, now);
-                    let value = to_json_bytes(&evidence);
-                    published = self.bus.put(&evidence.topic(), value).await;
+                    let topic = topics::EVIDENCE.named(evidence.topic());
+                    published = topic.put(&self.bus, &evidence).await;
                     suspect.has_evidence |= published.is_ok();
                 }
                 if is_before {

@@ -1,7 +1,6 @@
 //! Distinguishes problems that predate Picket's first scan of a cluster from later ones. Picket
 //! pages an operator only for later ones.
 
-use super::to_json_bytes;
 use picket_core::cluster_problem::ClusterProblem;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult};
@@ -37,19 +36,12 @@ impl FirstScan {
         oldest: Option<Timestamp>,
         now: Timestamp,
     ) -> PortResult<()> {
-        let topic = topics::first_scan_topic(cluster);
+        let topic = || topics::FIRST_SCAN.of(cluster);
         let mut is_first = false;
         let at = match self.at {
             Some(at) => at,
             None => {
-                let known = bus
-                    .latest(&topic, 0)
-                    .await?
-                    .into_iter()
-                    .find(|value| value.topic == topic);
-                let known = known
-                    .and_then(|value| serde_json::from_slice(&value.value).ok())
-                    .or(oldest);
+                let known = topic().get_new(bus, &mut 0).await?.or(oldest);
                 is_first = known.is_none();
                 known.unwrap_or(now)
             }
@@ -58,7 +50,7 @@ impl FirstScan {
             .published_at
             .is_none_or(|published_at| now.since_ms(published_at) >= REPUBLISH_INTERVAL_MS)
         {
-            bus.put(&topic, to_json_bytes(&at)).await?;
+            topic().put(bus, &at).await?;
             self.published_at = Some(now);
         }
         self.at = Some(at);

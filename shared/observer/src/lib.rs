@@ -48,6 +48,7 @@ use picket_core::ports::{Bus, ClusterReader, Coordinator, PortError, PortResult}
 use picket_core::severity::has_impact;
 use picket_core::signal::{Signal, SignalBatch};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_detection::edges::CallEdgeFinder;
 use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
 use picket_detection::{Acceptance, DetectionSettings, Detector};
@@ -458,10 +459,8 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let Some(at) = self.read_telemetry(now).await? else {
             return Ok(());
         };
-        let topic = Freshness::topic(&self.settings.cluster);
-        self.bus
-            .put(&topic, to_json_bytes(&Freshness { at }))
-            .await?;
+        let topic = topics::FRESHNESS.at(&self.settings.cluster);
+        topic.put(&self.bus, &Freshness { at }).await?;
         self.read_acceptances().await
     }
 
@@ -534,12 +533,12 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
 
     /// Reads the levels that people have accepted, so that actions are graded against them.
     async fn read_acceptances(&mut self) -> PortResult<()> {
-        let prefix = Acceptance::topic_prefix(&self.settings.cluster);
-        for value in self.bus.latest(&prefix, self.accepted_revision).await? {
-            self.accepted_revision = self.accepted_revision.max(value.revision);
-            if let Ok(acceptance) = serde_json::from_slice(&value.value) {
-                self.detector.accept(&acceptance);
-            }
+        let accepted = Acceptance::TOPICS.of(&self.settings.cluster);
+        for acceptance in accepted
+            .read_new(&self.bus, &mut self.accepted_revision)
+            .await?
+        {
+            self.detector.accept(&acceptance);
         }
         Ok(())
     }

@@ -95,7 +95,7 @@ impl PublishedNames {
                     })
                 };
                 bus.put(
-                    &topics::workload_names_topic(workload),
+                    &topics::NAMES.of_service(workload).name,
                     value.clone().unwrap_or_else(gone),
                 )
                 .await

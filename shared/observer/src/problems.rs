@@ -23,6 +23,7 @@ use picket_core::pages::ProblemPage;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::severity::assess_severity;
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// If agents can see a problem, they get this much time to open the incident themselves.
@@ -256,14 +257,8 @@ impl ProblemIncidents {
     /// open.
     async fn read_incidents<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
         let is_first = !self.has_read;
-        for value in bus
-            .latest(IncidentRecord::TOPIC_PREFIX, self.revision)
-            .await?
-        {
-            self.revision = self.revision.max(value.revision);
-            let Ok(record) = serde_json::from_slice::<IncidentRecord>(&value.value) else {
-                continue;
-            };
+        let incidents = topics::INCIDENT.all();
+        for record in incidents.read_new(bus, &mut self.revision).await? {
             let incident = &record.incident;
             let is_open = incident.status == IncidentStatus::Open;
             if incident.service.cluster != *cluster {

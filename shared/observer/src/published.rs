@@ -2,7 +2,6 @@
 //! cluster does not depend on its size.
 
 use super::outbox::CONCURRENT_PUTS;
-use super::to_json_bytes;
 use picket_core::facts::ClusterFacts;
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::ports::{Bus, PortResult, Readings};
@@ -35,12 +34,7 @@ impl ServicePublisher {
         now: Timestamp,
     ) -> PortResult<()> {
         if !self.has_read {
-            let left = bus
-                .latest(&topics::service_topic_prefix(cluster), 0)
-                .await?;
-            let left = left
-                .iter()
-                .filter_map(|value| serde_json::from_slice::<PublishedService>(&value.value).ok());
+            let left = topics::SERVICE.of(cluster).read(bus).await?;
             self.services = left
                 .filter(|left| left.facts.is_some())
                 .map(|left| (left.service.clone(), (now, left)))
@@ -82,12 +76,10 @@ impl ServicePublisher {
     ) -> PortResult<()> {
         let changed = self.changed_services(facts, readings);
         for together in changed.chunks(CONCURRENT_PUTS) {
-            let puts = together.iter().map(|service| async move {
-                bus.put(
-                    &topics::service_topic(&service.service),
-                    to_json_bytes(service),
-                )
-                .await
+            let puts = together.iter().map(|service| {
+                topics::SERVICE
+                    .of_service(&service.service)
+                    .put(bus, service)
             });
             futures::future::try_join_all(puts).await?;
             for service in together {

@@ -23,10 +23,6 @@ use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Prefix of the bus topics on which users' reviews of diagnoses are published. The incident id
-/// follows it.
-pub const GRADE_TOPIC_PREFIX: &str = "grade.";
-
 /// A decision of the coordinator about a proposal, with the inputs of that decision.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Decision {

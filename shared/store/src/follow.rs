@@ -1,7 +1,7 @@
 //! Reads new records from the ledger and the bus, and passes them to the `StoreService`, which writes
 //! them.
 
-use crate::decision::{GRADE_TOPIC_PREFIX, RecordBatch};
+use crate::decision::RecordBatch;
 use crate::owner::StoreService;
 use crate::port::Store;
 use crate::track_record::TrackRecordPoint;
@@ -9,9 +9,9 @@ use picket_core::access::Activity;
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::AgentKind;
-use picket_core::incident_record::IncidentRecord;
-use picket_core::pod_inspection::PodEvidence;
 use picket_core::ports::{Bus, Coordinator, PortResult, TopicValue};
+use picket_core::topic::Topic;
+use picket_core::topics;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 
@@ -162,10 +162,10 @@ impl LedgerAndBusReader {
             (self.steps, self.incidents, self.grades, self.findings) = (0, 0, 0, 0);
             self.pod_evidence = 0;
         }
-        let (incidents, grades) = (IncidentRecord::TOPIC_PREFIX, GRADE_TOPIC_PREFIX);
+
         follow_topics(
             bus,
-            incidents,
+            topics::INCIDENT,
             &mut self.incidents,
             RecordBatch::from_incidents,
             owner,
@@ -173,7 +173,7 @@ impl LedgerAndBusReader {
         .await?;
         follow_topics(
             bus,
-            grades,
+            topics::GRADE,
             &mut self.grades,
             RecordBatch::from_grades,
             owner,
@@ -181,7 +181,7 @@ impl LedgerAndBusReader {
         .await?;
         follow_topics(
             bus,
-            PodEvidence::TOPIC_PREFIX,
+            topics::EVIDENCE,
             &mut self.pod_evidence,
             RecordBatch::from_pod_evidence,
             owner,
@@ -224,12 +224,12 @@ impl LedgerAndBusReader {
 
 async fn follow_topics<T: DeserializeOwned, S: Store>(
     bus: &impl Bus,
-    prefix: &str,
+    topic: Topic<T>,
     revision: &mut u64,
     batch: fn(&[T]) -> RecordBatch,
     owner: &StoreService<S>,
 ) -> PortResult<()> {
-    let messages = bus.latest(prefix, *revision).await?;
+    let messages = bus.latest(topic.prefix, *revision).await?;
     for chunk in messages.chunks(MESSAGES_PER_BATCH) {
         let records: Vec<T> = chunk
             .iter()

@@ -1,14 +1,13 @@
 //! `picket db measures | audit`.
 
-use super::unexpected_response_error;
 use crate::commands::{print_json, table};
-use crate::roles::store::client::query_store;
+use crate::roles::store::client::BusStore;
 use crate::setup::wiring::Wiring;
 use picket_core::config::Span;
 use picket_core::ids::ServiceId;
 use picket_store::{
-    INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, RedactedAuditRecord, StoreRequest,
-    StoreResponse, SummaryInterval, format_utc,
+    INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, RedactedAuditRecord,
+    StoreClient as _, SummaryInterval, format_utc, read_all_pages,
 };
 
 #[derive(Clone, Debug, clap::Args)]
@@ -92,14 +91,9 @@ async fn read_stored_metrics(
         args.workload.clone(),
         args.step,
     );
-    let StoreResponse::Series { names } =
-        query_store(&bus, &StoreRequest::Series { service }).await?
-    else {
-        return unexpected_response_error();
-    };
-    let StoreResponse::Status { status } = query_store(&bus, &StoreRequest::Status).await? else {
-        return unexpected_response_error();
-    };
+    let store = BusStore(&bus);
+    let names = store.series(service).await?;
+    let status = store.status().await?;
     let kept_ms = status.keep_measures_ms.into_iter().fold(0, i64::max);
     let first = step.interval_start(status.now.plus_ms(-args.since.ms().min(kept_ms)));
     let mut all = Vec::new();
@@ -113,10 +107,7 @@ async fn read_stored_metrics(
                 from,
                 until: status.now,
             };
-            match query_store(&bus, &StoreRequest::Measures { query }).await? {
-                StoreResponse::Measures { measures } => all.extend(measures),
-                _ => return unexpected_response_error(),
-            }
+            all.extend(store.measures(query).await?);
         }
     }
     Ok(all)
@@ -124,18 +115,8 @@ async fn read_stored_metrics(
 
 pub async fn print_audit_records(wiring: &Wiring, args: &AuditArgs) -> anyhow::Result<()> {
     let (bus, since_ms) = (wiring.connect_bus().await?, args.since.ms());
-    let (mut all, mut after) = (Vec::new(), None);
-    loop {
-        let question = StoreRequest::Audit { since_ms, after };
-        let StoreResponse::Audit { records, next } = query_store(&bus, &question).await? else {
-            return unexpected_response_error();
-        };
-        all.extend(records);
-        after = next;
-        if after.is_none() {
-            break;
-        }
-    }
+    let store = BusStore(&bus);
+    let mut all = read_all_pages(|after| store.audit(since_ms, after)).await?;
     all.sort_by_key(|copy| (copy.record.entry.at, copy.record.seq));
     if args.json {
         return print_json(&all);

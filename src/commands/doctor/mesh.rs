@@ -11,6 +11,7 @@ use picket_core::graph::GraphSnapshot;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::membership::seat_of;
 use picket_core::ports::{Bus as _, Coordinator as _};
+use picket_core::topics;
 use picket_embedding::model;
 use picket_nats::JetStreamBus;
 use picket_store::{StoreRequest, StoreResponse};
@@ -262,7 +263,7 @@ pub async fn check_telemetry(bus: &JetStreamBus) -> Vec<CheckResult> {
 
 /// Warns about each cluster whose published service graph has no source.
 pub async fn check_service_graphs(bus: &JetStreamBus) -> Vec<CheckResult> {
-    const PREFIX: &str = "graph.";
+    const PREFIX: &str = topics::GRAPH.prefix;
     let values = with_timeout(async { Ok(bus.latest(PREFIX, 0).await?) }).await;
     let warnings = values.into_iter().flatten().filter_map(|value| {
         let graph: GraphSnapshot = serde_json::from_slice(&value.value).ok()?;

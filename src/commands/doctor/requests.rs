@@ -3,9 +3,9 @@
 use super::report::CheckResult;
 use super::with_timeout;
 use picket_core::ids::ServiceId;
-use picket_core::ports::Bus as _;
 use picket_core::telemetry_coverage::TelemetryCoverage;
-use picket_core::topics::workload_names_topic_prefix;
+use picket_core::topic::Address;
+use picket_core::topics;
 use picket_core::workload_names::{NetworkNames, WorkloadNames};
 use picket_nats::JetStreamBus;
 use serde::de::DeserializeOwned;
@@ -16,20 +16,17 @@ const NAMES_MAX: usize = 20;
 
 pub async fn check_requests(bus: &JetStreamBus) -> Vec<CheckResult> {
     let mut checks = Vec::new();
-    for coverage in read::<TelemetryCoverage>(bus, TelemetryCoverage::TOPIC_PREFIX).await {
-        let names = read(bus, &workload_names_topic_prefix(&coverage.cluster)).await;
+    for coverage in read(bus, topics::TELEMETRY_COVERAGE.all()).await {
+        let names = read(bus, topics::NAMES.of(&coverage.cluster)).await;
         checks.extend(check_coverage(&coverage, &names));
     }
     checks
 }
 
 /// Returns nothing if the bus fails, which another check reports.
-async fn read<T: DeserializeOwned>(bus: &JetStreamBus, prefix: &str) -> Vec<T> {
-    let values = with_timeout(async { Ok(bus.latest(prefix, 0).await?) }).await;
-    let values = values.into_iter().flatten();
-    values
-        .filter_map(|one| serde_json::from_slice(&one.value).ok())
-        .collect()
+async fn read<T: DeserializeOwned>(bus: &JetStreamBus, topics: Address<T>) -> Vec<T> {
+    let values = with_timeout(async { Ok(topics.read(bus).await?) }).await;
+    values.into_iter().flatten().collect()
 }
 
 /// Only workloads behind a Service are expected to serve requests.

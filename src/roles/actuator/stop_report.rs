@@ -83,14 +83,11 @@ async fn wait_for_report(
     let mut polls = tokio::time::interval(POLL_INTERVAL);
     loop {
         polls.tick().await;
-        let latest = bus.latest(&topics::stop_report_topic(cluster), 0).await;
-        let report = latest
-            .iter()
-            .flatten()
-            .filter_map(|latest| serde_json::from_slice::<StopReport>(&latest.value).ok())
-            .find(|report| {
-                report.stop_epoch == stop_epoch && report.obstacle.is_some() == has_obstacle
-            });
+        let topic = topics::STOP.named(topics::stop_report_topic(cluster));
+        let latest = topic.read(bus).await;
+        let report = latest.into_iter().flatten().find(|report| {
+            report.stop_epoch == stop_epoch && report.obstacle.is_some() == has_obstacle
+        });
         if let Some(report) = report {
             return report;
         }

@@ -3,9 +3,9 @@
 use picket_core::coordination::CoordinatorStatus;
 use picket_core::ids::ClusterName;
 use picket_core::incident::IncidentStatus;
-use picket_core::incident_record::IncidentRecord;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use std::collections::BTreeSet;
 
 pub struct WatchedClusters {
@@ -44,17 +44,18 @@ impl WatchedClusters {
 }
 
 async fn end_incidents(bus: &impl Bus, cluster: &ClusterName, now: Timestamp) -> PortResult<()> {
-    for value in bus.latest(IncidentRecord::TOPIC_PREFIX, 0).await? {
-        if let Ok(mut record) = serde_json::from_slice::<IncidentRecord>(&value.value)
-            && record.incident.service.cluster == *cluster
+    for mut record in topics::INCIDENT.all().read(bus).await? {
+        if record.incident.service.cluster == *cluster
             && record.incident.status == IncidentStatus::Open
         {
             record.incident.status = IncidentStatus::Resolved;
             record.incident.updated_at = now.max(record.incident.updated_at);
             record.needs_person_since = None;
             record.decision = Some(format!("{cluster} was removed; the problem may remain"));
-            let text = serde_json::to_vec(&record).expect("serialization cannot fail");
-            bus.put(&value.topic, text).await?;
+            topics::INCIDENT
+                .at(&record.incident.id)
+                .put(bus, &record)
+                .await?;
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Connects the agents with the store. Requests run as background tasks, at most one of each kind,
 //! so the agents never wait for the store.
 
-use crate::roles::store::client::{query_store, read_stored_findings, retry, send_records};
+use crate::roles::store::client::{BusStore, read_stored_findings, retry, send_records};
 use picket_agent_runtime::{AgentGroup, IncidentCase};
 use picket_core::finding_record::FindingRecord;
 use picket_core::ids::{AgentKind, ClusterName, IncidentId, ServiceId};
@@ -11,10 +11,11 @@ use picket_core::ports::{
 };
 use picket_core::telemetry_coverage::TelemetryCoverage;
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_detection::{Detector, LearnedServiceState};
 use picket_nats::JetStreamBus;
 use picket_store::{
-    Baselines, FindingQuery, IncidentOccurrence, MetricSummary, StoreRequest, StoreResponse,
+    Baselines, FindingQuery, IncidentOccurrence, MetricSummary, StoreClient as _, StoreRequest,
     SummaryInterval, ValueSummary,
 };
 use std::collections::BTreeMap;
@@ -226,10 +227,12 @@ impl ClusterUploads {
             [own.failed, own.p95_ms] = [ErrorRateHigh, LatencyHigh]
                 .map(|symptom| latest(symptom).map(|value| value as f32));
         }
-        let (bus, topic) = (bus.clone(), coverage.topic());
-        let value = serde_json::to_vec(&coverage).expect("serialization cannot fail");
+        let (bus, topic) = (
+            bus.clone(),
+            topics::TELEMETRY_COVERAGE.of(&coverage.cluster),
+        );
         self.coverage.spawn(async move {
-            if let Err(error) = bus.put(&topic, value).await {
+            if let Err(error) = topic.put(&bus, &coverage).await {
                 tracing::debug!(%error, "failed to publish the telemetry coverage");
             }
         });
@@ -313,13 +316,10 @@ async fn load_baselines(
     agent: AgentKind,
     clusters: Vec<ClusterName>,
 ) -> Vec<(ServiceId, LearnedServiceState)> {
-    let (mut all, mut after) = (Vec::new(), None);
+    let (mut all, mut after, store) = (Vec::new(), None, BusStore(&bus));
     loop {
-        let question = StoreRequest::Baselines { agent, after };
-        let answer = retry("read baselines", || query_store(&bus, &question)).await;
-        let StoreResponse::Baselines { mut services, next } = answer else {
-            return all;
-        };
+        let (mut services, next) =
+            retry("read baselines", || store.baselines(agent, after.clone())).await;
         services.retain(|one| clusters.contains(&one.service.cluster));
         for Baselines {
             service, learned, ..
@@ -348,11 +348,13 @@ async fn find_earlier_occurrence(
     bus: JetStreamBus,
     incident: IncidentOccurrence,
 ) -> (IncidentId, Option<String>) {
-    let (id, question) = (incident.id.clone(), StoreRequest::SeenBefore { incident });
+    let (id, store) = (incident.id.clone(), BusStore(&bus));
     // One incident that cannot be looked up must not block the others.
-    let asked = retry("look up earlier incidents", || query_store(&bus, &question));
+    let asked = retry("look up earlier incidents", || {
+        store.seen_before(incident.clone())
+    });
     match tokio::time::timeout(INCIDENT_LOOKUP_DEADLINE, asked).await {
-        Ok(StoreResponse::SeenBefore { seen }) => (id, seen.map(|seen| seen.to_string())),
+        Ok(seen) => (id, seen.map(|seen| seen.to_string())),
         _ => (id, None),
     }
 }

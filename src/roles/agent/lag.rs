@@ -4,6 +4,7 @@ use picket_core::ids::ClusterName;
 use picket_core::incident_record::DetectionLag;
 use picket_core::ports::{Bus, PortResult};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use std::collections::BTreeMap;
 
 /// A lag is reported when it has lasted this long, and then this often. A single old signal is no
@@ -39,8 +40,10 @@ impl LagPublisher {
                     lag_ms,
                     at: now,
                 };
-                let value = serde_json::to_vec(&lag).expect("serialization cannot fail");
-                bus.put(&lag.topic(), value).await?;
+                topics::DETECTION_LAG
+                    .of(&lag.cluster)
+                    .put(bus, &lag)
+                    .await?;
             }
         }
         Ok(())

@@ -2,16 +2,17 @@
 //! a suggested fix for `picket doctor` and the dashboard.
 
 use picket_core::ids::ClusterName;
-use picket_core::ports::{Bus as _, PortResult};
-use picket_core::signal::sanitize_subject_token;
+use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
+use picket_core::topic::Topic;
+use picket_core::topics;
 use picket_detection::{UnattributedReason, UnattributedSignals};
 use picket_nats::JetStreamBus;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-const TOPIC_PREFIX: &str = "unattributed.";
+const TOPICS: Topic<Vec<UnattributedSender>> = topics::UNATTRIBUTED.bind();
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(60);
 /// A sender is considered fixed if it has sent no such telemetry for this long. Some senders report
 /// only every five minutes.
@@ -55,12 +56,7 @@ impl UnattributedPublisher {
         for cluster in clusters {
             let senders = by_cluster.remove(cluster).unwrap_or_default();
             if self.published.get(cluster) != Some(&senders) {
-                let value = serde_json::to_vec(&senders).expect("serialization cannot fail");
-                bus.put(
-                    &format!("{TOPIC_PREFIX}{}", sanitize_subject_token(cluster.as_str())),
-                    value,
-                )
-                .await?;
+                TOPICS.of(cluster).put(bus, &senders).await?;
                 self.published.insert(cluster.clone(), senders);
             }
         }
@@ -118,12 +114,7 @@ fn senders_by_cluster<'a>(
 /// # Errors
 /// Returns an error if the bus does not answer.
 pub async fn read_published_senders(bus: &JetStreamBus) -> PortResult<Vec<UnattributedSender>> {
-    let values = bus.latest(TOPIC_PREFIX, 0).await?;
-    Ok(values
-        .iter()
-        .filter_map(|value| serde_json::from_slice::<Vec<UnattributedSender>>(&value.value).ok())
-        .flatten()
-        .collect())
+    Ok(TOPICS.all().read(bus).await?.flatten().collect())
 }
 
 #[cfg(test)]

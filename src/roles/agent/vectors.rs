@@ -1,13 +1,12 @@
 //! Rebuilds the stored vectors of the team's runbooks that another embedding model has made.
 
-use crate::roles::store::client::query_store;
+use crate::roles::store::client::{BusStore, query_store};
 use crate::setup::search_models::SharedEmbedder;
-use anyhow::bail;
 use picket_core::ids::DocumentId;
 use picket_core::ports::Embedder as _;
 use picket_diagnosis::team::QuantisedVector;
 use picket_nats::JetStreamBus;
-use picket_store::{RunbookMetadata, StoreRequest, StoreResponse};
+use picket_store::{RunbookMetadata, StoreClient as _, StoreRequest};
 use std::time::Duration;
 
 /// A machine with another model can add a runbook at any time.
@@ -28,10 +27,7 @@ pub async fn keep_rebuilding(bus: JetStreamBus, embedder: SharedEmbedder) {
 async fn rebuild_all(bus: &JetStreamBus, embedder: &SharedEmbedder) -> anyhow::Result<()> {
     let mut page = Some(DocumentId::default());
     while let Some(after) = page {
-        let listed = query_store(bus, &StoreRequest::Documents { after }).await?;
-        let StoreResponse::Documents { documents, next } = listed else {
-            bail!("unexpected response from the store");
-        };
+        let (documents, next) = BusStore(bus).documents(after).await?;
         for document in documents
             .iter()
             .filter(|one| one.embedding_model != embedder.model())
@@ -55,10 +51,7 @@ async fn rebuild(
     document: &RunbookMetadata,
 ) -> anyhow::Result<()> {
     let (id, added_at) = (document.id.clone(), document.added_at);
-    let read = query_store(bus, &StoreRequest::DocumentTexts { id: id.clone() }).await?;
-    let StoreResponse::DocumentTexts { texts } = read else {
-        bail!("unexpected response from the store");
-    };
+    let texts = BusStore(bus).document_texts(id.clone()).await?;
     // One text after the other, so that the searches of diagnoses do not wait for a whole runbook.
     let embed = move || {
         let mut embeddings = Vec::new();

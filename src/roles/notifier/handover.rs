@@ -7,6 +7,8 @@ use picket_chatops::bridge::sent_log::replace_file_atomically;
 use picket_chatops::service::SENT_LOG_FILES;
 use picket_core::ports::Bus;
 use picket_core::time::Timestamp;
+use picket_core::topic::Address;
+use picket_core::topics;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -16,8 +18,6 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-const RECORDS_TOPIC: &str = "notifier.records";
-const ADDRESS_TOPIC: &str = "notifier.address";
 /// The address at which the other notifiers reach this one.
 const ADDRESS_VARIABLE: &str = "PICKET_POD_IP";
 const OTHER_FILES: [&str; 2] = ["answered.json", "silences.json"];
@@ -54,14 +54,27 @@ fn read_records(folder: &Path) -> Records {
     Records { read_at, files }
 }
 
-async fn put(bus: &impl Bus, topic: &str, value: &impl Serialize) -> bool {
-    let json = serde_json::to_vec(value).expect("serialization cannot fail");
-    matches!(timeout(BUS_TIMEOUT, bus.put(topic, json)).await, Ok(Ok(())))
+fn records_topic() -> Address<Records> {
+    topics::NOTIFIER.bind().at("records")
 }
 
-async fn get<T: serde::de::DeserializeOwned>(bus: &impl Bus, topic: &str) -> Option<T> {
-    let values = timeout(BUS_TIMEOUT, bus.latest(topic, 0)).await.ok()?;
-    serde_json::from_slice(&values.ok()?.last()?.value).ok()
+fn address_topic() -> Address<IpAddr> {
+    topics::NOTIFIER.bind().at("address")
+}
+
+async fn put<T: Serialize>(bus: &impl Bus, topic: Address<T>, value: &T) -> bool {
+    matches!(
+        timeout(BUS_TIMEOUT, topic.put(bus, value)).await,
+        Ok(Ok(()))
+    )
+}
+
+async fn get<T: serde::de::DeserializeOwned>(bus: &impl Bus, topic: Address<T>) -> Option<T> {
+    timeout(BUS_TIMEOUT, topic.read(bus))
+        .await
+        .ok()?
+        .ok()?
+        .next_back()
 }
 
 fn own_address() -> Option<IpAddr> {
@@ -70,7 +83,7 @@ fn own_address() -> Option<IpAddr> {
 
 /// Publishes the records at the end of a turn.
 pub async fn publish_once(bus: &impl Bus, folder: &Path) {
-    if !put(bus, RECORDS_TOPIC, &read_records(folder)).await {
+    if !put(bus, records_topic(), &read_records(folder)).await {
         tracing::warn!("the bus did not take the record of sent messages; expect duplicates");
     }
 }
@@ -82,12 +95,12 @@ pub async fn keep_publishing(bus: &impl Bus, folder: &Path) -> Infallible {
         let records = read_records(folder);
         let is_due = records.files != published.files
             || records.read_at.since_ms(published.read_at) >= REFRESH_MS;
-        if is_due && put(bus, RECORDS_TOPIC, &records).await {
+        if is_due && put(bus, records_topic(), &records).await {
             published = records;
         }
         // A notifier that sent during a loss of quorum has overwritten it.
         if let Some(address) = own_address() {
-            put(bus, ADDRESS_TOPIC, &address).await;
+            put(bus, address_topic(), &address).await;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -95,7 +108,7 @@ pub async fn keep_publishing(bus: &impl Bus, folder: &Path) -> Infallible {
 
 /// Replaces the files in the folder with newer ones from the bus.
 pub async fn take_over(bus: &impl Bus, folder: &Path) {
-    let records = get::<Records>(bus, RECORDS_TOPIC).await;
+    let records = get::<Records>(bus, records_topic()).await;
     let is_current = |found: &Records| wall_clock().since_ms(found.read_at) < RECORDS_AGE_MAX_MS;
     let Some(records) = records.filter(is_current) else {
         return;
@@ -127,7 +140,7 @@ pub async fn forward_clicks(bus: &impl Bus, listen: &str) -> Infallible {
 
 async fn forward_connections(bus: &impl Bus, listener: &TcpListener, own: IpAddr) {
     let forward = move |mut from: TcpStream| async move {
-        let on_duty = get::<IpAddr>(bus, ADDRESS_TOPIC).await;
+        let on_duty = get::<IpAddr>(bus, address_topic()).await;
         let target = (
             on_duty.filter(|at| *at != own)?,
             from.local_addr().ok()?.port(),
@@ -162,7 +175,7 @@ mod tests {
         }
         let mut outdated = read_records(first.path());
         outdated.read_at = outdated.read_at.plus_ms(-RECORDS_AGE_MAX_MS);
-        assert!(put(&bus, RECORDS_TOPIC, &outdated).await);
+        assert!(put(&bus, records_topic(), &outdated).await);
         take_over(&bus, second.path()).await;
         assert!(!second.path().join(name).exists());
 
@@ -179,7 +192,7 @@ mod tests {
         let (at, own) = (on_duty.local_addr().unwrap(), IpAddr::from([127, 0, 0, 2]));
         let standby = TcpListener::bind((own, at.port())).await.unwrap();
         let bus = InMemoryBus::default();
-        assert!(put(&bus, ADDRESS_TOPIC, &at.ip()).await);
+        assert!(put(&bus, address_topic(), &at.ip()).await);
         let click = async {
             let mut slack = TcpStream::connect((own, at.port())).await.unwrap();
             slack.write_u8(7).await.unwrap();

@@ -5,7 +5,9 @@ use picket_core::finding_record::FindingRecord;
 use picket_core::ports::PortError;
 use picket_core::retry::Backoff;
 use picket_nats::JetStreamBus;
-use picket_store::{FindingQuery, QUERY_SUBJECT, StoreRequest, StoreResponse};
+use picket_store::{
+    FindingQuery, QUERY_SUBJECT, StoreClient, StoreRequest, StoreResponse, read_all_pages,
+};
 use serde::Serialize;
 
 /// Maximum size of the records in one message. The bus accepts messages up to 1 MiB.
@@ -16,6 +18,21 @@ const BACKOFF: Backoff = Backoff {
 };
 /// The first failures are not logged, because the recorder may start after the other roles.
 const FAILURES_BEFORE_WARNING: u32 = 8;
+
+/// The store, as a client of the bus reaches it.
+pub struct BusStore<'a>(pub &'a JetStreamBus);
+
+impl StoreClient for BusStore<'_> {
+    type Error = anyhow::Error;
+
+    async fn ask(&self, request: StoreRequest) -> anyhow::Result<StoreResponse> {
+        query_store(self.0, &request).await
+    }
+
+    fn unexpected_response() -> anyhow::Error {
+        anyhow::anyhow!("unexpected response from the store")
+    }
+}
 
 /// Sends a query to the recorder, which runs the store, and returns the response.
 pub async fn query_store(
@@ -38,22 +55,15 @@ pub async fn query_store(
 /// Returns all pages of the stored findings that a query selects.
 pub async fn read_stored_findings(
     bus: &JetStreamBus,
-    mut query: FindingQuery,
+    query: FindingQuery,
 ) -> anyhow::Result<Vec<FindingRecord>> {
-    let mut all = Vec::new();
-    loop {
-        let question = StoreRequest::Findings {
-            query: query.clone(),
-        };
-        let StoreResponse::Findings { records, next } = query_store(bus, &question).await? else {
-            bail!("unexpected response from the store");
-        };
-        all.extend(records);
-        match next {
-            Some(after) => query.after = after,
-            None => return Ok(all),
-        }
-    }
+    let store = BusStore(bus);
+    let page = |after: Option<String>| {
+        let mut query = query.clone();
+        query.after = after.unwrap_or(query.after);
+        store.findings(query)
+    };
+    read_all_pages(page).await
 }
 
 /// Repeats a call until it succeeds. `purpose` completes "failed to" in the log.

@@ -1,6 +1,5 @@
 //! Follows an agent's proposals through the ledger.
 
-use super::paging::paged_topic;
 use super::{Agent, StepInputs};
 use crate::case::{IncidentCase, is_incident_open};
 use crate::experience::build_post_mortem;
@@ -16,6 +15,7 @@ use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
+use picket_core::topics;
 
 /// How long the agent remembers Picket's own actions.
 const OWN_ACTION_RETENTION_MS: i64 = 15 * 60_000;
@@ -76,7 +76,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             .filter(is_current)
             .min_by_key(LedgerEntry::is_over);
         let was_paged = earlier.needs_person_since.is_some()
-            && self.ports.bus.get(&paged_topic(&id), 0).await?.is_some();
+            && self
+                .ports
+                .bus
+                .get(&topics::PAGED.at(&id).name, 0)
+                .await?
+                .is_some();
         if entry.is_none() && !was_paged {
             return Ok(None);
         }

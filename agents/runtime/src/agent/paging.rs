@@ -5,11 +5,11 @@ use crate::cluster::ClusterView;
 use picket_core::anomaly::Symptom;
 use picket_core::ids::IncidentId;
 use picket_core::incident::Incident;
-use picket_core::incident_record::IncidentRecord;
 use picket_core::pages::has_open_page;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
+use picket_core::topics;
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
     Agent<B, C, D, P, N>
@@ -48,9 +48,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return Ok(());
         }
         if is_for_chat {
-            let page = serde_json::to_vec(&case.page()).expect("serialization cannot fail");
-            let topic = format!("{}{id}", IncidentRecord::PAGE_TOPIC_PREFIX);
-            bus.put(&topic, page).await?;
+            topics::INCIDENT_PAGE.at(id).put(bus, &case.page()).await?;
             case.is_posted = true;
         }
         if !case.paged {
@@ -58,15 +56,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             let key = format!("{id}|{service}");
             self.ports.notifier.notify(&key, &case.page_text()).await?;
             case.paged = true;
-            bus.put(&paged_topic(id), b"{}".to_vec()).await?;
+            bus.put(&topics::PAGED.at(id).name, b"{}".to_vec()).await?;
         }
         Ok(())
     }
-}
-
-/// Tells the replica that takes an incident over that its page has gone out.
-pub(super) fn paged_topic(id: &IncidentId) -> String {
-    format!("paged.{id}")
 }
 
 /// Returns true if the incident is only about pods that crashed before Picket's first scan.

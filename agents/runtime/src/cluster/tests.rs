@@ -2,6 +2,7 @@ use super::*;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, SignalBatch, SignalKind};
+use picket_core::topics;
 use picket_core::workload_names::WorkloadNames;
 
 #[test]
@@ -63,13 +64,13 @@ async fn attributes_telemetry_by_published_names() {
     };
     names.aliases.insert("account-service".to_owned());
     bus.put(
-        &topics::workload_names_topic(&workload),
+        &topics::NAMES.of_service(&workload).name,
         serde_json::to_vec(&names).unwrap(),
     )
     .await
     .unwrap();
     bus.put(
-        &topics::workload_names_topic(&sent.service),
+        &topics::NAMES.of_service(&sent.service).name,
         b"no names".to_vec(),
     )
     .await

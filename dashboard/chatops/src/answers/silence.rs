@@ -13,6 +13,7 @@ use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::ports::{Bus, PortError, PortResult};
 use picket_core::time::Clock;
+use picket_core::topics;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -56,7 +57,7 @@ pub struct SilenceProposal {
 
 impl SilenceProposal {
     /// Prefix of the bus topics on which proposed silences are published.
-    pub const TOPIC_PREFIX: &'static str = "silence.";
+    pub const TOPIC_PREFIX: &'static str = topics::SILENCE.prefix;
 
     /// Returns the digest that identifies these alerts.
     #[must_use]
@@ -324,13 +325,6 @@ pub(super) async fn publish_proposal<B: Bus>(
     bus: &B,
     proposal: &SilenceProposal,
 ) -> PortResult<()> {
-    let value = serde_json::to_vec(proposal).map_err(|e| PortError::Damaged {
-        what: "the proposal".to_owned(),
-        why: e.to_string(),
-    })?;
-    bus.put(
-        &format!("{}{}", SilenceProposal::TOPIC_PREFIX, proposal.incident),
-        value,
-    )
-    .await
+    let topic = topics::SILENCE.bind().at(&proposal.incident);
+    topic.put(bus, proposal).await
 }

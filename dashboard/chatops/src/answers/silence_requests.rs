@@ -7,6 +7,8 @@ use picket_core::action::Digest;
 use picket_core::ids::{IncidentId, Principal};
 use picket_core::ports::{Bus, PortError, PortResult};
 use picket_core::time::Clock;
+use picket_core::topic::Topic;
+use picket_core::topics;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +39,8 @@ pub struct SilenceRequest {
 
 impl SilenceRequest {
     /// Prefix of the bus topics on which users publish silence confirmations.
-    pub const TOPIC_PREFIX: &'static str = "silence-confirmed.";
+    pub const TOPIC_PREFIX: &'static str = Self::TOPICS.prefix;
+    pub const TOPICS: Topic<Self> = topics::SILENCE_CONFIRMED.bind();
 
     /// Returns the bytes that the user signs.
     #[must_use]

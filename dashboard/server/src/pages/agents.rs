@@ -21,7 +21,7 @@ use picket_dashboard_api::agents::{
 };
 use picket_dashboard_api::list::ListQuery;
 use picket_store::{
-    PageQuery, RecordPage, ShadowedAction, StoreRequest, StoreResponse, TrackRecordPoint,
+    PageQuery, RecordPage, ShadowedAction, StoreClient as _, TrackRecordPoint,
     format_occurrence_count, render_shadow_csv, summarize_by_agent,
 };
 
@@ -32,16 +32,8 @@ const SHADOW_PERIOD_MS: i64 = 14 * 86_400_000;
 /// The figures of the shadow report cover at most this many of the newest actions.
 const SUMMARISED_MAX: u32 = 1_000;
 
-const SHADOWED: StoredList<ShadowedAction> = StoredList {
-    ask: |query| StoreRequest::ShadowPage { query },
-    unpack: |answer| match answer {
-        StoreResponse::ShadowedActs { acts, next } => Some(RecordPage {
-            items: acts,
-            next: next.map(|(at, id)| (at, id.0)),
-        }),
-        _ => None,
-    },
-};
+const SHADOWED: StoredList<ShadowedAction> =
+    StoredList(|caller, query| Box::pin(caller.shadow_page(query)));
 
 pub fn parse_phase(name: &str) -> Option<Phase> {
     let phases = [Phase::Observe, Phase::Assist, Phase::Autonomous];
@@ -113,9 +105,7 @@ pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<AgentDetail
     let (to_judge, notice) = to_judge(&caller, &view, agent, phase).await;
     let mut points = Vec::new();
     if let Some(since) = phase.state.first_at.filter(|_| notice.is_empty())
-        && let Ok(StoreResponse::TrackRecord { points: stored }) = caller
-            .ask_store(StoreRequest::TrackRecord { agent, since })
-            .await
+        && let Ok(stored) = caller.track_record(agent, since).await
     {
         points = stored;
     }

@@ -11,19 +11,12 @@ use picket_core::access::Target;
 use picket_core::ids::ClusterName;
 use picket_dashboard_api::audit::{AuditRow, Chain, Verification};
 use picket_dashboard_api::list::{ListQuery, Page};
-use picket_store::{
-    AuditEvent, ChainCheck, PageQuery, StoreRequest, StoreResponse, quote_csv_cell,
-};
+use picket_store::{AuditEvent, ChainCheck, PageQuery, StoreClient as _, quote_csv_cell};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-const EVENTS: StoredList<AuditEvent> = StoredList {
-    ask: |query| StoreRequest::AuditPage { query },
-    unpack: |answer| match answer {
-        StoreResponse::AuditPage { page } => Some(page),
-        _ => None,
-    },
-};
+const EVENTS: StoredList<AuditEvent> =
+    StoredList(|caller, query| Box::pin(caller.audit_page(query)));
 
 fn to_query(caller: &Caller, list: &ListQuery) -> Result<PageQuery, Failure> {
     Ok(PageQuery {
@@ -158,13 +151,7 @@ pub async fn verify(caller: Caller) -> Reply<Verification> {
     let (started, mut after) = (Instant::now(), None);
     let mut checks = BTreeMap::<ClusterName, ChainCheck>::new();
     loop {
-        let since_ms = i64::MAX;
-        let answer = caller
-            .ask_store(StoreRequest::Audit { since_ms, after })
-            .await?;
-        let StoreResponse::Audit { records, next } = answer else {
-            return Err(Failure::unexpected_answer());
-        };
+        let (records, next) = caller.audit(i64::MAX, after).await?;
         for copy in records {
             if caller.access.sees(&Target::cluster(&copy.cluster)) {
                 checks.entry(copy.cluster.clone()).or_default().add(copy);

@@ -17,19 +17,14 @@ use picket_core::outcome::Receipt;
 use picket_core::proposal::Work;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::list::{ListQuery, Page};
-use picket_store::{Decision, RecordPage, StoreRequest, StoreResponse};
+use picket_store::{Decision, RecordPage, StoreClient as _};
 use std::collections::BTreeMap;
 
 /// More than the number of ended entries that the ledger keeps.
 pub const WHOLE_LEDGER: usize = 10_000;
 
-pub const DECISIONS: StoredList<Decision> = StoredList {
-    ask: |query| StoreRequest::DecisionPage { query },
-    unpack: |answer| match answer {
-        StoreResponse::DecisionPage { page } => Some(page),
-        _ => None,
-    },
-};
+pub const DECISIONS: StoredList<Decision> =
+    StoredList(|caller, query| Box::pin(caller.decision_page(query)));
 
 /// Returns what the store knows of an entry. It has no digest, so no command can name it.
 pub fn from_decision(decision: Decision) -> LedgerEntry {
@@ -122,8 +117,7 @@ pub async fn show(caller: Caller, Path(id): Path<String>) -> Reply<Entry> {
     // The store may have it while the coordinator is down.
     let mut entry = find_in_ledger(&caller, &id).await.unwrap_or_default();
     if entry.is_none() {
-        let answer = caller.ask_store(StoreRequest::Decision { id }).await?;
-        let mut page = (DECISIONS.unpack)(answer).ok_or_else(Failure::unexpected_answer)?;
+        let mut page = caller.decision(id).await?;
         entry = page.items.pop().map(from_decision);
     }
     let entry = entry.filter(|entry| caller.access.sees_entry(entry));

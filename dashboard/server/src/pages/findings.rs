@@ -20,7 +20,7 @@ use picket_dashboard_api::findings::{
     UnknownCheck,
 };
 use picket_dashboard_api::list::{ITEMS_PER_PAGE_MAX, ListQuery};
-use picket_store::{FindingQuery, PageQuery, StoreRequest, StoreResponse, format_utc};
+use picket_store::{FindingQuery, PageQuery, StoreClient as _, format_utc};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -245,11 +245,7 @@ async fn find(caller: &Caller, view: &View, id: String) -> Result<FindingRecord,
             with_gone: true,
             ..FindingQuery::default()
         };
-        if let StoreResponse::Findings { mut records, .. } =
-            caller.ask_store(StoreRequest::Findings { query }).await?
-        {
-            found = records.pop();
-        }
+        found = caller.findings(query).await?.0.pop();
     }
     let found = found.filter(|record| caller.access.sees(&record.target()));
     found.ok_or_else(|| Failure::not_found("finding"))

@@ -26,6 +26,7 @@ use picket_core::ledger::EntryState;
 use picket_core::outcome::Adjudication;
 use picket_core::pod_inspection::{KnownConnection, PodEvidence};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_dashboard_api::approvals::Story;
 use picket_dashboard_api::incidents::{
     Choice, Curve, IncidentDetail, JudgeRequest, Judgement, KeptPod, Mark, MarkKind, Passage,
@@ -34,18 +35,13 @@ use picket_dashboard_api::incidents::{
 use picket_dashboard_api::list::{ListQuery, Page};
 use picket_dashboard_api::services::Graph;
 use picket_store::{
-    GRADE_TOPIC_PREFIX, IncidentParts, ListedIncident, PageQuery, RecordPage, StoreRequest,
-    StoreResponse, restrict_curves, restrict_incident,
+    IncidentParts, ListedIncident, PageQuery, RecordPage, StoreClient as _, restrict_curves,
+    restrict_incident,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-const INCIDENTS: StoredList<ListedIncident> = StoredList {
-    ask: |query| StoreRequest::IncidentPage { query },
-    unpack: |answer| match answer {
-        StoreResponse::IncidentPage { page } => Some(page),
-        _ => None,
-    },
-};
+const INCIDENTS: StoredList<ListedIncident> =
+    StoredList(|caller, query| Box::pin(caller.incident_page(query)));
 /// The agent adds the summary of earlier incidents as evidence with this id.
 const HISTORY_EVIDENCE_ID: &str = "history";
 
@@ -132,16 +128,10 @@ pub async fn find(
         .incidents
         .get(id)
         .map(|record| IncidentRecord::clone(record));
-    let request = StoreRequest::IncidentParts {
-        id: id.into(),
-        opened_since: live
-            .as_ref()
-            .map(|one| one.incident.opened_at)
-            .unwrap_or_default(),
-    };
-    let (mut parts, notice) = match caller.ask_store(request).await {
-        Ok(StoreResponse::IncidentParts { parts }) => (*parts, String::new()),
-        Ok(_) => return Err(Failure::unexpected_answer()),
+    let opened_since = live.as_ref().map(|one| one.incident.opened_at);
+    let stored = caller.incident_parts(id.into(), opened_since.unwrap_or_default());
+    let (mut parts, notice) = match stored.await {
+        Ok(parts) => (parts, String::new()),
         Err(failure) if live.is_none() => return Err(failure),
         Err(failure) => (IncidentParts::default(), failure.message),
     };
@@ -483,7 +473,7 @@ pub async fn judge(
         at: view.now.max(record.incident.opened_at),
     };
     // The coordinator keeps only counts, so the store learns of the judgement from the bus.
-    let topic = format!("{GRADE_TOPIC_PREFIX}{}", grade.incident);
+    let topic = topics::GRADE.at(&grade.incident).name;
     let value = serde_json::to_vec(&grade).unwrap_or_default();
     let adjudication = Adjudication {
         by: String::new(),

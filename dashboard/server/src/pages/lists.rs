@@ -5,10 +5,11 @@ use crate::failure::Failure;
 use axum::http::StatusCode;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
+use futures::future::BoxFuture;
 use picket_core::ids::AgentKind;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::list::{ITEMS_PER_PAGE, ITEMS_PER_PAGE_MAX, ListQuery, Page};
-use picket_store::{PageKey, PageQuery, RecordPage, StoreRequest, StoreResponse};
+use picket_store::{PageKey, PageQuery, RecordPage};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -70,10 +71,9 @@ pub fn unknown_value(name: &str, allowed: &str) -> Failure {
 }
 
 /// A kind of record that the store lists.
-pub struct StoredList<T> {
-    pub ask: fn(PageQuery) -> StoreRequest,
-    pub unpack: fn(StoreResponse) -> Option<RecordPage<T>>,
-}
+pub struct StoredList<T>(pub fn(&Caller, PageQuery) -> PageCall<'_, T>);
+
+type PageCall<'a, T> = BoxFuture<'a, Result<RecordPage<T>, Failure>>;
 
 impl<T> StoredList<T> {
     /// Asks the store until `query.max` records are found, the list ends, or `time` is over.
@@ -85,8 +85,7 @@ impl<T> StoredList<T> {
     ) -> Result<RecordPage<T>, Failure> {
         let (started, mut items) = (Instant::now(), Vec::new());
         loop {
-            let answer = caller.ask_store((self.ask)(query.clone())).await?;
-            let page = (self.unpack)(answer).ok_or_else(Failure::unexpected_answer)?;
+            let page = self.0(caller, query.clone()).await?;
             query.max = query.max.saturating_sub(page.items.len() as u32);
             items.extend(page.items);
             if page.next.is_none() || query.max == 0 || started.elapsed() >= time {

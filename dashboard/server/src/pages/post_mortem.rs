@@ -14,7 +14,9 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
 use picket_dashboard_api::incidents::{IncidentDetail, PostMortemRequest};
 use picket_investigation::Scope;
-use picket_store::{ConfirmedPostMortem, StoreRequest, format_utc, services_named_in};
+use picket_store::{
+    ConfirmedPostMortem, StoreClient as _, StoreRequest, format_utc, services_named_in,
+};
 
 const TEXT_BYTES_MAX: usize = 32 * 1024;
 const MARKDOWN: &str = "text/markdown; charset=utf-8";
@@ -98,7 +100,7 @@ pub async fn confirm(
         at: (caller.server.clock)(),
     });
     let request = StoreRequest::PutPostMortem { post_mortem };
-    caller.ask_store(request).await?;
+    caller.ask(request).await?;
     crate::caller::record(&caller.server, note).await;
     Ok(done("The post-mortem is confirmed. Questions now find it."))
 }

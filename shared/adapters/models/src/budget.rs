@@ -5,11 +5,11 @@ use super::spend::{Caps, Reservation, SpendRecord};
 use picket_core::config::Models;
 use picket_core::opinion::UnusableReason;
 use picket_core::ports::{Bus, PortError};
+use picket_core::topics;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-const SPEND_TOPIC: &str = "model-spend.all";
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest pause after another process has written first.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(20);
@@ -93,9 +93,10 @@ async fn update_record(
     change: Change,
     draw: fn() -> f64,
 ) -> Result<(), UnusableReason> {
+    let topic = spend_topic();
     loop {
         let stored = bus
-            .latest(SPEND_TOPIC, 0)
+            .latest(&topic, 0)
             .await
             .map_err(|e| unreachable_record(&e))?
             .pop();
@@ -108,7 +109,7 @@ async fn update_record(
         change(&mut record)?;
         let value = serde_json::to_vec(&record).map_err(|e| unreachable_record(&e))?;
         let revision = stored.map_or(0, |stored| stored.revision);
-        match bus.put_if_unchanged(SPEND_TOPIC, value, revision).await {
+        match bus.put_if_unchanged(&topic, value, revision).await {
             Err(PortError::Conflict { .. }) => {
                 tokio::time::sleep(CONFLICT_PAUSE.mul_f64(draw())).await
             }
@@ -117,8 +118,12 @@ async fn update_record(
     }
 }
 
+fn spend_topic() -> String {
+    topics::MODEL_SPEND.at("all").name
+}
+
 fn unreachable_record(error: &impl std::fmt::Display) -> UnusableReason {
-    let why =
-        format!("the spending record in the bus topic {SPEND_TOPIC} cannot be updated: {error}");
+    let topic = spend_topic();
+    let why = format!("the spending record in the bus topic {topic} cannot be updated: {error}");
     UnusableReason::Unavailable { why }
 }

@@ -11,8 +11,9 @@ use picket_core::config::OwnRequestMetric;
 use picket_core::ids::ClusterName;
 use picket_core::ports::{Bus, PortError, PortResult};
 use picket_core::request_metrics::RequestSources;
-use picket_core::signal::{MetricPoint, Signal, SignalBatch, SignalKind, sanitize_subject_token};
+use picket_core::signal::{MetricPoint, Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
+use picket_core::topics;
 use picket_otlp::{SignalBatcher, publishing_lanes};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -146,10 +147,7 @@ impl<T: Transport, B: Bus> PrometheusPoller<T, B> {
     /// Returns the topic that stores the last published time. The poller resumes there after a
     /// restart.
     fn progress_topic(&self) -> String {
-        format!(
-            "prometheus.{}",
-            sanitize_subject_token(self.cluster.as_str())
-        )
+        topics::PROMETHEUS.of(&self.cluster).name
     }
 
     async fn published_until(&self) -> PortResult<Option<Timestamp>> {

@@ -10,6 +10,7 @@ use crate::membership::{MembersView, seat_of};
 use crate::ports::{PortError, TopicValue};
 use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
+use crate::topics;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -142,11 +143,9 @@ impl Part {
     /// Returns the bus topic of its reports.
     #[must_use]
     pub fn topic(&self) -> String {
-        format!(
-            "{}{}",
-            PartReport::TOPIC_PREFIX,
-            sanitize_subject_token(&self.to_string())
-        )
+        topics::PART
+            .at(sanitize_subject_token(&self.to_string()))
+            .name
     }
 
     const fn sends_health_reports(&self) -> bool {
@@ -207,7 +206,7 @@ pub struct PartReport {
 
 impl PartReport {
     /// Prefix of the topics of all components.
-    pub const TOPIC_PREFIX: &'static str = "part.";
+    pub const TOPIC_PREFIX: &'static str = topics::PART.prefix;
 
     /// Creates the health report of a component that has just started.
     #[must_use]

@@ -1,43 +1,129 @@
-//! Names of the bus topics on which observers and actuators publish their latest values. For the
-//! incident and freshness topics, see `crate::incident_record`.
+//! The table of the bus's topics. The hub derives from it what a joined cluster may read and write:
+//! an observer gets the topics of its cluster that list it as a writer or a reader.
 
-use crate::action::Digest;
 use crate::facts::{ClusterFacts, ServiceFacts};
+use crate::finding_record::{CheckCoverage, FindingAcceptance, FindingRecord};
+use crate::graph::GraphSnapshot;
 use crate::ids::{ClusterName, ServiceId};
+use crate::incident_record::{DetectionLag, Freshness, IncidentRecord};
+use crate::outcome::Adjudication;
+use crate::pages::ProblemPage;
+use crate::parts::PartReport;
+use crate::pod_inspection::PodEvidence;
 use crate::ports::{PortError, PortResult, Readings};
-use crate::signal::sanitize_subject_token;
+use crate::post_mortem::PostMortem;
+use crate::requests::RequestRecord;
+use crate::telemetry_coverage::TelemetryCoverage;
+use crate::time::Timestamp;
+use crate::topic::{Key, Role, Topic, Unbound};
+use crate::usage_history::WorkloadHistory;
+use crate::workload_names::WorkloadNames;
+
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Returns the topic for the service graph of a cluster; value: [`crate::graph::GraphSnapshot`].
+macro_rules! topics {
+    ($($(#[$doc:meta])* $name:ident: $value:ty = $prefix:literal $key:ident,
+        $($writer:ident)+ => $($reader:ident)+;)+) => {
+        $($(#[$doc])* pub const $name: Topic<$value> = Topic {
+            prefix: $prefix,
+            key: Key::$key,
+            writers: &[$(Role::$writer),+],
+            readers: &[$(Role::$reader),+],
+            value: std::marker::PhantomData,
+        };)+
+        /// Every declaration, without its type.
+        pub const ALL: &[Topic<Unbound>] = &[$($name.cast()),+];
+    };
+}
+
+// NAME: value = prefix and what follows it, writers => readers
+topics! {
+    /// A namespace's recent events, logs or changes: `picket_inventory::activity::Activity`.
+    ACTIVITY: Unbound = "activity." InCluster, Observer => Agent Dashboard;
+    EVIDENCE: PodEvidence = "evidence." InCluster, Observer => Recorder;
+    FACTS: PublishedFacts = "facts." Cluster, Observer => Agent;
+    /// When the observer first scanned the cluster for problems.
+    FIRST_SCAN: Timestamp = "first-look." Cluster, Observer => Observer;
+    FRESHNESS: Freshness = "freshness." Cluster, Observer => Dashboard;
+    GRAPH: GraphSnapshot = "graph." Cluster, Observer => Agent Dashboard CommandLine;
+    /// The index and the shards of `picket_inventory::published`.
+    INVENTORY: Unbound = "inventory." InCluster, Observer => Agent Dashboard;
+    /// Its loss tells the observer that the bus has lost all its values.
+    MARKER: Unbound = "marker." Cluster, Observer => Observer;
+    /// A workload that no longer exists has no pods and no aliases.
+    NAMES: WorkloadNames = "names." InCluster, Observer => Agent CommandLine;
+    PAGE: ProblemPage = "page." InCluster, Observer => Agent Notifier;
+    /// The time at which the poller of Prometheus resumes after a restart.
+    PROMETHEUS: Unbound = "prometheus." Cluster, Observer => Observer;
+    SERVICE: PublishedService = "service." InCluster, Observer => Agent Dashboard;
+    USAGE: WorkloadHistory = "usage." InCluster, Observer => Agent;
+    STOP: StopReport = "stop." InCluster, Actuator => CommandLine;
+
+    /// A level that a user has accepted as normal: `picket_detection::Acceptance`.
+    ACCEPTED: Unbound = "accepted." InCluster, CommandLine => Agent Observer;
+    /// A kind of object that the agents need: `picket_inventory::published::KindRequest`.
+    WANTED: Unbound = "wanted." InCluster, Agent => Observer;
+
+    INCIDENT: IncidentRecord = "incident." Other, Agent Observer => Any;
+    /// An agent's page about an incident. It ends with the incident.
+    INCIDENT_PAGE: ProblemPage = "incident-page." Other, Agent => Notifier;
+    /// Tells the replica that takes an incident over that its page has gone out.
+    PAGED: Unbound = "paged." Other, Agent => Agent;
+    /// The deduplication key of the workload's last page that went to `mesh.page_url`. The
+    /// hub sends the pages of a joined cluster, so its observer has no access.
+    PAGE_SENT: Unbound = "page-sent." InCluster, Notifier => Notifier;
+    POST_MORTEM: PostMortem = "post_mortem." Other, Agent => Agent;
+    /// A user's review of the diagnosis of an incident.
+    GRADE: Adjudication = "grade." Other, CommandLine Dashboard => Recorder Dashboard;
+    FINDING: Vec<FindingRecord> = "finding." InCluster, Agent => Any;
+    FINDING_ACCEPTED: FindingAcceptance = "finding-accepted." InCluster,
+        CommandLine Dashboard => Agent;
+    FINDING_COVERAGE: CheckCoverage = "finding-coverage." InCluster, Agent => Dashboard CommandLine;
+    REQUESTS: RequestRecord = "requests." InCluster, Agent => Agent;
+    DETECTION_LAG: DetectionLag = "detection-lag." Cluster, Agent => Dashboard;
+    TELEMETRY_COVERAGE: TelemetryCoverage = "telemetry-coverage." Cluster,
+        Agent => Dashboard CommandLine;
+    /// The senders of telemetry that belongs to no workload.
+    UNATTRIBUTED: Unbound = "unattributed." Cluster, Agent => Dashboard CommandLine;
+    /// The loss of `agents.marker` tells the agents that the bus has lost all its values.
+    AGENTS: Unbound = "agents." Other, Agent => Agent;
+    /// `model-spend.all` holds what all processes have spent on models.
+    MODEL_SPEND: Unbound = "model-spend." Other, Any => Any;
+
+    /// A silence that is proposed for an incident: `SilenceProposal` in `picket_chatops`.
+    SILENCE: Unbound = "silence." Other, Notifier => CommandLine;
+    /// A user's signed confirmation of it: `SilenceRequest` in `picket_chatops`.
+    SILENCE_CONFIRMED: Unbound = "silence-confirmed." Other, CommandLine => Notifier;
+    /// The `records` and the `address` of the notifier on duty.
+    NOTIFIER: Unbound = "notifier." Other, Notifier => Notifier;
+    PART: PartReport = "part." Other, Any => Any;
+}
+
 #[must_use]
 pub fn graph_topic(cluster: &ClusterName) -> String {
-    format!("graph.{}", sanitize_subject_token(cluster.as_str()))
+    GRAPH.of(cluster).name
 }
 
-/// Returns the topic for the latest snapshot of a cluster; value: [`PublishedFacts`].
 #[must_use]
 pub fn facts_topic(cluster: &ClusterName) -> String {
-    format!("facts.{}", sanitize_subject_token(cluster.as_str()))
+    FACTS.of(cluster).name
 }
 
-/// Returns the topic for the time when the observer first scanned a cluster for problems; value: a
-/// [`crate::time::Timestamp`].
 #[must_use]
-pub fn first_scan_topic(cluster: &ClusterName) -> String {
-    format!("first-look.{}", sanitize_subject_token(cluster.as_str()))
+pub fn service_topic(service: &ServiceId) -> String {
+    SERVICE.of_service(service).name
 }
 
-/// Returns the topic whose loss tells a cluster's observer that the bus has lost all its values.
 #[must_use]
-pub fn marker_topic(cluster: &ClusterName) -> String {
-    format!("marker.{}", sanitize_subject_token(cluster.as_str()))
+pub fn workload_names_topic_prefix(cluster: &ClusterName) -> String {
+    NAMES.of(cluster).name
 }
 
 /// Returns the topic for the last STOP that a cluster confirmed; value: [`StopReport`].
 #[must_use]
 pub fn stop_report_topic(cluster: &ClusterName) -> String {
-    format!("stop.{}.report", sanitize_subject_token(cluster.as_str()))
+    STOP.of(cluster).name + "report"
 }
 
 /// What an actuator found when it blocked older writes in its cluster after a STOP.
@@ -49,40 +135,6 @@ pub struct StopReport {
     /// Why a running action cannot be blocked yet, such as a branch whose server is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
-}
-
-/// Returns the prefix of the topics of a cluster's services.
-#[must_use]
-pub fn service_topic_prefix(cluster: &ClusterName) -> String {
-    format!("service.{}.", sanitize_subject_token(cluster.as_str()))
-}
-
-/// Returns the topic for a service; value: [`PublishedService`]. It contains a digest, because
-/// names may be longer than a token or contain characters that a token cannot.
-#[must_use]
-pub fn service_topic(service: &ServiceId) -> String {
-    format!(
-        "{}{}",
-        service_topic_prefix(&service.cluster),
-        Digest::of(service.to_string().as_bytes())
-    )
-}
-
-/// Returns the prefix of the topics for the names of a cluster's workloads.
-#[must_use]
-pub fn workload_names_topic_prefix(cluster: &ClusterName) -> String {
-    format!("names.{}.", sanitize_subject_token(cluster.as_str()))
-}
-
-/// Returns the topic for the names of a workload; value: [`crate::workload_names::WorkloadNames`],
-/// without pods and aliases once the workload no longer exists.
-#[must_use]
-pub fn workload_names_topic(workload: &ServiceId) -> String {
-    format!(
-        "{}{}",
-        workload_names_topic_prefix(&workload.cluster),
-        Digest::of(workload.to_string().as_bytes())
-    )
 }
 
 /// The cluster snapshot that the observer publishes for the agents each time it reads the cluster.
@@ -128,4 +180,32 @@ pub fn validate(topic: &str) -> PortResult<()> {
                at most 255 bytes"
         .to_owned();
     Err(PortError::refused(format!("topic `{topic}`"), why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Processes of different releases share a bus, so these names cannot change.
+    #[test]
+    fn names_stay_the_same() {
+        let cluster = ClusterName::from("a.b");
+        let names = ALL.iter().map(|topic| match topic.key {
+            Key::Other => topic.all().name,
+            _ => topic.of(&cluster).name,
+        });
+        assert_eq!(
+            Vec::from_iter(names).join(" "),
+            "activity.a_b. evidence.a_b. facts.a_b first-look.a_b freshness.a_b graph.a_b \
+             inventory.a_b. marker.a_b names.a_b. page.a_b. prometheus.a_b service.a_b. usage.a_b. \
+             stop.a_b. accepted.a_b. wanted.a_b. incident. incident-page. paged. page-sent.a_b. \
+             post_mortem. grade. finding.a_b. finding-accepted.a_b. finding-coverage.a_b. \
+             requests.a_b. detection-lag.a_b telemetry-coverage.a_b unattributed.a_b agents. \
+             model-spend. silence. silence-confirmed. notifier. part."
+        );
+        assert_eq!(stop_report_topic(&cluster), "stop.a_b.report");
+        let service = ServiceId::try_from("east/shop/cart".to_owned()).unwrap();
+        let digest = crate::action::Digest::of(b"east/shop/cart");
+        assert_eq!(service_topic(&service), format!("service.east.{digest}"));
+    }
 }

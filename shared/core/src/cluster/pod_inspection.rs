@@ -2,8 +2,8 @@
 
 use crate::action::Digest;
 use crate::ids::{EntryId, IncidentId, ServiceId};
-use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
+use crate::topics;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::net::IpAddr;
@@ -82,16 +82,12 @@ pub struct PodEvidence {
 }
 
 impl PodEvidence {
-    pub const TOPIC_PREFIX: &'static str = "evidence.";
+    pub const TOPIC_PREFIX: &'static str = topics::EVIDENCE.prefix;
 
     /// Returns the bus topic on which the observer publishes it.
     #[must_use]
     pub fn topic(&self) -> String {
-        format!(
-            "{}{}.{}",
-            Self::TOPIC_PREFIX,
-            sanitize_subject_token(self.service.cluster.as_str()),
-            Digest::of(format!("{} {}", self.incident, self.entry).as_bytes())
-        )
+        let digest = Digest::of(format!("{} {}", self.incident, self.entry).as_bytes());
+        topics::EVIDENCE.of(&self.service.cluster).name + &digest.0
     }
 }

@@ -5,8 +5,8 @@ use crate::finding::Finding;
 use crate::ids::{AgentKind, ClusterName, IncidentId};
 use crate::ports::{Bus, PortResult};
 use crate::saving::SavingProgress;
-use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
+use crate::topics;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -54,13 +54,12 @@ pub struct FindingRecord {
 
 impl FindingRecord {
     /// Prefix of the topics of all findings.
-    pub const TOPIC_PREFIX: &'static str = "finding.";
+    pub const TOPIC_PREFIX: &'static str = topics::FINDING.prefix;
 
     /// Returns the prefix of an agent's topics for a cluster. The page number follows it.
     #[must_use]
     pub fn topic_prefix(cluster: &ClusterName, agent: AgentKind) -> String {
-        let cluster = sanitize_subject_token(cluster.as_str());
-        format!("{}{cluster}.{agent}.", Self::TOPIC_PREFIX)
+        format!("{}{agent}.", topics::FINDING.of(cluster).name)
     }
 
     /// Returns the number of the topic that holds the finding with this id.
@@ -107,8 +106,7 @@ impl FindingAcceptance {
     /// Returns the prefix of a cluster's topics. The id of the finding follows it.
     #[must_use]
     pub fn topic_prefix(cluster: &ClusterName) -> String {
-        let cluster = sanitize_subject_token(cluster.as_str());
-        format!("finding-accepted.{cluster}.")
+        topics::FINDING_ACCEPTED.of(cluster).name
     }
 }
 
@@ -125,12 +123,11 @@ pub struct CheckCoverage {
 
 impl CheckCoverage {
     /// Prefix of the topics of all agents and clusters.
-    pub const TOPIC_PREFIX: &'static str = "finding-coverage.";
+    pub const TOPIC_PREFIX: &'static str = topics::FINDING_COVERAGE.prefix;
 
     #[must_use]
     pub fn topic(&self) -> String {
-        let cluster = sanitize_subject_token(self.cluster.as_str());
-        format!("{}{cluster}.{}", Self::TOPIC_PREFIX, self.agent)
+        topics::FINDING_COVERAGE.of(&self.cluster).name + &self.agent.to_string()
     }
 }
 
@@ -139,9 +136,6 @@ impl CheckCoverage {
 /// # Errors
 /// Returns an error if the bus does not answer.
 pub async fn read_findings(bus: &impl Bus, prefix: &str) -> PortResult<Vec<FindingRecord>> {
-    let values = bus.latest(prefix, 0).await?;
-    let pages = values
-        .iter()
-        .filter_map(|value| serde_json::from_slice::<Vec<FindingRecord>>(&value.value).ok());
+    let pages = topics::FINDING.named(prefix).read(bus).await?;
     Ok(pages.flatten().collect())
 }

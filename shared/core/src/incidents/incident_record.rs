@@ -6,6 +6,7 @@ use crate::ids::{EntryId, IncidentId};
 use crate::incident::Incident;
 use crate::investigation::Investigation;
 use crate::time::Timestamp;
+use crate::topics;
 use serde::{Deserialize, Serialize};
 
 /// The newest record of an incident.
@@ -39,11 +40,11 @@ pub struct IncidentRecord {
 
 impl IncidentRecord {
     /// Prefix of the topics of all incidents.
-    pub const TOPIC_PREFIX: &'static str = "incident.";
+    pub const TOPIC_PREFIX: &'static str = topics::INCIDENT.prefix;
 
     /// Prefix of the topics on which agents publish a `ProblemPage` about an incident, followed by
     /// its id. Such a page ends with its incident.
-    pub const PAGE_TOPIC_PREFIX: &'static str = "incident-page.";
+    pub const PAGE_TOPIC_PREFIX: &'static str = topics::INCIDENT_PAGE.prefix;
 
     /// Prefix of the ids of incidents that an observer opened, based on what the cluster's API
     /// shows.
@@ -59,7 +60,7 @@ impl IncidentRecord {
     /// Returns the bus topic of an incident.
     #[must_use]
     pub fn topic(incident: &IncidentId) -> String {
-        format!("{}{incident}", Self::TOPIC_PREFIX)
+        topics::INCIDENT.at(incident).name
     }
 }
 
@@ -72,12 +73,12 @@ pub struct Freshness {
 
 impl Freshness {
     /// Prefix of the topics of all clusters.
-    pub const TOPIC_PREFIX: &'static str = "freshness.";
+    pub const TOPIC_PREFIX: &'static str = topics::FRESHNESS.prefix;
 
     /// Returns the bus topic of a cluster.
     #[must_use]
     pub fn topic(cluster: &crate::ids::ClusterName) -> String {
-        format!("{}{cluster}", Self::TOPIC_PREFIX)
+        topics::FRESHNESS.at(cluster).name
     }
 }
 
@@ -93,11 +94,10 @@ pub struct DetectionLag {
 
 impl DetectionLag {
     /// Prefix of the topics of all clusters.
-    pub const TOPIC_PREFIX: &'static str = "detection-lag.";
+    pub const TOPIC_PREFIX: &'static str = topics::DETECTION_LAG.prefix;
 
     #[must_use]
     pub fn topic(&self) -> String {
-        let cluster = crate::signal::sanitize_subject_token(self.cluster.as_str());
-        format!("{}{cluster}", Self::TOPIC_PREFIX)
+        topics::DETECTION_LAG.of(&self.cluster).name
     }
 }

@@ -1,12 +1,11 @@
 //! On-call pages about problems that a cluster's API shows. The observer opens and resolves them;
 //! the components that send notifications read them from the bus.
 
-use crate::action::Digest;
 use crate::ids::{ClusterName, IncidentId, ServiceId};
 use crate::ports::{Bus, PortResult};
 use crate::severity::Severity;
-use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
+use crate::topics;
 use serde::{Deserialize, Serialize};
 
 /// The latest on-call page about a workload.
@@ -34,26 +33,12 @@ pub struct ProblemPage {
 
 impl ProblemPage {
     /// The prefix of the topics of all pages.
-    pub const TOPIC_PREFIX: &'static str = "page.";
-
-    /// Returns the prefix of the topics of a cluster's pages.
-    #[must_use]
-    pub fn cluster_topic_prefix(cluster: &ClusterName) -> String {
-        format!(
-            "{}{}.",
-            Self::TOPIC_PREFIX,
-            sanitize_subject_token(cluster.as_str())
-        )
-    }
+    pub const TOPIC_PREFIX: &'static str = topics::PAGE.prefix;
 
     /// Returns the topic of a workload's page.
     #[must_use]
     pub fn topic(workload: &ServiceId) -> String {
-        format!(
-            "{}{}",
-            Self::cluster_topic_prefix(&workload.cluster),
-            Digest::of(workload.to_string().as_bytes())
-        )
+        topics::PAGE.of_service(workload).name
     }
 
     /// Returns the deduplication key. Receivers treat pages with the same key as one page, as they
@@ -77,11 +62,7 @@ impl ProblemPage {
     /// # Errors
     /// Returns an error if the bus is unavailable.
     pub async fn publish<B: Bus>(&self, bus: &B) -> PortResult<()> {
-        bus.put(
-            &Self::topic(&self.workload),
-            serde_json::to_vec(self).expect("serialization cannot fail"),
-        )
-        .await
+        topics::PAGE.of_service(&self.workload).put(bus, self).await
     }
 
     /// Returns the newest page of each workload in a cluster, including pages that have ended.
@@ -89,11 +70,7 @@ impl ProblemPage {
     /// # Errors
     /// Returns an error if the bus is unavailable.
     pub async fn list_for_cluster<B: Bus>(bus: &B, cluster: &ClusterName) -> PortResult<Vec<Self>> {
-        let values = bus.latest(&Self::cluster_topic_prefix(cluster), 0).await?;
-        Ok(values
-            .iter()
-            .filter_map(|value| serde_json::from_slice(&value.value).ok())
-            .collect())
+        Ok(topics::PAGE.of(cluster).read(bus).await?.collect())
     }
 
     /// Returns the open pages of a cluster that still have to be sent to `mesh.page_url`.
@@ -104,7 +81,7 @@ impl ProblemPage {
         let mut pages = Self::list_for_cluster(bus, cluster).await?;
         pages.retain(|page| page.over_at.is_none() && !page.sent_by_agent);
         if !pages.is_empty() {
-            let sent = bus.latest(&sent_page_topic_prefix(cluster), 0).await?;
+            let sent = bus.latest(&topics::PAGE_SENT.of(cluster).name, 0).await?;
             pages.retain(|page| {
                 !sent
                     .iter()
@@ -120,17 +97,9 @@ impl ProblemPage {
     /// # Errors
     /// Returns an error if the bus is unavailable.
     pub async fn mark_sent<B: Bus>(&self, bus: &B) -> PortResult<()> {
-        let topic = format!(
-            "{}{}",
-            sent_page_topic_prefix(&self.workload.cluster),
-            Digest::of(self.workload.to_string().as_bytes())
-        );
+        let topic = topics::PAGE_SENT.of_service(&self.workload).name;
         bus.put(&topic, self.deduplication_key().into_bytes()).await
     }
-}
-
-fn sent_page_topic_prefix(cluster: &ClusterName) -> String {
-    format!("page-sent.{}.", sanitize_subject_token(cluster.as_str()))
 }
 
 /// Returns true if one of these workloads has an open page that was not sent by an agent. In that

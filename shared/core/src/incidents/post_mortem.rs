@@ -5,6 +5,7 @@ use crate::action::{Digest, RemediationKind};
 use crate::cause::Cause;
 use crate::ids::{IncidentId, ServiceId};
 use crate::time::Timestamp;
+use crate::topics;
 use serde::{Deserialize, Serialize};
 
 /// The results of one remedy for one cause on one service. Diagnosis takes them into account, but
@@ -30,7 +31,7 @@ pub struct PostMortem {
 
 impl PostMortem {
     /// Prefix of the topics of all post-mortems.
-    pub const TOPIC_PREFIX: &'static str = "post_mortem.";
+    pub const TOPIC_PREFIX: &'static str = topics::POST_MORTEM.prefix;
 
     /// Returns the bus topic for one service, cause and remedy. Each new record replaces the
     /// previous one, so records do not accumulate.

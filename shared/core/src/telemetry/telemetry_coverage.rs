@@ -2,8 +2,8 @@
 
 use crate::ids::{ClusterName, ServiceId};
 use crate::ports::Readings;
-use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
+use crate::topics;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ pub struct ServiceCoverage {
 
 impl TelemetryCoverage {
     /// Prefix of the topics of all clusters.
-    pub const TOPIC_PREFIX: &'static str = "telemetry-coverage.";
+    pub const TOPIC_PREFIX: &'static str = topics::TELEMETRY_COVERAGE.prefix;
 
     #[must_use]
     pub fn new<'a>(
@@ -62,7 +62,6 @@ impl TelemetryCoverage {
 
     #[must_use]
     pub fn topic(&self) -> String {
-        let cluster = sanitize_subject_token(self.cluster.as_str());
-        format!("{}{cluster}", Self::TOPIC_PREFIX)
+        topics::TELEMETRY_COVERAGE.of(&self.cluster).name
     }
 }

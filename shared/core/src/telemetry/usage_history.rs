@@ -1,9 +1,8 @@
 //! What the containers of a workload have used over days, in all its present and past pods.
 
-use crate::action::Digest;
 use crate::ids::{ClusterName, ServiceId};
-use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
+use crate::topics;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -82,13 +81,12 @@ impl From<StoredHour> for UsageHour {
 impl WorkloadHistory {
     #[must_use]
     pub fn topic_prefix(cluster: &ClusterName) -> String {
-        format!("usage.{}.", sanitize_subject_token(cluster.as_str()))
+        topics::USAGE.of(cluster).name
     }
 
     #[must_use]
     pub fn topic(workload: &ServiceId) -> String {
-        let digest = Digest::of(workload.to_string().as_bytes());
-        format!("{}{digest}", Self::topic_prefix(&workload.cluster))
+        topics::USAGE.of_service(workload).name
     }
 }
 

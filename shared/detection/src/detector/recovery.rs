@@ -5,8 +5,9 @@ use crate::correlate::needs_evidence_of_recovery;
 use picket_core::anomaly::{Anomaly, DetectorKind};
 use picket_core::ids::{ClusterName, IncidentId, ServiceId};
 use picket_core::incident::Incident;
-use picket_core::signal::sanitize_subject_token;
 use picket_core::time::Timestamp;
+use picket_core::topic::Topic;
+use picket_core::topics;
 use serde::{Deserialize, Serialize};
 
 /// A person's decision that the levels in an incident are the new normal. Agents and observers read
@@ -33,10 +34,12 @@ impl Acceptance {
         }
     }
 
+    pub const TOPICS: Topic<Self> = topics::ACCEPTED.bind();
+
     /// Returns the prefix of a cluster's topics. The id of the incident follows it.
     #[must_use]
     pub fn topic_prefix(cluster: &ClusterName) -> String {
-        format!("accepted.{}.", sanitize_subject_token(cluster.as_str()))
+        topics::ACCEPTED.of(cluster).name
     }
 
     /// Returns the incident's last decision, as operators see it.

@@ -6,9 +6,7 @@ use crate::{ToolError, ToolOutput};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::time::Timestamp;
-use picket_store::{
-    NameMask, PageQuery, StoreRequest, StoreResponse, restrict_incident, services_named_in,
-};
+use picket_store::{NameMask, PageQuery, StoreClient as _, restrict_incident, services_named_in};
 
 const LISTED_MAX: usize = 20;
 const PAGES_MAX: usize = 10;
@@ -26,14 +24,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     query.after = Some((period.until.plus_ms(1), String::new()));
     let mut found = Vec::new();
     for _ in 0..PAGES_MAX {
-        let request = StoreRequest::IncidentPage {
-            query: query.clone(),
-        };
-        let page = call.ask(request, |response| match response {
-            StoreResponse::IncidentPage { page } => Some(page),
-            _ => None,
-        });
-        let page = page.await?;
+        let page = call.incident_page(query.clone()).await?;
         let shown = page
             .items
             .iter()
@@ -65,14 +56,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
 
 pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     let (id, opened_since) = (call.text("id").unwrap_or_default().into(), Timestamp(0));
-    let parts = call.ask(
-        StoreRequest::IncidentParts { id, opened_since },
-        |response| match response {
-            StoreResponse::IncidentParts { parts } => Some(parts),
-            _ => None,
-        },
-    );
-    let parts = parts.await?;
+    let parts = call.incident_parts(id, opened_since).await?;
     let whole = parts
         .record
         .as_ref()

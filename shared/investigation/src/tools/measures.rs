@@ -5,8 +5,7 @@ use super::{Call, NOTHING_RECORDED, short_number};
 use crate::period::{DAY_MS, HOUR_MS, Period};
 use crate::{ToolError, ToolOutput};
 use picket_store::{
-    INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, StoreRequest, StoreResponse,
-    SummaryInterval,
+    INTERVALS_PER_QUERY_MAX, MetricSummary, MetricSummaryQuery, StoreClient as _, SummaryInterval,
 };
 
 const SERIES_MAX: usize = 24;
@@ -25,13 +24,7 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     };
     let longest_ms = (INTERVALS_PER_QUERY_MAX - 1) * step.ms();
     period.from = period.from.max(period.until.plus_ms(-longest_ms));
-    let request = StoreRequest::Series {
-        service: service.clone(),
-    };
-    let names = call.ask(request, |response| match response {
-        StoreResponse::Series { names } => Some(names),
-        _ => None,
-    });
+    let names = call.series(service.clone());
     // The filter sees only the masked name, so that it cannot confirm a hidden one.
     let (mask, wanted) = (
         services.mask_around(&service),
@@ -57,13 +50,7 @@ pub(super) async fn show(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
             from,
             until,
         };
-        let measures = call.ask(
-            StoreRequest::Measures { query },
-            |response| match response {
-                StoreResponse::Measures { measures } => Some(measures),
-                _ => None,
-            },
-        );
+        let measures = call.measures(query);
         lines.extend(describe(&shown, &measures.await?, period));
     }
     lines.sort_by(|a, b| b.0.total_cmp(&a.0));

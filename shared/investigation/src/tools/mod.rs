@@ -13,7 +13,7 @@ use crate::period::Period;
 use crate::{Scope, Sources, TOOLS, Tool, ToolError, ToolOutput};
 use picket_core::ports::{PortError, TopicValue};
 use picket_inventory::activity::ActivityKind;
-use picket_store::{StoreRequest, StoreResponse};
+use picket_store::{StoreClient, StoreRequest, StoreResponse};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::time::Duration;
@@ -119,20 +119,22 @@ impl Call<'_> {
             .filter_map(|one| serde_json::from_slice(&one.value).ok())
             .collect())
     }
+}
 
-    /// `pick` takes the answer out of the kind of response that fits the request.
-    async fn ask<T>(
-        &self,
-        request: StoreRequest,
-        pick: fn(StoreResponse) -> Option<T>,
-    ) -> Result<T, ToolError> {
-        let refused = |why: &str| PortError::refused("the store", why);
+impl StoreClient for Call<'_> {
+    type Error = ToolError;
+
+    async fn ask(&self, request: StoreRequest) -> Result<StoreResponse, ToolError> {
         match self.sources.ask_store(request).await {
-            Ok(StoreResponse::Failed { why }) => Err(refused(&why)),
-            Ok(response) => pick(response).ok_or_else(|| refused("unexpected response")),
-            Err(error) => Err(error),
+            Ok(StoreResponse::Failed { why }) => Err(PortError::refused("the store", why)),
+            response => response,
         }
         .map_err(|error| ToolError::unreadable("the store", &error))
+    }
+
+    fn unexpected_response() -> ToolError {
+        let error = PortError::refused("the store", "unexpected response");
+        ToolError::unreadable("the store", &error)
     }
 }
 

@@ -5,7 +5,7 @@ use super::services::Services;
 use crate::{ToolError, ToolOutput};
 use picket_knowledge::redact::redact;
 use picket_knowledge::terms::split_into_terms;
-use picket_store::{PageQuery, StoreRequest, StoreResponse};
+use picket_store::{PageQuery, StoreClient as _};
 use std::collections::BTreeSet;
 
 const PASSAGES_MAX: usize = 4;
@@ -14,23 +14,9 @@ pub(super) async fn search(call: &Call<'_>) -> Result<ToolOutput, ToolError> {
     let question = call.text("query").unwrap_or_default();
     let mut query = PageQuery::new(call.scope.access().clone(), PASSAGES_MAX as u32);
     question.clone_into(&mut query.search);
-    let found = call.ask(
-        StoreRequest::PostMortems { query },
-        |response| match response {
-            StoreResponse::PostMortems { found } => Some(found),
-            _ => None,
-        },
-    );
-    let mut post_mortems = found.await?;
+    let mut post_mortems = call.post_mortems(query).await?;
     post_mortems.retain(|one| !call.scope.is_blind_to(&one.incident));
-    let request = StoreRequest::Passages {
-        query: question.to_owned(),
-        embedding: None,
-    };
-    let of_team = call.ask(request, |response| match response {
-        StoreResponse::Passages { passages } => Some(passages),
-        _ => None,
-    });
+    let of_team = call.passages(question.to_owned(), None);
     // All teams share the runbooks. They are ranked without the names that the scope hides.
     let mask = Services::of_graph(call).await?.mask_all();
     let mut passages = Vec::from_iter(of_team.await?.iter().map(|found| {

@@ -23,7 +23,7 @@ impl<'a> Services<'a> {
         let (mut all, mut calls) = (BTreeSet::new(), Vec::new());
         let clusters = call.scope.clusters();
         let mut prefixes = Vec::from_iter(clusters.iter().flatten().map(topics::graph_topic));
-        prefixes.extend(clusters.is_none().then(|| "graph.".to_owned()));
+        prefixes.extend(clusters.is_none().then(|| topics::GRAPH.all().name));
         for prefix in prefixes {
             for graph in call.read::<GraphSnapshot>(&prefix).await? {
                 all.extend(graph.services);
@@ -40,9 +40,13 @@ impl<'a> Services<'a> {
     /// Adds the workloads without telemetry. Each has a topic, so this costs more.
     pub async fn add_workloads(&mut self, call: &Call<'_>) -> Result<(), ToolError> {
         let clusters = call.scope.clusters();
-        let mut prefixes =
-            Vec::from_iter(clusters.iter().flatten().map(topics::service_topic_prefix));
-        prefixes.extend(clusters.is_none().then(|| "service.".to_owned()));
+        let mut prefixes = Vec::from_iter(
+            clusters
+                .iter()
+                .flatten()
+                .map(|one| topics::SERVICE.of(one).name),
+        );
+        prefixes.extend(clusters.is_none().then(|| topics::SERVICE.all().name));
         for prefix in prefixes {
             let published = call.read::<PublishedService>(&prefix).await?.into_iter();
             self.all.extend(published.map(|one| one.service));

@@ -258,15 +258,7 @@ impl Relay {
             IncidentRecord::TOPIC_PREFIX,
             IncidentRecord::API_ID_PREFIX
         )];
-        for family in rules::OBSERVER_TOPICS {
-            // With the dot, NATS leaves out the many topics of other clusters.
-            let has_many = matches!(
-                family,
-                "activity" | "evidence" | "inventory" | "names" | "page" | "service" | "usage"
-            );
-            let dot = if has_many { "." } else { "" };
-            prefixes.push(format!("{family}.{cluster}{dot}"));
-        }
+        prefixes.extend(rules::observers_topics().map(|topic| topic.of(cluster).name));
         let mut sizes = TopicSizes::default();
         for prefix in prefixes {
             for one in self.bus.latest(&prefix, 0).await? {

@@ -5,45 +5,30 @@ use picket_adapters::work_report::failure_topic;
 use picket_coordinator::pki::ClusterIdentity;
 use picket_core::action::Digest;
 use picket_core::facts::ServiceFacts;
-use picket_core::graph::GraphSnapshot;
 use picket_core::ids::{ClusterName, Principal, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::pages::ProblemPage;
 use picket_core::parts::{Part, PartReport};
-use picket_core::pod_inspection::PodEvidence;
 use picket_core::signal::{Signal, SignalBatch};
-use picket_core::topics::{self, PublishedFacts, PublishedService};
-use picket_core::usage_history::WorkloadHistory;
-use picket_core::workload_names::WorkloadNames;
+use picket_core::topic::{Key, Role, Topic, Unbound};
+use picket_core::topics;
 use picket_inventory::activity::Activity;
 use picket_store::services_named_in;
 use serde::de::DeserializeOwned;
 
-/// The first tokens of the topics that an observer writes. The second token is its cluster.
-pub const OBSERVER_TOPICS: [&str; 13] = [
-    "activity",
-    "evidence",
-    "facts",
-    "first-look",
-    "freshness",
-    "graph",
-    "inventory",
-    "marker",
-    "names",
-    "page",
-    "prometheus",
-    "service",
-    "usage",
-];
-/// The same for the topics that the hub's roles write for it.
-const TOPICS_FOR_OBSERVER: [&str; 2] = ["accepted", "wanted"];
+/// Returns the topics of a cluster that its observer writes.
+pub fn observers_topics() -> impl Iterator<Item = &'static Topic<Unbound>> {
+    let all = topics::ALL.iter();
+    all.filter(|one| one.key != Key::Other && one.writers.contains(&Role::Observer))
+}
 
-/// Returns the first token of a topic whose second token is the cluster.
-fn family_in<'a>(cluster: &ClusterName, topic: &'a str) -> Option<&'a str> {
-    let mut tokens = topic.split('.');
-    let family = tokens.next()?;
-    (tokens.next()? == cluster.as_str()).then_some(family)
+/// Returns the declaration of a topic whose second token is the cluster.
+fn declared_in(cluster: &ClusterName, topic: &str) -> Option<&'static Topic<Unbound>> {
+    let declared = topics::ALL
+        .iter()
+        .find(|one| topic.starts_with(one.prefix))?;
+    let is_own = topic.split('.').nth(1) == Some(cluster.as_str());
+    (is_own && declared.key != Key::Other).then_some(declared)
 }
 
 fn holds<T: DeserializeOwned>(value: &[u8], check: impl FnOnce(T) -> bool) -> bool {
@@ -72,8 +57,8 @@ pub fn may_list(who: &ClusterIdentity, prefix: &str) -> bool {
 }
 
 fn is_observer_topic(cluster: &ClusterName, topic: &str) -> bool {
-    family_in(cluster, topic).is_some_and(|family| {
-        OBSERVER_TOPICS.contains(&family) || TOPICS_FOR_OBSERVER.contains(&family)
+    declared_in(cluster, topic).is_some_and(|one| {
+        one.writers.contains(&Role::Observer) || one.readers.contains(&Role::Observer)
     })
 }
 
@@ -123,47 +108,83 @@ fn is_observers_incident(cluster: &ClusterName, record: &IncidentRecord) -> bool
         && (incident.merged_into.is_none() || incident.status == IncidentStatus::Resolved)
 }
 
+/// Returns true if the value passes the check, or if the check is for other topics.
+fn passes<V: DeserializeOwned>(
+    (topic, value): (&str, &[u8]),
+    declared: Topic<V>,
+    check: impl FnOnce(V) -> bool,
+) -> bool {
+    !topic.starts_with(declared.prefix) || holds(value, check)
+}
+
 fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool {
-    let Some(family) = family_in(cluster, topic) else {
-        return false;
-    };
+    let is_observers = declared_in(cluster, topic).is_some_and(|one| {
+        one.writers.contains(&Role::Observer)
+            && (one.key == Key::InCluster || topic.split('.').count() == 2)
+    });
     let own = |service: &ServiceId| service.cluster == *cluster;
     let own_facts = |facts: &ServiceFacts| facts.dependants.iter().all(own);
-    match family {
-        "inventory" => true,
-        "activity" => holds(value, |one: Activity| one.cluster == *cluster),
-        "evidence" => holds(value, |one: PodEvidence| {
+    let put = (topic, value);
+    is_observers
+        && passes(put, Activity::TOPICS, |one| one.cluster == *cluster)
+        && passes(put, topics::EVIDENCE, |one| {
             own(&one.service) && one.connections.iter().all(|call| own(&call.peer))
-        }),
-        "service" => holds(value, |one: PublishedService| {
+        })
+        && passes(put, topics::SERVICE, |one| {
             let is_own_failure = one.readings.failure.iter().all(|failure| {
                 failure.problem.iter().all(|problem| own(&problem.workload))
                     && failure.suspects.iter().all(|one| own(&one.workload))
             });
             own(&one.service) && one.facts.iter().all(own_facts) && is_own_failure
-        }),
-        "names" => holds(value, |names: WorkloadNames| own(&names.workload)),
-        "page" => holds(value, |page: ProblemPage| own(&page.workload)),
-        "usage" => holds(value, |usage: WorkloadHistory| own(&usage.workload)),
-        // The rest of these topics is the name of a cluster.
-        _ if topic.split('.').count() != 2 => false,
-        "facts" => holds(value, |all: PublishedFacts| {
+        })
+        && passes(put, topics::NAMES, |names| own(&names.workload))
+        && passes(put, topics::PAGE, |page| own(&page.workload))
+        && passes(put, topics::USAGE, |usage| own(&usage.workload))
+        && passes(put, topics::FACTS, |all| {
             all.facts.cluster == *cluster
                 && all.facts.services.keys().all(own)
                 && all.facts.services.values().all(own_facts)
                 && all.readings.keys().all(own)
-        }),
-        "graph" => holds(value, |graph: GraphSnapshot| {
+        })
+        && passes(put, topics::GRAPH, |graph| {
             let mut calls = graph.calls.iter();
             graph.services.iter().all(own) && calls.all(|c| own(&c.caller) && own(&c.callee))
-        }),
-        family => OBSERVER_TOPICS.contains(&family),
-    }
+        })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A change to the table of topics must not widen this by accident.
+    #[test]
+    fn joined_observer_reaches_only_these_topics() {
+        let east = ClusterName::from("east");
+        let allowed = |rest: &str, rule: &dyn Fn(&str) -> bool| {
+            let all = topics::ALL.iter().filter(|one| rule(&one.at(rest).name));
+            String::from_iter(all.map(|one| one.prefix))
+        };
+        let written = "activity.evidence.facts.first-look.freshness.graph.inventory.marker.names.\
+                       page.prometheus.service.usage.";
+        assert_eq!(
+            String::from_iter(observers_topics().map(|one| one.prefix)),
+            written
+        );
+        let reads = |topic: &str| is_observer_topic(&east, topic);
+        assert_eq!(
+            allowed("east", &reads),
+            format!("{written}accepted.wanted.")
+        );
+        assert_eq!(allowed("east-2", &reads), "");
+        // The hub checks the values of the other topics, and this value is none of them.
+        let writes = |topic: &str| is_observers_value(&east, topic, b"1");
+        assert_eq!(
+            allowed("east", &writes),
+            "first-look.freshness.inventory.marker.prometheus."
+        );
+        assert_eq!(allowed("east.more", &writes), "inventory.");
+        assert_eq!(allowed("east-2", &writes), "");
+    }
 
     #[test]
     fn observer_names_another_incident_only_when_it_resolves_its_own() {
