@@ -216,6 +216,7 @@ mod tests {
     use super::*;
     use metrics_exporter_prometheus::PrometheusBuilder;
     use picket_core::ports::PortError;
+    use picket_test_kit::ScriptedCoordinator;
 
     /// A pager that does not answer.
     struct UnavailablePager;
@@ -226,29 +227,6 @@ mod tests {
                 what: "the pager".into(),
                 why: "away".into(),
             })
-        }
-    }
-
-    /// A coordinator that refuses everything.
-    struct RefusingCoordinator;
-
-    impl Coordinator for RefusingCoordinator {
-        async fn submit(&self, _: RequestId, _: Command) -> PortResult<Answer> {
-            Ok(Answer::Refused {
-                violations: Vec::new(),
-            })
-        }
-
-        async fn status(&self) -> PortResult<CoordinatorStatus> {
-            unreachable!("not asked")
-        }
-
-        async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
-            Ok(Vec::new())
-        }
-
-        async fn watch(&self, _: u64, _: u64) -> PortResult<WatchPage> {
-            unreachable!("not asked")
         }
     }
 
@@ -268,7 +246,7 @@ mod tests {
                     observer_epoch: 1,
                     outcome,
                 };
-                let answer = InstrumentedPort(RefusingCoordinator)
+                let answer = InstrumentedPort(ScriptedCoordinator::default())
                     .submit("r-1".into(), grade)
                     .await;
                 assert!(matches!(answer, Ok(Answer::Refused { .. })));

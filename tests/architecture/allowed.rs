@@ -8,7 +8,7 @@ const ADAPTER_DEPENDENCIES: &[&str] = &[
     "picket-adapters",
 ];
 
-/// For each crate, the other Picket crates that it may depend on (docs/concepts/architecture.md).
+/// For each crate, the other Picket crates that it may depend on (docs/internals/layout.md).
 pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-core", &[]),
     ("picket-detection", &["picket-core"]),
@@ -95,10 +95,20 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("picket-files", &[]),
     ("picket-adapters", &["picket-core", "picket-files"]),
     ("picket-http", &[]),
+    ("picket-listener", &[]),
     ("picket-etcd", ADAPTER_DEPENDENCIES),
     ("picket-models", ADAPTER_DEPENDENCIES),
     ("picket-nats", ADAPTER_DEPENDENCIES),
-    ("picket-otlp", ADAPTER_DEPENDENCIES),
+    (
+        "picket-otlp",
+        &[
+            "picket-core",
+            "picket-files",
+            "picket-http",
+            "picket-adapters",
+            "picket-listener",
+        ],
+    ),
     ("picket-redis", ADAPTER_DEPENDENCIES),
     ("picket-sqlite", ADAPTER_DEPENDENCIES),
     (
@@ -165,6 +175,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-rules",
             "picket-coordinator-transport",
             "picket-files",
+            "picket-listener",
         ],
     ),
     // Contains only the connection code and the few constants that clients and nodes share.
@@ -223,6 +234,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-core",
             "picket-files",
             "picket-http",
+            "picket-listener",
             "picket-coordinator-client",
         ],
     ),
@@ -237,6 +249,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("picket-loadtest", &["picket-core"]),
+    ("picket-test-kit", &["picket-core"]),
     // This simulation runs the production code of all roles against a simulated cluster, so it
     // needs their crates. No released crate depends on it.
     (

@@ -4,13 +4,11 @@ mod healing;
 mod roles;
 
 use crate::run::{free_port, picket};
+use picket_test_kit::eventually_blocking;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Output, Stdio};
-use std::time::{Duration, Instant};
-
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Coordinator nodes as processes, which end when this value is dropped.
 struct NodeProcesses {
@@ -153,20 +151,6 @@ fn error_of(config: &Path, args: &[&str]) -> String {
     printed
 }
 
-fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    loop {
-        if let Some(answer) = ask() {
-            return answer;
-        }
-        assert!(
-            Instant::now() < deadline,
-            "not within {WAIT_TIMEOUT:?}: {what}"
-        );
-        std::thread::sleep(Duration::from_millis(100));
-    }
-}
-
 fn voters(view: &Value) -> Vec<u64> {
     let members = view["members"].as_array().unwrap();
     members
@@ -189,7 +173,7 @@ fn manages_backs_up_and_restores_group() {
     for id in 1..=3 {
         nodes.start(&config, id, &[]);
     }
-    let view = eventually("the nodes have a leader", || {
+    let view = eventually_blocking("the nodes have a leader", || {
         let out = run_command(&config, &["member", "ls", "--json"]);
         let view: Value = serde_json::from_slice(&out.stdout).ok()?;
         view["leader"].as_u64().map(|_| view)
@@ -417,7 +401,7 @@ fn manages_backs_up_and_restores_group() {
     );
     assert!(error_of(&restored, &["restore", backup, "--id", "5"]).contains("not empty"));
     nodes.start(&restored, 5, &[]);
-    let status = eventually("the restored node answers", || {
+    let status = eventually_blocking("the restored node answers", || {
         let out = run_command(&restored, &["restore", "status", "--json"]);
         serde_json::from_slice::<Value>(&out.stdout).ok()
     });
@@ -467,7 +451,7 @@ fn registers_an_agent_and_refuses_misspelt_ones() {
         "name: cache\npriority: savings\ncauses: {{ stale: [rollout_restart] }}\nrules: {rules}\n"
     );
     let manifest = write("cache.yaml", &manifest);
-    eventually("the agent is registered", || {
+    eventually_blocking("the agent is registered", || {
         let out = run_command(&config, &["agent", "register", &manifest]);
         out.status.success().then_some(())
     });
@@ -516,7 +500,7 @@ fn previews_lists_compares_and_restores_policies() {
     let mut nodes = NodeProcesses::new();
     let config = nodes.write_config(&[1]);
     nodes.start(&config, 1, &[]);
-    let mut policy: Value = eventually("the policy is shown", || {
+    let mut policy: Value = eventually_blocking("the policy is shown", || {
         serde_json::from_slice(&run_command(&config, &["policy", "show"]).stdout).ok()
     });
     let path = nodes.path("policy.json");
@@ -541,7 +525,7 @@ fn previews_lists_compares_and_restores_policies() {
         found["preview"]["not_replayed"][0],
         "agents.finops.settings.headroom_factor"
     );
-    eventually("the group accepts the limits of an agent", || {
+    eventually_blocking("the group accepts the limits of an agent", || {
         let out = run_command(&config, &["policy", "set", file, "--comment", "slower"]);
         out.status.success().then_some(())
     });

@@ -7,10 +7,10 @@ use picket_adapters::clock::{RunClock, wall_clock};
 use picket_adapters::work_report::failure_topic;
 use picket_core::parts::{Part, PartReport};
 use picket_core::ports::{Bus as _, Subscription};
+use picket_test_kit::eventually;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 /// Starts a gateway whose bus has the smallest telemetry stream. Returns its HTTP address.
 fn start_gateway(dir: &Path, nats_url: &str) -> (Supervisor, String) {
@@ -42,21 +42,6 @@ fn log_request(lines: usize) -> Value {
     let service = json!({"key": "service.name", "value": {"stringValue": "web"}});
     let records: Vec<_> = (0..lines).map(record).collect();
     json!({"resourceLogs": [{"resource": {"attributes": [service]}, "scopeLogs": [{"logRecords": records}]}]})
-}
-
-async fn eventually<T>(what: &str, attempt: impl AsyncFn() -> Option<T>) -> T {
-    let began = Instant::now();
-    let mut beat = tokio::time::interval(Duration::from_millis(100));
-    loop {
-        if let Some(found) = attempt().await {
-            return found;
-        }
-        assert!(
-            began.elapsed().as_secs() < 60,
-            "timed out waiting for {what}"
-        );
-        beat.tick().await;
-    }
 }
 
 #[tokio::test]

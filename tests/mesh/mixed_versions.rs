@@ -12,16 +12,15 @@ use picket_core::membership::MemberChange;
 use picket_core::phase::Phase;
 use picket_core::ports::{Coordinator as _, PortError, PortResult};
 use picket_core::scope::{FencingToken, Scope};
+use picket_test_kit::eventually;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 /// Environment variable with the path of the previous release's program.
 const OLD_BINARY_VARIABLE: &str = "PICKET_OLD_BINARY";
 const NODE_IDS: [u64; 3] = [1, 2, 3];
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Three coordinator nodes, and all requests that they have accepted.
 struct NodeGroup {
@@ -336,20 +335,6 @@ impl Drop for NodeGroup {
 
 fn user_principal() -> Principal {
     Principal::Human("operator".into())
-}
-
-async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let asking = async {
-        loop {
-            if let Some(answer) = ask().await {
-                return answer;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(WAIT_TIMEOUT, asking)
-        .await
-        .unwrap_or_else(|_| panic!("not within {WAIT_TIMEOUT:?}: {what}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]

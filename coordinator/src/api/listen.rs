@@ -12,13 +12,10 @@ use hyper_util::server::conn::auto::Builder;
 use picket_coordinator_transport::client;
 use picket_coordinator_transport::stamp::{self, Stamp};
 use picket_core::ids::{ClusterName, Principal};
+use picket_listener::{Incoming, ListenerSettings, TlsListener, TlsStream};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
@@ -42,29 +39,13 @@ pub async fn run(
     stop: CancellationToken,
 ) {
     let router = super::router(node.clone());
-    let acceptor = TlsAcceptor::from(tls);
-    let (handshakes, slots) = (
-        Arc::new(Semaphore::new(HANDSHAKES_MAX)),
-        ConnectionSlots::default(),
-    );
-    let mut connections = JoinSet::new();
-    loop {
-        let accepted = tokio::select! {
-            () = stop.cancelled() => break,
-            Some(_) = connections.join_next() => continue,
-            accepted = accept_connection(&listener, &handshakes) => accepted,
-        };
-        let Some((stream, handshake)) = accepted else {
-            continue;
-        };
-        let (acceptor, router, node, slots) = (
-            acceptor.clone(),
-            router.clone(),
-            node.clone(),
-            slots.clone(),
-        );
-        connections.spawn(async move {
-            let ended = match tls_handshake(stream, acceptor).await {
+    let slots = ConnectionSlots::default();
+    let settings = ListenerSettings::new(HANDSHAKES_MAX, HANDSHAKE_TIMEOUT);
+    let mut listener = TlsListener::new(listener, tls, settings);
+    let serving = listener.serve(|incoming, handshake| {
+        let (router, node, slots) = (router.clone(), node.clone(), slots.clone());
+        Some(async move {
+            let ended = match tls_handshake(incoming).await {
                 Ok((stream, caller)) => {
                     drop(handshake);
                     serve_connection(stream, caller, &slots, router, node).await
@@ -74,37 +55,14 @@ pub async fn run(
             if let Err(why) = ended {
                 tracing::debug!(why, "a connection ended");
             }
-        });
-    }
-    connections.shutdown().await;
+        })
+    });
+    stop.run_until_cancelled(serving).await;
+    listener.shutdown().await;
 }
 
-async fn accept_connection(
-    listener: &TcpListener,
-    handshakes: &Arc<Semaphore>,
-) -> Option<(TcpStream, tokio::sync::OwnedSemaphorePermit)> {
-    let handshake = handshakes.clone().acquire_owned().await.ok()?;
-    match listener.accept().await {
-        Ok((stream, _)) => Some((stream, handshake)),
-        Err(error) => {
-            // Most likely the process is out of file descriptors. Wait until other connections have
-            // closed theirs.
-            tracing::warn!(%error, "a connection could not be accepted");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            None
-        }
-    }
-}
-
-async fn tls_handshake(
-    stream: TcpStream,
-    acceptor: TlsAcceptor,
-) -> Result<(TlsStream<TcpStream>, Caller), String> {
-    stream.set_nodelay(true).map_err(|e| e.to_string())?;
-    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream))
-        .await
-        .map_err(|_| "the handshake timed out".to_owned())?
-        .map_err(|e| format!("the handshake failed: {e}"))?;
+async fn tls_handshake(incoming: Incoming) -> Result<(TlsStream, Caller), String> {
+    let stream = incoming.handshake().await.map_err(|e| e.to_string())?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let certificate = certificates
         .first()
@@ -114,7 +72,7 @@ async fn tls_handshake(
 }
 
 async fn serve_connection(
-    mut stream: TlsStream<TcpStream>,
+    mut stream: TlsStream,
     Caller(peer): Caller,
     slots: &ConnectionSlots,
     router: Router,
@@ -188,7 +146,7 @@ async fn wait_until_not_joined(node: &Node, cluster: &ClusterName) -> String {
 }
 
 async fn serve_caller(
-    stream: TlsStream<TcpStream>,
+    stream: TlsStream,
     protocol: &[u8],
     caller: Caller,
     (commands_max, requests_max): (usize, u32),

@@ -1,8 +1,8 @@
 //! Tests that each command is applied once while nodes fail and restart.
 
 use crate::group::{
-    TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, eventually, release_lease,
-    scope, test_timers,
+    TEST_TIMEOUT, TestCluster, acquire_lease, acquire_lease_command, release_lease, scope,
+    test_timers,
 };
 use futures::FutureExt as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -10,6 +10,7 @@ use picket_coordinator::RaftTimers;
 use picket_core::coordination::Answer;
 use picket_core::ids::Principal;
 use picket_core::ports::{Coordinator as _, PortError};
+use picket_test_kit::eventually;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 

@@ -9,8 +9,8 @@ use picket_core::ports::{Coordinator as _, PortResult};
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::time::Timestamp;
 use picket_state_machine::Settings;
+use picket_test_kit::eventually;
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -204,24 +204,6 @@ pub fn http_client(pki: &Path, principal: &Principal) -> reqwest::Client {
         .no_proxy()
         .build()
         .unwrap()
-}
-
-/// Polls until the result is `Some`. Panics after [`TEST_TIMEOUT`].
-pub async fn eventually<T, F: Future<Output = Option<T>>>(
-    what: &str,
-    mut ask: impl FnMut() -> F,
-) -> T {
-    let asking = async {
-        loop {
-            if let Some(answer) = ask().await {
-                return answer;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(TEST_TIMEOUT, asking)
-        .await
-        .unwrap_or_else(|_| panic!("not within {TEST_TIMEOUT:?}: {what}"))
 }
 
 pub fn scope(name: &str) -> Scope {

@@ -1,12 +1,13 @@
 //! Tests that `LeaseGuard` renews its lease and reports a loss in time.
 
-use crate::group::{TEST_TIMEOUT, TestCluster, eventually, scope};
+use crate::group::{TEST_TIMEOUT, TestCluster, scope};
 use crate::proxy::StallingProxy;
 use picket_coordinator_client::{ClientConfig, CoordinatorClient, LeaseGuard, LeaseOptions, Loss};
 use picket_core::coordination::{Command, LeasePriority};
 use picket_core::ids::Principal;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::scope::FencingToken;
+use picket_test_kit::eventually_within;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -54,7 +55,7 @@ fn first_fencing_token(guard: &LeaseGuard) -> FencingToken {
 
 /// Retries until it acquires the scopes. Returns the guard and the time of the grant.
 async fn acquire_with_retries(client: CoordinatorClient) -> (LeaseGuard, Instant) {
-    let guard = eventually("the scopes are free", || async {
+    let guard = eventually_within(TEST_TIMEOUT, "the scopes are free", async move || {
         match LeaseGuard::acquire(&client, lease_options(60_000)).await {
             Ok(guard) => Some(guard),
             Err(PortError::Refused { .. }) => None,
@@ -74,7 +75,7 @@ async fn guard_renews_across_failover_and_releases_on_drop() {
         .await
         .unwrap();
     let begun = Instant::now();
-    eventually("it was renewed beyond its TTL", || async {
+    eventually_within(TEST_TIMEOUT, "it was renewed beyond its TTL", || async {
         assert!(guard.is_held(), "{:?}", guard.lost().await);
         (begun.elapsed() > Duration::from_millis(4_500)).then_some(())
     })
@@ -86,9 +87,14 @@ async fn guard_renews_across_failover_and_releases_on_drop() {
     let dead = group.wait_for_leader().await;
     group.stop(dead).await;
     let promised = Instant::now() + guard.remaining();
-    eventually("it was renewed by the next leader", || async {
-        (Instant::now() + guard.remaining() > promised + Duration::from_millis(100)).then_some(())
-    })
+    eventually_within(
+        TEST_TIMEOUT,
+        "it was renewed by the next leader",
+        || async {
+            (Instant::now() + guard.remaining() > promised + Duration::from_millis(100))
+                .then_some(())
+        },
+    )
     .await;
     let held = client.status().await.unwrap();
     assert_eq!(
@@ -99,15 +105,19 @@ async fn guard_renews_across_failover_and_releases_on_drop() {
         2
     );
     drop(guard);
-    eventually("a dropped guard releases its lease", || async {
-        client
-            .status()
-            .await
-            .unwrap()
-            .leases
-            .is_empty()
-            .then_some(())
-    })
+    eventually_within(
+        TEST_TIMEOUT,
+        "a dropped guard releases its lease",
+        || async {
+            client
+                .status()
+                .await
+                .unwrap()
+                .leases
+                .is_empty()
+                .then_some(())
+        },
+    )
     .await;
 }
 

@@ -89,7 +89,7 @@ impl WriteLoad {
     /// Waits until `more` further cycles have completed.
     pub async fn wait_for_cycles(&self, more: u64) {
         let until = self.completed_cycles() + more;
-        crate::group::eventually("the writers are answered", || async {
+        picket_test_kit::eventually("the writers are answered", || async {
             (self.completed_cycles() >= until).then_some(())
         })
         .await;

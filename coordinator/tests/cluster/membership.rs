@@ -1,6 +1,6 @@
 //! Tests of membership changes under load.
 
-use crate::group::{TestCluster, acquire_lease, eventually, test_timers};
+use crate::group::{TestCluster, acquire_lease, test_timers};
 use crate::load::WriteLoad;
 use picket_coordinator::membership::{LAG_ENTRIES_MAX, UNRESPONSIVE_AFTER_MS};
 use picket_coordinator::{RaftTimers, serve};
@@ -8,6 +8,7 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::membership::{MemberChange, MemberRole, MembersView};
 use picket_core::ports::{Coordinator as _, PortError};
+use picket_test_kit::eventually;
 use std::time::Duration;
 
 async fn change_members_or_panic(client: &CoordinatorClient, change: MemberChange) -> MembersView {

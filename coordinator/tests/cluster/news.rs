@@ -1,10 +1,11 @@
 //! Tests of waiting for news.
 
-use crate::group::{TestCluster, acquire_lease, eventually, http_client};
+use crate::group::{TestCluster, acquire_lease, http_client};
 use crate::watch::{post_facts_and_enable_autonomy, register_for_epoch};
 use picket_core::coordination::Command;
 use picket_core::ids::Principal;
 use picket_core::ports::Coordinator as _;
+use picket_test_kit::eventually;
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

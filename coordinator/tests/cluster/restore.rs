@@ -1,6 +1,6 @@
 //! Tests of restoring a lost group from a backup.
 
-use crate::group::{TestCluster, acquire_lease, eventually};
+use crate::group::{TestCluster, acquire_lease};
 use crate::load::WriteLoad;
 use crate::watch::{post_facts_and_enable_autonomy, propose, register_for_epoch};
 use picket_coordinator::backup::{self, Backup, BackupError, NewGroupOptions, RestoreGroupError};
@@ -16,6 +16,7 @@ use picket_core::phase::Phase;
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::scope::FencingToken;
 use picket_core::time::Timestamp;
+use picket_test_kit::eventually;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use tokio::net::TcpListener;

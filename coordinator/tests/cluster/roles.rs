@@ -1,7 +1,7 @@
 //! Tests that the coordinator itself refuses what a role does not allow, whatever the dashboard
 //! forwards.
 
-use crate::group::{TEST_TIMEOUT, TestCluster, eventually};
+use crate::group::{TEST_TIMEOUT, TestCluster};
 use crate::watch::{post_facts_and_enable_autonomy, propose};
 use picket_coordinator::pki;
 use picket_coordinator_client::{CoordinatorClient, LedgerWatch, OnBehalfOf, WatchEvent};
@@ -17,6 +17,7 @@ use picket_core::policy::{PhaseCap, Policy};
 use picket_core::ports::{Coordinator as _, PortError};
 use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
+use picket_test_kit::eventually;
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -13,6 +13,7 @@ use picket_core::ledger::EntryState;
 use picket_core::outcome::Outcome;
 use picket_core::severity::Severity;
 use picket_dashboard_server::wire::{Delta, Snapshot, Tone};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
@@ -244,7 +245,7 @@ async fn approval_applies_only_to_the_displayed_action() {
     )
     .await;
     assert_eq!(status, 404);
-    let commands = running.coordinator.commands();
+    let commands = running.commands();
     assert_eq!(
         commands.len(),
         1,
@@ -399,7 +400,7 @@ async fn accepts_stop_and_resume_and_rejects_bad_requests() {
         .0,
         413
     );
-    assert!(running.coordinator.commands().is_empty());
+    assert!(running.commands().is_empty());
 
     let mut events = EventStreamReader::connect(&running, None).await;
     events.next().await;
@@ -464,7 +465,7 @@ async fn survives_unreadable_record_and_reports_outage() {
         .await;
     assert_eq!(fetch_snapshot(&running).await.incidents.len(), 1);
 
-    running.coordinator.set_down(true);
+    running.coordinator.lock().is_down = true;
     events
         .read_until_delta(|d| {
             d.clock
@@ -477,7 +478,7 @@ async fn survives_unreadable_record_and_reports_outage() {
         3,
         "the snapshot must keep the last known data during an outage"
     );
-    running.coordinator.set_down(false);
+    running.coordinator.lock().is_down = false;
     events
         .read_until_delta(|d| d.clock.as_ref().is_some_and(|c| c.fault.is_empty()))
         .await;
@@ -493,7 +494,7 @@ async fn headline_reports_outage_and_clock_advances() {
     let mut events = EventStreamReader::connect(&running, None).await;
     events.next().await;
 
-    running.coordinator.set_down(true);
+    running.coordinator.lock().is_down = true;
     events
         .read_until_delta(|d| {
             d.headline
@@ -521,7 +522,7 @@ async fn headline_reports_outage_and_clock_advances() {
         })
         .await;
 
-    running.coordinator.set_down(false);
+    running.coordinator.lock().is_down = false;
     events
         .read_until_delta(|d| d.headline.as_ref().is_some_and(|h| h.text == calm))
         .await;
@@ -534,7 +535,7 @@ async fn headline_reports_outage_and_clock_advances() {
             .all(|c| !c.unknown)
     );
 
-    running.bus.set_down(true);
+    running.mesh.is_bus_down.store(true, Ordering::SeqCst);
     events
         .read_until_delta(|d| {
             d.headline

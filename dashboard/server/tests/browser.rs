@@ -155,7 +155,6 @@ async fn page_shows_incident_lifecycle_and_sets_stop() {
     scene.abort();
     assert!(out.exists());
     let stops = running
-        .coordinator
         .commands()
         .into_iter()
         .filter(|c| matches!(c, picket_core::coordination::Command::Stop { .. }))

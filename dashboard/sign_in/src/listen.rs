@@ -6,13 +6,12 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use picket_core::ids::Principal;
+use picket_listener::{Incoming, ListenerSettings, TlsListener};
 use rustls::pki_types::CertificateDer;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
+use tokio::net::TcpListener;
 use tower::ServiceExt as _;
 
 /// Further connections wait in the kernel's queue.
@@ -32,42 +31,26 @@ pub async fn serve(
     router: Router,
 ) -> Infallible {
     tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-    let acceptor = TlsAcceptor::from(Arc::new(tls));
-    let mut connections = JoinSet::new();
-    loop {
-        let has_room = connections.len() < CONNECTIONS_MAX;
-        let accepted = tokio::select! {
-            Some(_) = connections.join_next() => continue,
-            accepted = listener.accept(), if has_room => accepted,
-        };
-        match accepted {
-            Ok((stream, _)) => {
-                let served = serve_connection(stream, acceptor.clone(), identify, router.clone());
-                connections.spawn(async move {
-                    if let Err(why) = served.await {
-                        tracing::debug!(why, "a connection ended");
-                    }
-                });
+    let settings = ListenerSettings::new(CONNECTIONS_MAX, HANDSHAKE_TIMEOUT);
+    let mut listener = TlsListener::new(listener, Arc::new(tls), settings);
+    let serving = listener.serve(move |incoming, slot| {
+        let served = serve_connection(incoming, identify, router.clone());
+        Some(async move {
+            if let Err(why) = served.await {
+                tracing::debug!(why, "a connection ended");
             }
-            Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
-    }
+            drop(slot);
+        })
+    });
+    serving.await
 }
 
 async fn serve_connection(
-    stream: TcpStream,
-    acceptor: TlsAcceptor,
+    incoming: Incoming,
     identify: Identify,
     router: Router,
 ) -> Result<(), String> {
-    stream.set_nodelay(true).map_err(|e| e.to_string())?;
-    let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream))
-        .await
-        .map_err(|_| "the handshake timed out".to_owned())?
-        .map_err(|e| format!("the handshake failed: {e}"))?;
+    let stream = incoming.handshake().await.map_err(|e| e.to_string())?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let peer = match certificates.first().and_then(identify) {
         Some(peer @ (Principal::Dashboard | Principal::Human(_))) => peer,

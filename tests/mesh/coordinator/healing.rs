@@ -1,15 +1,16 @@
 //! Tests a group that no admin looks after: lost data, SIGTERM, and a restore by options alone.
 
-use super::{NodeProcesses, eventually, json_output_of, run_command, voters};
+use super::{NodeProcesses, json_output_of, run_command, voters};
 use picket_coordinator::pki;
 use picket_core::ids::Principal;
 use picket_core::membership::seat_of;
+use picket_test_kit::eventually_blocking;
 use serde_json::Value;
 use std::path::Path;
 
 /// Waits for three voters that have caught up, and returns the members.
 fn wait_for_group(config: &Path, is_wanted: impl Fn(&[u64]) -> bool) -> Value {
-    eventually("three nodes vote", || {
+    eventually_blocking("three nodes vote", || {
         let out = run_command(config, &["member", "ls", "--json"]);
         let view: Value = serde_json::from_slice(&out.stdout).ok()?;
         let members = view["members"].as_array()?;
@@ -53,7 +54,7 @@ fn first_node_without_data_founds_nothing_and_returns_under_a_new_id() {
     nodes.start(&config, 1, &[]);
     nodes.start(&config, 2, &[]);
     // With its old id, node 1 would now form a majority with node 2.
-    eventually("node 1 waits", || {
+    eventually_blocking("node 1 waits", || {
         log_of(&nodes, 1)
             .contains("has no data and waits")
             .then_some(())
@@ -88,7 +89,7 @@ fn restores_a_scheduled_backup_once_and_keeps_the_keys() {
         pki::issue_certificates(&keys, &[Principal::Backup], &[]).unwrap();
     }
     std::fs::create_dir(&series).unwrap();
-    let taken: Value = eventually("the backup is recorded", || {
+    let taken: Value = eventually_blocking("the backup is recorded", || {
         let args = ["backup", "--to", series.to_str().unwrap(), "--json"];
         serde_json::from_slice(&run_command(&config, &args).stdout).ok()
     });

@@ -1,9 +1,10 @@
 //! Tests `picket role` and grants of Assist.
 
-use super::{NodeProcesses, error_of, eventually, json_output_of, run_command};
+use super::{NodeProcesses, error_of, json_output_of, run_command};
 use super::{stderr_text, stdout_of};
 use crate::chart;
 use crate::run::picket;
+use picket_test_kit::eventually_blocking;
 
 #[test]
 fn narrows_a_certificate_and_asks_a_second_admin() {
@@ -39,7 +40,7 @@ fn narrows_a_certificate_and_asks_a_second_admin() {
         "--namespaces",
         "shop",
     ];
-    eventually("the group has raised its rule level", || {
+    eventually_blocking("the group has raised its rule level", || {
         run_command(&config, &narrow).status.success().then_some(())
     });
     for (name, line, succeeds, printed) in [
@@ -110,7 +111,7 @@ fn applies_the_policy_and_bindings_from_helms_values_again_and_again() {
         std::fs::write(nodes.path(name), chart::config_file(&objects, name)).unwrap();
         nodes.path(name).display().to_string()
     });
-    eventually("the group has raised its rule level", || {
+    eventually_blocking("the group has raised its rule level", || {
         let granted = run_command(&config, &["role", "grant", "admin", "user:gone"]);
         granted.status.success().then_some(())
     });

@@ -8,29 +8,25 @@ use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
-use picket_core::coordination::{
-    Answer, Command, CoordinatorStatus, Decision, LedgerEntry, StopView, WatchPage,
-};
+use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::finding::FindingSeverity;
 use picket_core::finding_record::FindingState::{Accepted, Gone, Open};
 use picket_core::finding_record::{
     CheckCoverage, FindingAcceptance, FindingRecord, FindingState, read_findings,
 };
-use picket_core::ids::{AgentKind, RequestId, ServiceId};
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::LimitRules;
 use picket_core::manifest::PriorityClass;
 use picket_core::policy::{Policy, SettingSpec};
-use picket_core::ports::{
-    Bus, Coordinator, DiagnosisContext, DiagnosticEngine, Notifier, PortResult,
-};
-use picket_core::proposal::Proposal;
+use picket_core::ports::{Bus, DiagnosisContext, DiagnosticEngine, Notifier, PortResult};
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatch, SignalKind};
 use picket_core::time::Timestamp;
 use picket_inventory::published::{self, InventoryIndex, KindCoverage};
 use picket_inventory::{Kind, ProblemSubject};
+use picket_test_kit::ScriptedCoordinator;
 use serde_json::json;
 use std::sync::Mutex;
 
@@ -85,43 +81,24 @@ const USAGE_CHECK: UsageCheck = UsageCheck {
 };
 
 /// Finds waste in every incident, records proposals as in Observe, and panics on a page.
-#[derive(Default)]
 struct Ports {
-    proposals: Mutex<Vec<Proposal>>,
+    coordinator: ScriptedCoordinator,
     notices: Mutex<Vec<String>>,
 }
 
-impl Coordinator for &Ports {
-    async fn submit(&self, _: RequestId, command: Command) -> PortResult<Answer> {
-        let Command::Propose { proposal } = command else {
-            panic!("unexpected command {command:?}")
-        };
-        self.proposals.lock().unwrap().push(*proposal);
-        Ok(Answer::Decided {
-            entry: "act-1".into(),
-            decision: Decision::Shadowed,
-        })
-    }
-
-    async fn status(&self) -> PortResult<CoordinatorStatus> {
-        let status = json!({
-            "now": 0, "revision": 0, "restore_epoch": 0, "demonstration": false, "phases": {},
-            "stop": StopView::default(), "leases": [], "violations": {}, "facts_age_ms": {},
+impl Default for Ports {
+    fn default() -> Self {
+        let coordinator = ScriptedCoordinator::answering(|_, (.., command)| match command {
+            Command::Propose { .. } => Ok(Answer::Decided {
+                entry: "act-1".into(),
+                decision: Decision::Shadowed,
+            }),
+            _ => panic!("unexpected command {command:?}"),
         });
-        Ok(serde_json::from_value(status).unwrap())
-    }
-
-    async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
-        Ok(Vec::new())
-    }
-
-    async fn watch(&self, revision: u64, _: u64) -> PortResult<WatchPage> {
-        Ok(WatchPage {
-            changes: Vec::new(),
-            revision,
-            compacted: false,
-            now: None,
-        })
+        Self {
+            coordinator,
+            notices: Mutex::default(),
+        }
     }
 }
 
@@ -157,7 +134,8 @@ impl Notifier for &Ports {
     }
 }
 
-type Agents<'a> = AgentGroup<InMemoryBus, &'a Ports, &'a Ports, AgentPolicyCheck, &'a Ports>;
+type Agents<'a> =
+    AgentGroup<InMemoryBus, ScriptedCoordinator, &'a Ports, AgentPolicyCheck, &'a Ports>;
 
 struct Mesh<'a> {
     bus: InMemoryBus,
@@ -179,7 +157,7 @@ fn start_agent<'a>(bus: &InMemoryBus, ports: &'a Ports, now: Timestamp) -> Agent
     };
     let ports = AgentPorts {
         bus: bus.clone(),
-        coordinator: ports,
+        coordinator: ports.coordinator.clone(),
         engine: ports,
         policy: AgentPolicyCheck {
             rules: LimitRules::default(),
@@ -304,7 +282,7 @@ impl<'a> Mesh<'a> {
     }
 
     fn proposal_count(&self) -> usize {
-        self.ports.proposals.lock().unwrap().len()
+        self.ports.coordinator.proposals().len()
     }
 
     /// Accepts a finding that has proposed once, and checks that it is silent for just that long.
@@ -312,7 +290,7 @@ impl<'a> Mesh<'a> {
         let episode = self.episode(name).await;
         assert!(episode.is_episode());
         assert_eq!(self.proposal_count(), 1);
-        assert_eq!(self.ports.proposals.lock().unwrap()[0].incident, episode.id);
+        assert_eq!(self.ports.coordinator.proposals()[0].incident, episode.id);
         self.accept_for_s(name, 200).await;
         self.run_for_s(5).await;
         assert_eq!(self.episode(name).await.status, IncidentStatus::Resolved);

@@ -4,45 +4,25 @@ use super::*;
 use crate::AgentPolicyCheck;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::Digest;
-use picket_core::coordination::{Answer, Command, CoordinatorStatus, WatchPage};
 use picket_core::diagnosis::Diagnosis;
-use picket_core::ids::{AgentKind, RequestId};
+use picket_core::ids::AgentKind;
 use picket_core::incident::Incident;
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::limits::LimitRules;
 use picket_core::ports::DiagnosisContext;
 use picket_core::signal::{MetricPoint, MetricValue, Resource, Signal, SignalBatch, SignalKind};
+use picket_test_kit::ScriptedCoordinator;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Test ports for agents without incidents. Their ledger is empty. They count calls of `watch`, and
 /// panic on any call about something else.
-#[derive(Default)]
-struct IdlePorts {
-    watches: AtomicU32,
-}
+struct IdlePorts(ScriptedCoordinator);
 
-impl Coordinator for &IdlePorts {
-    async fn submit(&self, _: RequestId, command: Command) -> PortResult<Answer> {
-        panic!("unexpected command {command:?}")
-    }
-
-    async fn status(&self) -> PortResult<CoordinatorStatus> {
-        panic!("unexpected read of the status")
-    }
-
-    async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
-        Ok(Vec::new())
-    }
-
-    async fn watch(&self, revision: u64, _: u64) -> PortResult<WatchPage> {
-        self.watches.fetch_add(1, Ordering::Relaxed);
-        Ok(WatchPage {
-            changes: Vec::new(),
-            revision,
-            compacted: false,
-            now: None,
-        })
+impl Default for IdlePorts {
+    fn default() -> Self {
+        let idle = ScriptedCoordinator::answering(|_, sent| panic!("unexpected command {sent:?}"));
+        Self(idle.before_status(|_| panic!("unexpected read of the status")))
     }
 }
 
@@ -59,7 +39,7 @@ impl Notifier for &IdlePorts {
 }
 
 type TestGroup<'a> =
-    AgentGroup<InMemoryBus, &'a IdlePorts, &'a IdlePorts, AgentPolicyCheck, &'a IdlePorts>;
+    AgentGroup<InMemoryBus, ScriptedCoordinator, &'a IdlePorts, AgentPolicyCheck, &'a IdlePorts>;
 
 /// Seconds between two reports of the certificate's remaining lifetime.
 const REPORT_INTERVAL_S: usize = 5;
@@ -72,7 +52,7 @@ fn start_agents<'a>(name: &str, idle: &'a IdlePorts, bus: &InMemoryBus) -> TestG
         let profile = AgentProfile::new(kind, picket_core::manifest::PriorityClass::Repair);
         let ports = AgentPorts {
             bus: bus.clone(),
-            coordinator: idle,
+            coordinator: idle.0.clone(),
             engine: idle,
             policy: AgentPolicyCheck {
                 rules: LimitRules::default(),
@@ -147,7 +127,7 @@ async fn idle_agents_call_the_coordinator_once_per_step() {
     for second in 0..10 {
         agents.step(Timestamp(second * 1000)).await.unwrap();
     }
-    assert_eq!(idle.watches.load(Ordering::Relaxed), 10);
+    assert_eq!(idle.0.lock().watches, 10);
 }
 
 #[tokio::test]

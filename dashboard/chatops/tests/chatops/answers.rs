@@ -1,9 +1,10 @@
 //! Tests the replies to alerts: in Grafana and Slack with a mock, and silences with a real
 //! Alertmanager.
 
-use super::mock::{MockServer, WAIT_TIMEOUT, eventually, http_with_short_backoff};
+use super::mock::{MockServer, WAIT_TIMEOUT, http_with_short_backoff};
 use super::slack_shape::check_body;
 use picket_adapters::clock::wall_clock;
+use picket_adapters::in_memory::InMemoryBus;
 use picket_chatops::answers::alertmanager::{AlertLabels, AlertmanagerClient};
 use picket_chatops::answers::answer_log::AlertReplyLog;
 use picket_chatops::answers::answerer::{DiagnosisNotifier, DiagnosisSender, NotifierIntervals};
@@ -21,56 +22,15 @@ use picket_chatops::slack::client::{SlackClient, SlackTransport};
 use picket_core::action::Digest;
 use picket_core::ids::{ClusterName, Principal, ServiceId};
 use picket_core::incident_record::IncidentRecord;
-use picket_core::ports::{Bus, Delivery, PortError, PortResult, Subscription, TopicValue};
+use picket_core::ports::{Bus, PortError};
 use picket_core::secret::Secret;
-use picket_core::signal::SignalBatch;
 use picket_core::time::Timestamp;
+use picket_test_kit::eventually_within;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
-
-/// An in-memory bus that supports only `put` and `latest`.
-#[derive(Clone, Default)]
-pub struct InMemoryBus(Arc<Mutex<Vec<TopicValue>>>);
-
-impl Bus for InMemoryBus {
-    async fn publish(&self, _: &SignalBatch, _: &Digest) -> PortResult<()> {
-        Ok(())
-    }
-
-    async fn pull(&self, _: &Subscription, _: usize, _: u64) -> PortResult<Vec<Delivery>> {
-        Ok(Vec::new())
-    }
-
-    async fn acknowledge(&self, _: &Subscription, _: u64) -> PortResult<()> {
-        Ok(())
-    }
-
-    async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
-        let mut topics = self.0.lock().unwrap();
-        let revision = topics.iter().map(|value| value.revision).max().unwrap_or(0) + 1;
-        topics.retain(|value| value.topic != topic);
-        topics.push(TopicValue {
-            topic: topic.to_owned(),
-            value,
-            revision,
-        });
-        Ok(())
-    }
-
-    async fn latest(&self, prefix: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        Ok(self
-            .0
-            .lock()
-            .unwrap()
-            .iter()
-            .filter(|value| value.topic.starts_with(prefix) && value.revision > since)
-            .cloned()
-            .collect())
-    }
-}
 
 /// Returns the record that an agent publishes for an incident opened by an alert.
 pub fn incident_from_alert(cause: &str) -> IncidentRecord {
@@ -185,8 +145,11 @@ async fn annotates_once_despite_failures_and_restarts() {
     let first = start();
     mock.wait_for_requests("/grafana/api/annotations", 4).await;
     mock.set_down("/grafana", false);
-    eventually("the annotation is written", || !notes().is_empty()).await;
-    eventually("it is on record", || {
+    eventually_within(WAIT_TIMEOUT, "the annotation is written", async || {
+        !notes().is_empty()
+    })
+    .await;
+    eventually_within(WAIT_TIMEOUT, "it is on record", async || {
         folder.path().join("answered.json").exists()
     })
     .await;
@@ -194,7 +157,10 @@ async fn annotates_once_despite_failures_and_restarts() {
     let _second = start();
     publish("bad_deployment").await;
     publish("memory_leak").await;
-    eventually("the other diagnosis is written", || notes().len() >= 2).await;
+    eventually_within(WAIT_TIMEOUT, "the other diagnosis is written", async || {
+        notes().len() >= 2
+    })
+    .await;
     let notes = notes();
     assert_eq!(notes.len(), 2, "{notes:?}");
     assert_eq!(

@@ -4,8 +4,7 @@
 use super::entries::{
     APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval, move_through, move_to, with_low_severity,
 };
-use super::ledger::ScriptedLedger;
-use super::mock::{MockServer, RecordedRequest, eventually};
+use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT};
 use super::slack_shape::{all_text, check_body, find_button_value};
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::{MessageKind, NotificationChannel};
@@ -24,6 +23,7 @@ use picket_core::ledger::EntryState as S;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
+use picket_test_kit::{ScriptedCoordinator, eventually_within};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -72,7 +72,11 @@ pub struct RunningService {
 }
 
 impl RunningService {
-    pub async fn start(settings: &ChatOpsSettings, folder: &Path, ledger: &ScriptedLedger) -> Self {
+    pub async fn start(
+        settings: &ChatOpsSettings,
+        folder: &Path,
+        ledger: &ScriptedCoordinator,
+    ) -> Self {
         let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
         let clocks = ServiceClocks {
             run: clock.clone(),
@@ -116,7 +120,7 @@ async fn reports_approved_action_on_every_channel() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        ScriptedLedger::new(),
+        ScriptedCoordinator::default(),
     );
     ledger.set_stop(false, 4);
     ledger.put(entry_awaiting_approval("act-7"));
@@ -199,7 +203,7 @@ async fn restart_neither_repeats_nor_misses_messages() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        ScriptedLedger::new(),
+        ScriptedCoordinator::default(),
     );
     let settings = settings_with_all_channels(folder.path(), &mock);
     ledger.put(entry_awaiting_approval("act-1"));
@@ -211,7 +215,7 @@ async fn restart_neither_repeats_nor_misses_messages() {
     }
     // A message is recorded only after its response has arrived.
     let told = folder.path().join("state/told.json");
-    eventually("all is noted", || {
+    eventually_within(WAIT_TIMEOUT, "all is noted", async || {
         SentMessageLogFile::open(&told).is_ok_and(|s| {
             s.read(|sent_log| {
                 ["act-1", "act-2", "act-3"].iter().all(|id| {
@@ -230,9 +234,9 @@ async fn restart_neither_repeats_nor_misses_messages() {
     // While the service is stopped, one entry ends, one disappears from the ledger, and one is new.
     // The changes in between are no longer stored.
     ledger.move_entry_to("act-1", S::Denied);
-    ledger.remove_entry("act-2");
+    ledger.lock().entries.remove(&"act-2".into());
     ledger.put(entry_awaiting_approval("act-4"));
-    ledger.compact();
+    ledger.lock().compact();
     let run = RunningService::start(&settings, folder.path(), &ledger).await;
     let updates = mock.wait_for_requests("/api/chat.update", 2).await;
     let texts: Vec<_> = updates.iter().map(|u| all_text(&u.body)).collect();
@@ -270,7 +274,7 @@ async fn failed_channel_does_not_block_others_and_catches_up() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        ScriptedLedger::new(),
+        ScriptedCoordinator::default(),
     );
     mock.set_down("/teams", true);
     mock.set_down("/api", true);
@@ -298,7 +302,7 @@ async fn failed_channel_does_not_block_others_and_catches_up() {
             .iter()
             .any(|s| s.body.to_string().contains(id))
     };
-    eventually("the open question is sent", || {
+    eventually_within(WAIT_TIMEOUT, "the open question is sent", async || {
         is_asked("/teams", "act-2") && is_asked("/api", "act-2")
     })
     .await;
@@ -310,7 +314,7 @@ async fn defers_approval_requests_until_stop_ends() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        ScriptedLedger::new(),
+        ScriptedCoordinator::default(),
     );
     let store = Arc::new(SentMessageLogFile::open(folder.path().join("told.json")).unwrap());
     let queue = Arc::new(ChannelQueue::new(NotificationChannel::Slack, 8));
@@ -338,7 +342,7 @@ async fn defers_approval_requests_until_stop_ends() {
 
 #[tokio::test]
 async fn ignores_stale_change() {
-    let (folder, ledger) = (tempfile::tempdir().unwrap(), ScriptedLedger::new());
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), ScriptedCoordinator::default());
     let store = Arc::new(SentMessageLogFile::open(folder.path().join("told.json")).unwrap());
     let queue = Arc::new(ChannelQueue::new(NotificationChannel::Slack, 8));
     let entry_cache = Arc::new(EntryCache::default());
@@ -395,10 +399,10 @@ impl ChannelSender for FakeChannel {
 }
 
 struct BridgeFixture {
-    ledger: ScriptedLedger,
+    ledger: ScriptedCoordinator,
     queue: Arc<ChannelQueue>,
     channel: FakeChannel,
-    follower: LedgerFollower<ScriptedLedger>,
+    follower: LedgerFollower<ScriptedCoordinator>,
     now: Arc<AtomicI64>,
     worker: JoinHandle<()>,
     _folder: tempfile::TempDir,
@@ -408,7 +412,7 @@ impl BridgeFixture {
     fn new(max: usize) -> Self {
         let (folder, ledger, channel) = (
             tempfile::tempdir().unwrap(),
-            ScriptedLedger::new(),
+            ScriptedCoordinator::default(),
             FakeChannel::default(),
         );
         let store = Arc::new(SentMessageLogFile::open(folder.path().join("told.json")).unwrap());
@@ -460,7 +464,10 @@ impl BridgeFixture {
     }
 
     async fn wait_until_idle(&self) {
-        eventually("the lane is idle", || self.queue.is_idle()).await;
+        eventually_within(WAIT_TIMEOUT, "the lane is idle", async || {
+            self.queue.is_idle()
+        })
+        .await;
     }
 }
 
@@ -538,7 +545,7 @@ async fn sends_all_approval_requests_after_queue_overflow() {
         (7, 7),
         "{asked:?}"
     );
-    assert!(fixture.ledger.full_read_count() > 1);
+    assert!(fixture.ledger.lock().full_reads > 1);
 }
 
 #[tokio::test]

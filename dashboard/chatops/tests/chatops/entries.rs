@@ -11,10 +11,10 @@ use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use std::collections::BTreeMap;
 
+pub use picket_test_kit::{APPROVAL_TTL_MS, move_to};
+
 /// The time at the start of every test.
 pub const START_TIME: Timestamp = Timestamp(1_760_000_000_000);
-/// The default of the `approval_ttl` setting.
-pub const APPROVAL_TTL_MS: i64 = 15 * 60_000;
 
 /// Creates an entry that waits for approval.
 pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
@@ -66,22 +66,6 @@ pub fn entry_awaiting_approval(id: &str) -> LedgerEntry {
         history: vec![(START_TIME, EntryState::AwaitingApproval)],
         deadline: Some(START_TIME.plus_ms(APPROVAL_TTL_MS)),
     }
-}
-
-/// Moves an entry to the next state, as the coordinator would.
-pub fn move_to(mut entry: LedgerEntry, to: EntryState) -> LedgerEntry {
-    let at = entry
-        .history
-        .last()
-        .map_or(START_TIME, |(at, _)| at.plus_ms(1000));
-    entry.state = to;
-    entry.history.push((at, to));
-    entry.deadline = (to == EntryState::AwaitingApproval).then(|| at.plus_ms(APPROVAL_TTL_MS));
-    entry.paging = matches!(
-        to,
-        EntryState::Inconclusive | EntryState::Indeterminate | EntryState::UndoFailed
-    );
-    entry
 }
 
 /// Moves an entry through several states.

@@ -7,7 +7,6 @@ mod channels;
 mod decide;
 mod entries;
 mod guide;
-mod ledger;
 mod message;
 mod mock;
 mod parts;

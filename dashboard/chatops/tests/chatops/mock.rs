@@ -224,12 +224,3 @@ pub fn http_with_short_backoff() -> RetryingHttpClient {
     )
     .unwrap()
 }
-
-/// Polls until a condition is true.
-pub async fn eventually(what: &str, holds: impl Fn() -> bool) {
-    let until = Instant::now() + WAIT_TIMEOUT;
-    while !holds() {
-        assert!(Instant::now() < until, "timed out waiting for: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}

@@ -3,8 +3,7 @@
 
 use super::bridge::settings_with_all_channels;
 use super::entries::START_TIME;
-use super::ledger::ScriptedLedger;
-use super::mock::{MockServer, eventually};
+use super::mock::{MockServer, WAIT_TIMEOUT};
 use super::slack_shape::{all_text, check_body};
 use picket_chatops::approver::ClientsByPerson;
 use picket_chatops::bridge::decide::NotificationChannel;
@@ -13,6 +12,7 @@ use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_core::ids::AgentKind;
 use picket_core::parts::{FailureStreak, Part, PartHealth, PartState};
 use picket_core::ports::{HealthReporter, PortError};
+use picket_test_kit::{ScriptedCoordinator, eventually_within};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -57,7 +57,7 @@ struct RunningService {
 impl RunningService {
     async fn start(folder: &Path, mock: &MockServer, standing: PartHealth) -> Self {
         let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
-        let ledger = ScriptedLedger::new();
+        let ledger = ScriptedCoordinator::default();
         let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
         let clocks = ServiceClocks {
             run: clock.clone(),
@@ -122,7 +122,7 @@ async fn reports_silent_component_once_then_resolves() {
         "picket-part-agent-sre"
     );
     let noted = folder.path().join("state/told-of-parts.json");
-    eventually("all is noted", || {
+    eventually_within(WAIT_TIMEOUT, "all is noted", async || {
         let is_notified = |sent_log: &EntryMessages| {
             sent_log.last_message(NotificationChannel::Slack).is_some()
                 && sent_log.last_message(NotificationChannel::Teams).is_some()
@@ -141,7 +141,7 @@ async fn reports_silent_component_once_then_resolves() {
 
     // A restarted service repeats nothing. Its first message says that the component works again.
     let run = RunningService::start(folder.path(), &mock, PartHealth::Silent).await;
-    eventually("the chat follows the ledger", || {
+    eventually_within(WAIT_TIMEOUT, "the chat follows the ledger", async || {
         matches!(*run.last_outcome.0.lock().unwrap(), Some(Ok(())))
     })
     .await;
@@ -164,9 +164,7 @@ async fn reports_channel_outage_as_own_failure() {
     let (folder, mock) = (tempfile::tempdir().unwrap(), MockServer::start().await);
     mock.set_down("/teams", true);
     let run = RunningService::start(folder.path(), &mock, PartHealth::Silent).await;
-    eventually(
-        "the failure is reported",
-        || matches!(&*run.last_outcome.0.lock().unwrap(), Some(Err(error)) if error.to_string().contains("Teams")),
+    eventually_within(WAIT_TIMEOUT, "the failure is reported", async || matches!(&*run.last_outcome.0.lock().unwrap(), Some(Err(error)) if error.to_string().contains("Teams")),
     )
     .await;
     run.stop().await;

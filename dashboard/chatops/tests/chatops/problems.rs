@@ -3,7 +3,6 @@
 
 use super::bridge::settings_with_all_channels;
 use super::entries::START_TIME;
-use super::ledger::ScriptedLedger;
 use super::mock::MockServer;
 use super::slack_shape::{all_text, check_body};
 use picket_chatops::approver::ClientsByPerson;
@@ -11,6 +10,7 @@ use picket_chatops::bridge::problems::WorkloadProblem;
 use picket_chatops::service::{ChatOps, ServiceClocks};
 use picket_core::ids::ServiceId;
 use picket_core::severity::Severity;
+use picket_test_kit::ScriptedCoordinator;
 use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 
@@ -27,7 +27,7 @@ async fn reports_broken_workload_once_then_resolves() {
         is_over: false,
     };
     let clock: picket_core::time::Clock = Arc::new(|| START_TIME);
-    let ledger = ScriptedLedger::new();
+    let ledger = ScriptedCoordinator::default();
     let approver = ClientsByPerson::new([("kim".to_owned(), ledger.as_person("kim"))]);
     let clocks = ServiceClocks {
         run: clock.clone(),

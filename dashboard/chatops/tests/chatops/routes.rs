@@ -5,7 +5,6 @@ mod coordinator;
 mod rejections;
 
 use super::entries::{APPROVAL_TTL_MS, START_TIME, entry_awaiting_approval};
-use super::ledger::ScriptedLedger;
 use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT, http_with_short_backoff};
 use super::slack_shape::{all_text, check_body, find_button_value};
 use picket_chatops::answers::silence::AlertSilencer;
@@ -30,6 +29,7 @@ use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
 use picket_core::secret::Secret;
 use picket_core::time::Timestamp;
+use picket_test_kit::ScriptedCoordinator;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ fn empty_silences() -> Arc<AlertSilencer> {
 
 /// A server for button clicks with a scripted ledger and a mock of Slack.
 pub struct ButtonServerFixture {
-    pub ledger: ScriptedLedger,
+    pub ledger: ScriptedCoordinator,
     pub slack: MockServer,
     pub entry: LedgerEntry,
     address: SocketAddr,
@@ -66,7 +66,7 @@ impl ButtonServerFixture {
 
     async fn with_limits(bounds: RequestLimits, presses: u32, approve_deadline: Duration) -> Self {
         let (ledger, slack, entry) = (
-            ScriptedLedger::new(),
+            ScriptedCoordinator::default(),
             MockServer::start().await,
             entry_awaiting_approval("act-7"),
         );
@@ -325,7 +325,7 @@ async fn second_click_names_first_approver() {
 #[tokio::test]
 async fn keeps_buttons_for_second_approver() {
     let fixture = ButtonServerFixture::new().await;
-    fixture.ledger.require_two_approvers();
+    fixture.ledger.lock().needs_two_approvers = true;
     assert_ephemeral(
         &fixture
             .click_and_wait("U1KIM", "picket_approve", "1760000000.000101")

@@ -4,12 +4,12 @@ use super::bridge::{
     BOT_TOKEN, ROUTING_KEY, RunningService, SIGNING_SECRET, settings_with_all_channels,
 };
 use super::entries::{START_TIME, entry_awaiting_approval};
-use super::ledger::ScriptedLedger;
 use super::mock::MockServer;
 use picket_chatops::slack::client::SlackTransport;
 use picket_chatops::slack::signature::sign;
 use picket_core::ledger::EntryState;
 use picket_core::secret::Secret;
+use picket_test_kit::ScriptedCoordinator;
 use serde_json::json;
 use std::io::Write;
 use std::sync::{Arc, Mutex};
@@ -53,7 +53,7 @@ async fn logs_contain_no_secrets() {
     let (folder, mock, ledger) = (
         tempfile::tempdir().unwrap(),
         MockServer::start().await,
-        ScriptedLedger::new(),
+        ScriptedCoordinator::default(),
     );
     let mut settings = settings_with_all_channels(folder.path(), &mock);
     settings.teams.webhook = Secret::new(mock.url("/teams/workflow-secret"));

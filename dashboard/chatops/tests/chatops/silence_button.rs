@@ -1,11 +1,11 @@
 //! Tests the button that silences alerts, from the diagnosis to the Alertmanager: the service as it
 //! runs in production, a mock of Slack and a real Alertmanager.
 
-use super::answers::{AlertmanagerProcess, InMemoryBus, incident_from_alert, service_for_alert};
-use super::ledger::ScriptedLedger;
+use super::answers::{AlertmanagerProcess, incident_from_alert, service_for_alert};
 use super::mock::{MockServer, RecordedRequest, WAIT_TIMEOUT};
 use super::slack_shape::{all_text, check_body, find_button_value};
 use picket_adapters::clock::wall_clock;
+use picket_adapters::in_memory::InMemoryBus;
 use picket_chatops::answers::answerer::NotifierIntervals;
 use picket_chatops::answers::settings::SilenceSettings;
 use picket_chatops::approver::ClientsByPerson;
@@ -17,6 +17,7 @@ use picket_chatops::slack::signature::sign;
 use picket_core::ids::Principal;
 use picket_core::ports::Bus as _;
 use picket_core::secret::Secret;
+use picket_test_kit::ScriptedCoordinator;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -103,7 +104,7 @@ async fn button_silences_alerts() {
         ..SilenceSettings::default()
     }];
 
-    let ledger = ScriptedLedger::new();
+    let ledger = ScriptedCoordinator::default();
     let clocks = ServiceClocks {
         run: Arc::new(wall_clock),
         wall: Arc::new(wall_clock),

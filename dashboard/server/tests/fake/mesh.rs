@@ -1,11 +1,12 @@
 //! The dashboard's surroundings. The real state machine keeps roles and the policy, and the store is
 //! real. The ledger is a fake, so that a test can put entries into any state.
 
-use super::{FakeBus, FakeCoordinator, now};
+use super::{now, scripted_coordinator};
 use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use futures::future::BoxFuture;
+use picket_adapters::in_memory::InMemoryBus;
 use picket_core::access::{RolesView, User, UserKind};
 use picket_core::config::StoreSettings;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry};
@@ -19,18 +20,20 @@ use picket_sign_in::api::Session;
 use picket_sign_in::client::{SessionError, SignIn};
 use picket_state_machine::{InMemoryCoordinator, Settings};
 use picket_store::{
-    BatchJournal, LedgerAndBusReader, RecordBatch, Retention, SqliteStore, StoreRequest,
-    StoreResponse, StoreService,
+    BatchJournal, LedgerAndBusReader, Retention, SqliteStore, StoreRequest, StoreResponse,
+    StoreService,
 };
+use picket_test_kit::ScriptedCoordinator;
 use std::future::ready;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 pub struct FakeMesh {
-    pub ledger: Arc<FakeCoordinator>,
-    pub bus: Arc<FakeBus>,
+    pub ledger: ScriptedCoordinator,
+    pub bus: InMemoryBus,
     pub rules: InMemoryCoordinator,
     pub store: Arc<StoreService<SqliteStore>>,
+    pub is_bus_down: AtomicBool,
     pub is_store_down: AtomicBool,
     /// Every command that the dashboard has sent, with its sender.
     pub sent: Mutex<Vec<(Principal, Command)>>,
@@ -61,10 +64,11 @@ impl FakeMesh {
         );
         let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
         Arc::new(Self {
-            ledger: FakeCoordinator::new(),
-            bus: Arc::default(),
+            ledger: scripted_coordinator(),
+            bus: InMemoryBus::default(),
             rules: InMemoryCoordinator::new(Settings::default(), key, Arc::new(now)),
             store: Arc::new(store),
+            is_bus_down: AtomicBool::new(false),
             is_store_down: AtomicBool::new(false),
             sent: Mutex::default(),
             follower: tokio::sync::Mutex::default(),
@@ -72,15 +76,10 @@ impl FakeMesh {
         })
     }
 
-    /// Does one step of the recorder. It fails while a test has taken the bus down.
+    /// Does one step of the recorder. It fails while a test has taken the coordinator down.
     pub async fn record(&self) {
         let mut follower = self.follower.lock().await;
-        let entries = self.ledger.entries(usize::MAX).await.unwrap();
-        self.store
-            .write(RecordBatch::from_entries(&entries))
-            .await
-            .unwrap();
-        _ = follower.step(&*self.ledger, &*self.bus, &*self.store).await;
+        _ = follower.step(&self.ledger, &self.bus, &*self.store).await;
     }
 
     /// Sends a command to the state machine directly.
@@ -155,6 +154,10 @@ impl Mesh for FakeMesh {
     }
 
     fn latest<'a>(&'a self, prefix: &'a str, since: u64) -> Call<'a, Vec<TopicValue>> {
+        if self.is_bus_down.load(Ordering::SeqCst) {
+            let (what, why) = ("the bus".to_owned(), "no server answers".to_owned());
+            return Box::pin(ready(Err(PortError::Unavailable { what, why })));
+        }
         Box::pin(self.bus.latest(prefix, since))
     }
 

@@ -1,6 +1,7 @@
 //! Sample incidents and entries as the pipeline and the coordinator would create them.
 
-use super::{FakeBus, fencing_token, namespace_scope, now};
+use super::{fencing_token, namespace_scope, now};
+use picket_adapters::in_memory::InMemoryBus;
 use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
@@ -21,7 +22,7 @@ pub fn service_id(name: &str) -> ServiceId {
     ServiceId::new("east", "shop", name)
 }
 
-pub async fn publish_incident(bus: &FakeBus, record: &IncidentRecord) {
+pub async fn publish_incident(bus: &InMemoryBus, record: &IncidentRecord) {
     bus.put(
         &IncidentRecord::topic(&record.incident.id),
         serde_json::to_vec(record).unwrap(),
@@ -30,7 +31,7 @@ pub async fn publish_incident(bus: &FakeBus, record: &IncidentRecord) {
     .unwrap();
 }
 
-pub async fn publish_freshness(bus: &FakeBus) {
+pub async fn publish_freshness(bus: &InMemoryBus) {
     for cluster in ["east", "west"] {
         bus.put(
             &Freshness::topic(&cluster.into()),

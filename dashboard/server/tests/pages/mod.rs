@@ -482,7 +482,7 @@ async fn first_load_is_under_700_kb_and_the_second_is_cached() {
 #[tokio::test]
 async fn only_the_silent_cluster_shows_a_gap() {
     let running = fake::start_dashboard().await;
-    running.coordinator.join_west(600_000);
+    running.join_west(600_000);
     let gap = "No report has arrived for 10 min";
     let clusters = wait_for(&running, "", "/api/clusters", gap).await;
     let clusters: Vec<Value> = serde_json::from_str(&clusters).unwrap();

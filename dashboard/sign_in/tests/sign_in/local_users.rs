@@ -1,9 +1,10 @@
 //! Tests the first admin, passwords and sessions.
 
-use crate::mesh::{Mesh, PASSWORD, eventually, operator};
+use crate::mesh::{Mesh, PASSWORD, operator};
 use picket_core::access::{AccessChange, Binding, Role};
 use picket_core::ids::{AgentKind, Principal};
 use picket_sign_in::{FIRST_ADMIN_LINK_FILE, api, secret};
+use picket_test_kit::eventually;
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt as _;

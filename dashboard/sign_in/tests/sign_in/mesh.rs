@@ -16,13 +16,14 @@ use picket_sign_in::client::{SignIn as _, SignInClient};
 use picket_sign_in::listen::{self, Identify};
 use picket_sign_in::{ServiceSettings, SignInService, api, router};
 use picket_state_machine::Settings;
+use picket_test_kit::eventually;
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -36,17 +37,6 @@ async fn bind() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     (listener, address)
-}
-
-pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let mut beat = tokio::time::interval(Duration::from_millis(100));
-    let wait = async {
-        while !holds().await {
-            beat.tick().await;
-        }
-    };
-    let waited = tokio::time::timeout(Duration::from_secs(60), wait).await;
-    waited.expect(what);
 }
 
 pub fn operator() -> Principal {

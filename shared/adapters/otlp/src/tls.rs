@@ -1,6 +1,7 @@
 //! TLS for the gateway: the server certificate, and a listener that accepts only TLS connections.
 
 use axum::serve::Listener;
+use picket_listener::{HandshakeError, Incoming, ListenerSettings, Slot, TlsStream};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -11,10 +12,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
+use tokio::net::TcpListener;
 
 /// Minimum time between two checks for a changed certificate or key file.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -158,9 +156,7 @@ fn crypto_provider() -> CryptoProvider {
 /// Returns connections after a successful handshake. Handshakes run concurrently, so a slow one
 /// does not block the others.
 pub(super) struct TlsListener {
-    listener: TcpListener,
-    acceptor: TlsAcceptor,
-    handshakes: JoinSet<Result<(TlsStream<TcpStream>, SocketAddr), String>>,
+    listener: picket_listener::TlsListener<Result<(TlsStream, SocketAddr), String>>,
     logged_at: Option<Instant>,
 }
 
@@ -174,10 +170,13 @@ impl TlsListener {
             .with_no_client_auth()
             .with_cert_resolver(certificate);
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        let settings = ListenerSettings {
+            no_delay: false,
+            on_accept_error,
+            ..ListenerSettings::new(HANDSHAKES_MAX, HANDSHAKE_DEADLINE)
+        };
         Ok(Self {
-            listener,
-            acceptor: TlsAcceptor::from(Arc::new(config)),
-            handshakes: JoinSet::new(),
+            listener: picket_listener::TlsListener::new(listener, Arc::new(config), settings),
             logged_at: None,
         })
     }
@@ -197,21 +196,16 @@ impl TlsListener {
 }
 
 impl Listener for TlsListener {
-    type Io = TlsStream<TcpStream>;
+    type Io = TlsStream;
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Self::Io, Self::Addr) {
         loop {
-            tokio::select! {
-                (stream, sender) = Listener::accept(&mut self.listener), if self.handshakes.len() < HANDSHAKES_MAX => {
-                    let acceptor = self.acceptor.clone();
-                    self.handshakes.spawn(handshake(acceptor, stream, sender));
-                }
-                Some(done) = self.handshakes.join_next() => match done {
-                    Ok(Ok(connection)) => return connection,
-                    Ok(Err(why)) => self.report_failure(&why),
-                    Err(error) => self.report_failure(&error.to_string()),
-                },
+            let admit = |incoming, slot| Some(handshake(incoming, slot));
+            match self.listener.serve_until_task_ends(admit).await {
+                Ok(Ok(connection)) => return connection,
+                Ok(Err(why)) => self.report_failure(&why),
+                Err(error) => self.report_failure(&error.to_string()),
             }
         }
     }
@@ -221,16 +215,28 @@ impl Listener for TlsListener {
     }
 }
 
-async fn handshake(
-    acceptor: TlsAcceptor,
-    stream: TcpStream,
-    sender: SocketAddr,
-) -> Result<(TlsStream<TcpStream>, SocketAddr), String> {
-    match tokio::time::timeout(HANDSHAKE_DEADLINE, acceptor.accept(stream)).await {
-        Ok(Ok(stream)) => Ok((stream, sender)),
-        Ok(Err(error)) => Err(format!("{sender}: {error}{}", handshake_error_hint(&error))),
-        Err(_) => Err(format!("{sender}: timed out")),
+async fn handshake(incoming: Incoming, _slot: Slot) -> Result<(TlsStream, SocketAddr), String> {
+    let sender = incoming.from;
+    match incoming.handshake().await {
+        Ok(stream) => Ok((stream, sender)),
+        Err(HandshakeError::Failed(error)) => {
+            Err(format!("{sender}: {error}{}", handshake_error_hint(&error)))
+        }
+        Err(HandshakeError::TimedOut) => Err(format!("{sender}: timed out")),
     }
+}
+
+/// Does what axum does on the gateway's ports without TLS.
+fn on_accept_error(error: &std::io::Error) -> Duration {
+    use std::io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
+    if matches!(
+        error.kind(),
+        ConnectionAborted | ConnectionRefused | ConnectionReset
+    ) {
+        return Duration::ZERO;
+    }
+    tracing::error!("accept error: {error}");
+    Duration::from_secs(1)
 }
 
 /// Returns a hint about the sender's settings, if the error indicates what is wrong.

@@ -15,23 +15,22 @@ use picket_adapters::in_memory::{InMemoryAuditLog, InMemoryLockServer, InMemoryO
 use picket_adapters::journal::FileJournal;
 use picket_core::action::{Action, Digest, Remediation};
 use picket_core::claim::{ClaimBody, ClaimConfirmation, ClaimRequest, ClaimedAction};
-use picket_core::coordination::{
-    Answer, Command, CoordinatorStatus, LedgerChange, LedgerEntry, StopView, WatchPage,
-};
+use picket_core::coordination::{Answer, Command, LedgerEntry, StopView};
 use picket_core::ids::{AgentKind, EntryId, RequestId, ServiceId};
 use picket_core::ledger::EntryState;
-use picket_core::limits::{LimitRule, Violation};
+use picket_core::limits::LimitRule;
 use picket_core::outcome::{ObjectRef, Receipt, Report};
 use picket_core::permit::{Permit, PermitBody};
 use picket_core::ports::{
-    ActionEffectStatus, AuditLog as _, Coordinator, OuterLock as _, PortError, PortResult,
-    RemediationExecutor, TargetSnapshot,
+    ActionEffectStatus, AuditLog as _, OuterLock as _, PortError, PortResult, RemediationExecutor,
+    TargetSnapshot,
 };
 use picket_core::proposal::{Proposal, Work};
-use picket_core::restore::{JournaledAct, RestoreView};
+use picket_core::restore::RestoreView;
 use picket_core::scope::{FencingToken, Scope};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
+use picket_test_kit::{Ledger, ScriptedCoordinator, refusal};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -109,76 +108,68 @@ enum ClaimResponse {
 }
 
 #[derive(Default)]
-struct FakeLedger {
-    entries: BTreeMap<EntryId, FakeEntry>,
-    changes: Vec<(EntryId, EntryState)>,
-    claims: ClaimResponse,
+struct Claims {
+    response: ClaimResponse,
     granted: BTreeMap<EntryId, RequestId>,
-    epochs: u64,
-    stop: StopView,
-    restore: Option<RestoreView>,
-    restore_epoch: u64,
-    backup_revision: u64,
-    uploaded: Vec<JournaledAct>,
-    longest_wait_ms: u64,
 }
 
-struct FakeEntry {
-    permit: Permit,
-    state: EntryState,
-    claim: Option<ClaimRequest>,
-    report: Option<Report>,
-    fenced: bool,
-}
-
-impl FakeLedger {
-    fn set_entry_state(&mut self, id: &EntryId, state: EntryState) {
-        self.entries
-            .get_mut(id)
-            .expect("the entry must be in the fake ledger")
-            .state = state;
-        self.changes.push((id.clone(), state));
+fn permitted_entry(permit: &Permit) -> LedgerEntry {
+    let body = &permit.body;
+    LedgerEntry {
+        id: body.entry.clone(),
+        state: EntryState::Permitted,
+        parent: None,
+        child: None,
+        work: body.work.clone(),
+        digest: body.digest.clone(),
+        proposal: sample_proposal(),
+        severity: Severity::Three,
+        cost_pods: 1,
+        violations: Vec::new(),
+        approved_by: None,
+        first_approved_by: None,
+        by_others: None,
+        preview: None,
+        tokens: body.tokens.clone(),
+        actuator_epoch: None,
+        claim: None,
+        fenced: false,
+        asked: None,
+        report: None,
+        outcome: None,
+        paging: false,
+        history: Vec::new(),
+        deadline: None,
     }
+}
 
-    fn entry(&self, id: &EntryId, state: EntryState) -> LedgerEntry {
-        let known = &self.entries[id];
-        let body = &known.permit.body;
-        LedgerEntry {
-            id: id.clone(),
-            state,
-            parent: None,
-            child: None,
-            work: body.work.clone(),
-            digest: body.digest.clone(),
-            proposal: sample_proposal(),
-            severity: Severity::Three,
-            cost_pods: 1,
-            violations: Vec::new(),
-            approved_by: None,
-            first_approved_by: None,
-            by_others: None,
-            preview: None,
-            tokens: body.tokens.clone(),
-            actuator_epoch: None,
-            claim: known
-                .claim
-                .clone()
-                .filter(|_| state != EntryState::Permitted),
-            fenced: known.fenced,
-            asked: None,
-            report: known.report.clone(),
-            outcome: None,
-            paging: false,
-            history: Vec::new(),
-            deadline: None,
+fn actuator_epoch(ledger: &mut Ledger) -> &mut u64 {
+    ledger
+        .status
+        .actuator_epochs
+        .entry("east".into())
+        .or_default()
+}
+
+fn record_call(calls: &Mutex<Vec<String>>, locks: &InMemoryLockServer, what: &str) {
+    let holder = locks.holder(&scope()).map_or("unlocked", |holder| {
+        if holder.starts_with("picket/") {
+            "locked"
+        } else {
+            "foreign"
         }
-    }
+    });
+    calls.lock().unwrap().push(format!("{what}, {holder}"));
 }
+
+type TestActuator =
+    Actuator<ScriptedCoordinator, FakePorts, InMemoryAuditLog, FileJournal, InMemoryOuterLock>;
 
 /// A fake coordinator, target and lock server that record their calls in order.
 #[derive(Clone)]
 struct FakePorts {
-    ledger: Arc<Mutex<FakeLedger>>,
+    ledger: ScriptedCoordinator,
+    claims: Arc<Mutex<Claims>>,
     calls: Arc<Mutex<Vec<String>>>,
     now_ms: Arc<AtomicU64>,
     locks: InMemoryLockServer,
@@ -201,10 +192,24 @@ impl FakePorts {
     fn new() -> Self {
         let now_ms = Arc::new(AtomicU64::new(1_000_000));
         let read = Arc::clone(&now_ms);
+        let locks = InMemoryLockServer::new(Arc::new(move || read.load(Ordering::SeqCst)));
+        let (calls, claims) = (Arc::<Mutex<_>>::default(), Arc::<Mutex<_>>::default());
+        let shared = (calls.clone(), locks.clone(), claims.clone());
+        let read = Arc::clone(&now_ms);
+        let ledger = ScriptedCoordinator::answering(move |ledger, (_, id, command)| {
+            let (calls, locks, claims) = &shared;
+            answer(ledger, claims, id, command, |what| {
+                record_call(calls, locks, what)
+            })
+        })
+        .before_status(move |ledger| {
+            ledger.status.now = Timestamp(read.load(Ordering::SeqCst).cast_signed());
+        });
         Self {
-            ledger: Arc::default(),
-            calls: Arc::default(),
-            locks: InMemoryLockServer::new(Arc::new(move || read.load(Ordering::SeqCst))),
+            ledger,
+            claims,
+            calls,
+            locks,
             now_ms,
             audit: InMemoryAuditLog::default(),
             journal: Arc::new(tempfile::tempdir().unwrap()),
@@ -218,42 +223,31 @@ impl FakePorts {
     }
 
     fn add_permit(&self, entry: &str, namespace: &str) {
-        let mut ledger = self.ledger.lock().unwrap();
-        let known = FakeEntry {
-            permit: permit(entry, namespace),
-            state: EntryState::Permitted,
-            claim: None,
-            report: None,
-            fenced: false,
-        };
-        ledger.entries.insert(entry.into(), known);
-        ledger.changes.push((entry.into(), EntryState::Permitted));
+        self.add_signed_permit(permit(entry, namespace));
+    }
+
+    fn add_signed_permit(&self, permit: Permit) {
+        self.ledger
+            .lock()
+            .put(permitted_entry(&permit), Some(permit));
     }
 
     fn set_entry_state(&self, entry: &str, state: EntryState) {
         self.ledger
             .lock()
-            .unwrap()
-            .set_entry_state(&entry.into(), state);
+            .update(&entry.into(), |entry| entry.state = state);
     }
 
-    fn set_claim_response(&self, claims: ClaimResponse) {
-        self.ledger.lock().unwrap().claims = claims;
+    fn set_claim_response(&self, response: ClaimResponse) {
+        self.claims.lock().unwrap().response = response;
     }
 
     fn entry_state(&self, entry: &str) -> EntryState {
-        self.ledger.lock().unwrap().entries[&EntryId::from(entry)].state
+        self.ledger.entry(entry).state
     }
 
     fn record_call(&self, what: &str) {
-        let holder = self.locks.holder(&scope()).map_or("unlocked", |holder| {
-            if holder.starts_with("picket/") {
-                "locked"
-            } else {
-                "foreign"
-            }
-        });
-        self.calls.lock().unwrap().push(format!("{what}, {holder}"));
+        record_call(&self.calls, &self.locks, what);
     }
 
     /// Returns the recorded calls and clears them.
@@ -265,7 +259,7 @@ impl FakePorts {
         self.now_ms.fetch_add(ms, Ordering::SeqCst);
     }
 
-    fn actuator(&self) -> Actuator<Self, Self, InMemoryAuditLog, FileJournal, InMemoryOuterLock> {
+    fn actuator(&self) -> TestActuator {
         let settings = ActuatorSettings {
             cluster: "east".into(),
             key: signing_key().verifying_key(),
@@ -277,7 +271,7 @@ impl FakePorts {
         };
         let journal = FileJournal::open(self.journal.path()).unwrap();
         let ports = ActuatorPorts {
-            coordinator: self.clone(),
+            coordinator: self.ledger.clone(),
             executor: self.clone(),
             audit: self.audit.clone(),
             journal,
@@ -292,10 +286,7 @@ impl FakePorts {
         )
     }
 
-    async fn step(
-        &self,
-        actuator: &mut Actuator<Self, Self, InMemoryAuditLog, FileJournal, InMemoryOuterLock>,
-    ) -> PortResult<()> {
+    async fn step(&self, actuator: &mut TestActuator) -> PortResult<()> {
         let now_ms = Arc::clone(&self.now_ms);
         actuator
             .step(
@@ -316,63 +307,32 @@ impl FakePorts {
     }
 }
 
-impl Coordinator for FakePorts {
-    async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
-        match &command {
-            Command::Register | Command::UploadJournal { .. } => {}
-            Command::Claim { .. } => self.record_call("claim"),
-            Command::Report { .. } => self.record_call("report"),
-            Command::FenceRaised { .. } => self.record_call("fences raised"),
-            Command::Withdraw { why, .. } => self.record_call(&format!("withdraw ({why})")),
-            other => panic!("unexpected command {other:?}"),
+/// The coordinator's script.
+fn answer(
+    ledger: &mut Ledger,
+    claims: &Mutex<Claims>,
+    request_id: RequestId,
+    command: Command,
+    record_call: impl Fn(&str),
+) -> PortResult<Answer> {
+    match command {
+        Command::Register => {
+            *actuator_epoch(ledger) += 1;
+            let epoch = *actuator_epoch(ledger);
+            return Ok(Answer::Epoch { epoch });
         }
-        let mut ledger = self.ledger.lock().unwrap();
-        match command {
-            Command::Claim { claim } => {
-                // Like the real coordinator, the fake confirms a repeated claim only if it equals
-                // the request that was granted.
-                let granted = ledger.granted.get(&claim.entry);
-                if ledger.claims == ClaimResponse::Refused
-                    || granted.is_some_and(|id| *id != request_id)
-                {
-                    return Ok(Answer::Refused {
-                        violations: vec![Violation::new(LimitRule::Cooldown, None, "too soon")],
-                    });
-                }
-                if ledger.claims != (ClaimResponse::Unanswered { committed: false }) {
-                    ledger.entries.get_mut(&claim.entry).unwrap().claim = Some(claim.clone());
-                    ledger.set_entry_state(&claim.entry, EntryState::Claimed);
-                    ledger.granted.insert(claim.entry.clone(), request_id);
-                }
-                if ledger.claims != ClaimResponse::Confirmed {
-                    return Err(PortError::Timeout {
-                        what: "claim".into(),
-                    });
-                }
-                let body = ClaimBody {
-                    entry: claim.entry,
-                    digest: claim.digest,
-                    actuator_epoch: claim.actuator_epoch,
-                    claimed_at: Timestamp(0),
-                    act_deadline: Timestamp(30_000),
-                    token: FencingToken(3),
-                };
-                Ok(Answer::Claimed {
-                    confirmation: ClaimConfirmation::sign(body, &signing_key()),
-                })
+        Command::Claim { claim } => {
+            record_call("claim");
+            return answer_claim(ledger, &mut claims.lock().unwrap(), request_id, claim);
+        }
+        Command::Report { entry, report, .. } => {
+            record_call("report");
+            if !ledger.entries.contains_key(&entry) {
+                return Ok(refusal(LimitRule::NotAllowed, "not in the ledger"));
             }
-            Command::Report { entry, report, .. } => {
-                let Some(known) = ledger.entries.get_mut(&entry) else {
-                    return Ok(Answer::Refused {
-                        violations: vec![Violation::new(
-                            LimitRule::NotAllowed,
-                            None,
-                            "not in the ledger",
-                        )],
-                    });
-                };
+            ledger.update(&entry, |known| {
                 known.fenced = report.is_fenced();
-                let state = match (known.state, &report) {
+                known.state = match (known.state, &report) {
                     (EntryState::Claimed, Report::Applied { .. }) => EntryState::Observing,
                     (EntryState::Claimed, Report::NoEffect { .. }) => EntryState::Failed,
                     (EntryState::Claimed, Report::CannotTell { .. }) => EntryState::Indeterminate,
@@ -380,94 +340,61 @@ impl Coordinator for FakePorts {
                     (state, _) => state,
                 };
                 known.report = Some(report);
-                ledger.set_entry_state(&entry, state);
-                Ok(Answer::Done)
-            }
-            Command::Withdraw { entry, .. } => {
-                ledger.set_entry_state(&entry, EntryState::Cancelled);
-                Ok(Answer::Done)
-            }
-            Command::FenceRaised { stop_epoch, .. } => {
-                assert_eq!(stop_epoch, ledger.stop.epoch);
-                ledger.stop.fences_missing.clear();
-                Ok(Answer::Done)
-            }
-            Command::UploadJournal { acts, last, .. } => {
-                ledger.uploaded.extend(acts);
-                if let Some(restore) = ledger.restore.as_mut().filter(|_| last) {
-                    restore.journals_missing.clear();
-                }
-                Ok(Answer::Done)
-            }
-            _ => {
-                ledger.epochs += 1;
-                Ok(Answer::Epoch {
-                    epoch: ledger.epochs,
-                })
+            });
+        }
+        Command::Withdraw { entry, why, .. } => {
+            record_call(&format!("withdraw ({why})"));
+            ledger.update(&entry, |known| known.state = EntryState::Cancelled);
+        }
+        Command::FenceRaised { stop_epoch, .. } => {
+            record_call("fences raised");
+            assert_eq!(stop_epoch, ledger.status.stop.epoch);
+            ledger.status.stop.fences_missing.clear();
+        }
+        Command::UploadJournal { last, .. } => {
+            if let Some(restore) = ledger.status.restore.as_mut().filter(|_| last) {
+                restore.journals_missing.clear();
             }
         }
+        other => panic!("unexpected command {other:?}"),
     }
+    Ok(Answer::Done)
+}
 
-    async fn status(&self) -> PortResult<CoordinatorStatus> {
-        let ledger = self.ledger.lock().unwrap();
-        Ok(CoordinatorStatus {
-            leases_total: 0,
-            actuator_epochs: BTreeMap::from([("east".into(), ledger.epochs)]),
-            policy_version: 0,
-            backup_revision: ledger.backup_revision,
-            holds: Default::default(),
-            restore: ledger.restore.clone(),
-            fleet: Default::default(),
-            now: Timestamp(self.now_ms.load(Ordering::SeqCst).cast_signed()),
-            revision: ledger.changes.len() as u64,
-            leader: Some(1),
-            restore_epoch: ledger.restore_epoch,
-            demonstration: false,
-            stop: ledger.stop.clone(),
-            phases: BTreeMap::new(),
-            leases: Vec::new(),
-            violations: BTreeMap::new(),
-            report_age_ms: Default::default(),
-            facts_age_ms: BTreeMap::new(),
-            breakers: BTreeMap::new(),
-        })
+fn answer_claim(
+    ledger: &mut Ledger,
+    claims: &mut Claims,
+    request_id: RequestId,
+    claim: ClaimRequest,
+) -> PortResult<Answer> {
+    // Like the real coordinator, the fake confirms a repeated claim only if it equals the request
+    // that was granted.
+    let granted = claims.granted.get(&claim.entry);
+    if claims.response == ClaimResponse::Refused || granted.is_some_and(|id| *id != request_id) {
+        return Ok(refusal(LimitRule::Cooldown, "too soon"));
     }
-
-    async fn entries(&self, settled_max: usize) -> PortResult<Vec<LedgerEntry>> {
-        let ledger = self.ledger.lock().unwrap();
-        let entries = ledger
-            .entries
-            .iter()
-            .map(|(id, known)| ledger.entry(id, known.state));
-        Ok(entries
-            .filter(|e| settled_max > 0 || !e.is_over())
-            .collect())
-    }
-
-    async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
-        let mut ledger = self.ledger.lock().unwrap();
-        ledger.longest_wait_ms = ledger.longest_wait_ms.max(wait_ms);
-        let changes = ledger
-            .changes
-            .iter()
-            .zip(1_u64..)
-            .filter(|(_, at)| *at > revision);
-        let changes = changes.map(|((id, state), revision)| {
-            let permit =
-                (*state == EntryState::Permitted).then(|| ledger.entries[id].permit.clone());
-            LedgerChange {
-                revision,
-                entry: ledger.entry(id, *state),
-                permit,
-            }
+    if claims.response != (ClaimResponse::Unanswered { committed: false }) {
+        ledger.update(&claim.entry, |known| {
+            (known.state, known.claim) = (EntryState::Claimed, Some(claim.clone()));
         });
-        Ok(WatchPage {
-            now: None,
-            changes: changes.collect(),
-            revision: ledger.changes.len() as u64,
-            compacted: false,
-        })
+        claims.granted.insert(claim.entry.clone(), request_id);
     }
+    if claims.response != ClaimResponse::Confirmed {
+        return Err(PortError::Timeout {
+            what: "claim".into(),
+        });
+    }
+    let body = ClaimBody {
+        entry: claim.entry,
+        digest: claim.digest,
+        actuator_epoch: claim.actuator_epoch,
+        claimed_at: Timestamp(0),
+        act_deadline: Timestamp(30_000),
+        token: FencingToken(3),
+    };
+    Ok(Answer::Claimed {
+        confirmation: ClaimConfirmation::sign(body, &signing_key()),
+    })
 }
 
 impl RemediationExecutor for FakePorts {

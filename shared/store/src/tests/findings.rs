@@ -1,6 +1,6 @@
 //! The conformance tests for findings.
 
-use super::owner::FakeLedger;
+use super::owner::ledger_with;
 use super::records::{FIRST_RECORD_MS, decision_batch};
 use super::{DAY_MS, new_store_service, open_store, uniform_retention};
 use crate::{
@@ -82,10 +82,7 @@ pub async fn run_findings_suite(place: &str) {
     bus.put("finding.east.secops.1", b"no page".to_vec())
         .await
         .unwrap();
-    let ledger = FakeLedger {
-        entries: Vec::new(),
-        changes_from: 0,
-    };
+    let ledger = ledger_with(Vec::new());
     let mut reader = LedgerAndBusReader::default();
     reader.step(&ledger, &bus, &owner).await.unwrap();
     assert_eq!(stored(&owner, FindingQuery::default()).await, records);

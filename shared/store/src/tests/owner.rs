@@ -1,109 +1,34 @@
-//! Tests the copying of records into the store, with a fake ledger, a fake bus, and a database that
-//! stops and restarts.
+//! Tests the copying of records into the store, with a scripted ledger and a database that stops
+//! and restarts.
 
 use super::records::{FIRST_RECORD_MS, sample_entry, sample_incident};
 use super::server::PostgresServer;
 use super::{DAY_MS, new_store_service, open_store};
 use crate::{LedgerAndBusReader, SqliteStore, Store, StoreRequest, StoreResponse, StoreService};
-use picket_core::action::Digest;
-use picket_core::coordination::{
-    Answer as Decided, Command, CoordinatorStatus, LedgerChange, LedgerEntry, WatchPage,
-};
-use picket_core::ids::RequestId;
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::coordination::LedgerEntry;
 use picket_core::incident_record::IncidentRecord;
-use picket_core::ports::{
-    Bus, Coordinator, Delivery, PortError, PortResult, Subscription, TopicValue,
-};
-use picket_core::signal::SignalBatch;
+use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
+use picket_test_kit::ScriptedCoordinator;
 use std::sync::Arc;
 
-/// A ledger that has compacted its changes before revision `changes_from`.
-pub struct FakeLedger {
-    pub entries: Vec<LedgerEntry>,
-    pub changes_from: u64,
+/// Returns a ledger that panics on a command and on a read of its status.
+pub fn ledger_with(entries: Vec<LedgerEntry>) -> ScriptedCoordinator {
+    let ledger = ScriptedCoordinator::answering(|_, _| panic!("the store changes nothing"));
+    entries.into_iter().for_each(|entry| ledger.put(entry));
+    ledger.before_status(|_| panic!("the store does not ask for the status"))
 }
 
-impl Coordinator for FakeLedger {
-    async fn submit(&self, _: RequestId, _: Command) -> PortResult<Decided> {
-        Err(PortError::refused(
-            "the ledger",
-            "the store changes nothing",
-        ))
+async fn bus_with(records: Vec<IncidentRecord>) -> InMemoryBus {
+    let bus = InMemoryBus::default();
+    for record in records {
+        let topic = IncidentRecord::topic(&record.incident.id);
+        bus.put(&topic, serde_json::to_vec(&record).unwrap())
+            .await
+            .unwrap();
     }
-
-    async fn status(&self) -> PortResult<CoordinatorStatus> {
-        Err(PortError::refused(
-            "the ledger",
-            "the store does not ask for it",
-        ))
-    }
-
-    async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
-        Ok(self.entries.clone())
-    }
-
-    async fn watch(&self, revision: u64, _: u64) -> PortResult<WatchPage> {
-        let newest = self.entries.len() as u64;
-        let compacted = revision < self.changes_from || revision > newest;
-        let numbered = self
-            .entries
-            .iter()
-            .cloned()
-            .zip(1..)
-            .filter(|(_, number)| !compacted && *number > revision);
-        let changes = numbered
-            .map(|(entry, revision)| LedgerChange {
-                revision,
-                entry,
-                permit: None,
-            })
-            .collect();
-        Ok(WatchPage {
-            now: None,
-            changes,
-            revision: newest,
-            compacted,
-        })
-    }
-}
-
-/// A bus that holds the latest message of each topic.
-struct FakeBus(Vec<IncidentRecord>);
-
-impl Bus for FakeBus {
-    async fn publish(&self, _: &SignalBatch, _: &Digest) -> PortResult<()> {
-        Ok(())
-    }
-
-    async fn pull(&self, _: &Subscription, _: usize, _: u64) -> PortResult<Vec<Delivery>> {
-        Ok(Vec::new())
-    }
-
-    async fn acknowledge(&self, _: &Subscription, _: u64) -> PortResult<()> {
-        Ok(())
-    }
-
-    async fn put(&self, _: &str, _: Vec<u8>) -> PortResult<()> {
-        Ok(())
-    }
-
-    async fn latest(&self, _: &str, since: u64) -> PortResult<Vec<TopicValue>> {
-        let words = self
-            .0
-            .iter()
-            .zip(1..)
-            .filter(|(_, revision)| *revision > since);
-        let value = |record: &IncidentRecord| serde_json::to_vec(record).unwrap();
-        let topic = |record: &IncidentRecord| IncidentRecord::topic(&record.incident.id);
-        Ok(words
-            .map(|(record, revision)| TopicValue {
-                topic: topic(record),
-                value: value(record),
-                revision,
-            })
-            .collect())
-    }
+    bus
 }
 
 async fn describe_shadowed_actions<S: Store>(owner: &StoreService<S>) -> Vec<String> {
@@ -132,23 +57,18 @@ async fn keeps_decisions_after_ledger_compaction() {
     );
     let owner = new_store_service(store, &folder.path().join("journal"));
     let mut follower = LedgerAndBusReader::default();
-    let mut ledger = FakeLedger {
-        entries: vec![sample_entry(1), sample_entry(2)],
-        changes_from: 0,
-    };
+    let mut ledger = ledger_with(vec![sample_entry(1), sample_entry(2)]);
     follower
-        .step(&ledger, &FakeBus(vec![sample_incident(2)]), &owner)
+        .step(&ledger, &bus_with(vec![sample_incident(2)]).await, &owner)
         .await
         .unwrap();
     // The ledger no longer has all changes since the last step.
-    ledger = FakeLedger {
-        entries: vec![sample_entry(3), sample_entry(4), sample_entry(5)],
-        changes_from: 3,
-    };
+    ledger = ledger_with(vec![sample_entry(3), sample_entry(4), sample_entry(5)]);
+    ledger.lock().compact();
     follower
         .step(
             &ledger,
-            &FakeBus(vec![sample_incident(2), sample_incident(3)]),
+            &bus_with(vec![sample_incident(2), sample_incident(3)]).await,
             &owner,
         )
         .await
@@ -170,14 +90,11 @@ async fn buffers_records_during_database_outage() {
     let address = server.create_database("history");
     let mut owner = new_store_service(open_store(&address), &folder.path().join("journal"));
     let mut follower = LedgerAndBusReader::default();
-    let words = FakeBus(vec![sample_incident(2)]);
+    let words = bus_with(vec![sample_incident(2)]).await;
     follower
         .step(
-            &FakeLedger {
-                entries: vec![sample_entry(1)],
-                changes_from: 0,
-            },
-            &FakeBus(Vec::new()),
+            &ledger_with(vec![sample_entry(1)]),
+            &InMemoryBus::default(),
             &owner,
         )
         .await
@@ -185,10 +102,7 @@ async fn buffers_records_during_database_outage() {
     server.kill();
     // The first step writes the records to the journal. The second step returns an error, because
     // the store does not accept them.
-    let ledger = FakeLedger {
-        entries: vec![sample_entry(1), sample_entry(2)],
-        changes_from: 0,
-    };
+    let ledger = ledger_with(vec![sample_entry(1), sample_entry(2)]);
     follower.step(&ledger, &words, &owner).await.unwrap();
     follower.step(&ledger, &words, &owner).await.unwrap_err();
     let StoreResponse::Status { status } = owner.answer(&StoreRequest::Status).await else {
@@ -204,14 +118,7 @@ async fn buffers_records_during_database_outage() {
     server.restart();
     owner = new_store_service(open_store(&address), &folder.path().join("journal"));
     LedgerAndBusReader::default()
-        .step(
-            &FakeLedger {
-                entries: Vec::new(),
-                changes_from: 0,
-            },
-            &FakeBus(Vec::new()),
-            &owner,
-        )
+        .step(&ledger_with(Vec::new()), &InMemoryBus::default(), &owner)
         .await
         .unwrap();
     assert_eq!(
@@ -239,11 +146,8 @@ async fn pruned_records_do_not_come_back() {
     old.history[0].0 = Timestamp(FIRST_RECORD_MS - 40 * DAY_MS);
     LedgerAndBusReader::default()
         .step(
-            &FakeLedger {
-                entries: vec![old, sample_entry(2)],
-                changes_from: 0,
-            },
-            &FakeBus(Vec::new()),
+            &ledger_with(vec![old, sample_entry(2)]),
+            &InMemoryBus::default(),
             &owner,
         )
         .await

@@ -15,16 +15,15 @@ use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_transport::client;
 use picket_coordinator_transport::stamp::{self, Stamp};
 use picket_core::ids::Principal;
+use picket_listener::{Incoming, ListenerSettings, TlsListener, TlsStream};
 use rustls::pki_types::ServerName;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::server::TlsStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::TlsConnector;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connections that have shown no valid certificate yet: in all, and from one address.
@@ -42,7 +41,6 @@ const NODE_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 struct Endpoint {
     hub: Arc<Hub>,
-    acceptor: TlsAcceptor,
     to_nodes: TlsConnector,
 }
 
@@ -58,40 +56,31 @@ pub async fn serve(hub: Arc<Hub>, listener: TcpListener) -> anyhow::Result<()> {
     to_nodes.alpn_protocols = vec![stamp::ALPN.to_vec()];
     let endpoint = Endpoint {
         hub,
-        acceptor: TlsAcceptor::from(Arc::new(server)),
         to_nodes: TlsConnector::from(Arc::new(to_nodes)),
     };
     // Each stranger holds a clone of its address's entry.
     let mut strangers: HashMap<IpAddr, Arc<()>> = HashMap::new();
-    let mut connections = JoinSet::new();
-    loop {
-        let accepted = tokio::select! {
-            Some(_) = connections.join_next() => continue,
-            accepted = listener.accept() => accepted,
-        };
-        let (stream, from) = match accepted {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
-                tokio::time::sleep(Duration::from_millis(50)).await;
-                continue;
-            }
-        };
+    // The loop never waits for a slot, because it refuses strangers beyond their limits.
+    let settings = ListenerSettings::new(usize::MAX, HANDSHAKE_TIMEOUT);
+    let mut listener = TlsListener::new(listener, Arc::new(server), settings);
+    let serving = listener.serve(|incoming, _| {
+        let from = incoming.from;
         let count = |entry: &Arc<()>| Arc::strong_count(entry) - 1;
         strangers.retain(|_, entry| count(entry) > 0);
         let all: usize = strangers.values().map(count).sum();
         let entry = strangers.entry(from.ip()).or_default();
         if all >= STRANGERS_MAX || count(entry) >= STRANGERS_PER_ADDRESS_MAX {
             count_refusal("connections");
-            continue;
+            return None;
         }
         let (endpoint, stranger) = (endpoint.clone(), entry.clone());
-        connections.spawn(async move {
-            if let Err(error) = endpoint.serve_connection(stream, stranger).await {
+        Some(async move {
+            if let Err(error) = endpoint.serve_connection(incoming, stranger).await {
                 tracing::debug!(%from, "a connection ended: {error:#}");
             }
-        });
-    }
+        })
+    });
+    match serving.await {}
 }
 
 fn is_listed(members: &Members, identity: &ClusterIdentity) -> bool {
@@ -100,9 +89,8 @@ fn is_listed(members: &Members, identity: &ClusterIdentity) -> bool {
 }
 
 impl Endpoint {
-    async fn serve_connection(&self, stream: TcpStream, stranger: Arc<()>) -> anyhow::Result<()> {
-        stream.set_nodelay(true)?;
-        let stream = timeout(HANDSHAKE_TIMEOUT, self.acceptor.accept(stream)).await??;
+    async fn serve_connection(&self, incoming: Incoming, stranger: Arc<()>) -> anyhow::Result<()> {
+        let stream = incoming.handshake().await?;
         let session = stream.get_ref().1;
         let protocol = session.alpn_protocol().unwrap_or_default().to_vec();
         let certificate = session.peer_certificates().unwrap_or_default().first();
@@ -151,11 +139,7 @@ impl Endpoint {
         Some(Caller { identity, member })
     }
 
-    async fn serve_calls(
-        &self,
-        stream: TlsStream<TcpStream>,
-        caller: Option<Caller>,
-    ) -> anyhow::Result<()> {
+    async fn serve_calls(&self, stream: TlsStream, caller: Option<Caller>) -> anyhow::Result<()> {
         let calls_max = caller.as_ref().map_or(1, |_| CALLS_PER_CONNECTION_MAX);
         let hub = self.hub.clone();
         let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
@@ -183,7 +167,7 @@ impl Endpoint {
     /// Stamps the connection with its role and copies its bytes to a node and back.
     async fn pass_to_node(
         &self,
-        stream: TlsStream<TcpStream>,
+        stream: TlsStream,
         protocol: &[u8],
         role: &Principal,
     ) -> anyhow::Result<()> {

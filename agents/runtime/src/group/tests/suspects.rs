@@ -11,7 +11,7 @@ use picket_core::change::{
     ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange, Suspect, WayBack,
 };
 use picket_core::cluster_problem::{ClusterProblem, Impact, SuspectedFailure};
-use picket_core::coordination::Decision;
+use picket_core::coordination::{Answer, Command, Decision};
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::manifest::PriorityClass;
@@ -23,52 +23,35 @@ use picket_core::revisions::{Revision, TemplateId};
 use picket_core::severity::Severity;
 use picket_core::topics::{self, PublishedFacts};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
-use serde_json::json;
+use picket_test_kit::refusal;
 use std::sync::{Arc, Mutex};
 
 /// The time of the change, and the start of each test.
 const CHANGED_AT: Timestamp = Timestamp(1_800_000_000_000);
 
 /// Refuses the proposals of models, and asks for the approval of all others.
-#[derive(Default)]
 struct Recorder {
-    proposals: Mutex<Vec<Proposal>>,
+    coordinator: ScriptedCoordinator,
     pages: Mutex<Vec<String>>,
 }
 
-impl Coordinator for &Recorder {
-    async fn submit(&self, _: RequestId, command: Command) -> PortResult<Answer> {
-        let Command::Propose { proposal } = command else {
-            panic!("unexpected command {command:?}")
-        };
-        self.proposals.lock().unwrap().push(*proposal.clone());
-        if proposal.model.is_some() {
-            let violations = vec![Violation::new(
-                LimitRule::NotAllowed,
-                None,
-                "not in force".to_owned(),
-            )];
-            return Ok(Answer::Refused { violations });
-        }
-        let (entry, decision) = ("act-1".into(), Decision::AwaitingApproval);
-        Ok(Answer::Decided { entry, decision })
-    }
-
-    async fn status(&self) -> PortResult<CoordinatorStatus> {
-        let stop = picket_core::coordination::StopView::default();
-        let status = json!({
-            "now": CHANGED_AT, "revision": 0, "restore_epoch": 0, "demonstration": false,
-            "stop": stop, "phases": {}, "leases": [], "violations": {}, "facts_age_ms": {},
+impl Default for Recorder {
+    fn default() -> Self {
+        let coordinator = ScriptedCoordinator::answering(|_, (.., command)| {
+            let Command::Propose { proposal } = command else {
+                panic!("unexpected command {command:?}")
+            };
+            if proposal.model.is_some() {
+                return Ok(refusal(LimitRule::NotAllowed, "not in force"));
+            }
+            let (entry, decision) = ("act-1".into(), Decision::AwaitingApproval);
+            Ok(Answer::Decided { entry, decision })
         });
-        Ok(serde_json::from_value(status).unwrap())
-    }
-
-    async fn entries(&self, _: usize) -> PortResult<Vec<LedgerEntry>> {
-        Ok(Vec::new())
-    }
-
-    async fn watch(&self, revision: u64, wait_ms: u64) -> PortResult<WatchPage> {
-        (&IdlePorts::default()).watch(revision, wait_ms).await
+        coordinator.lock().status.now = CHANGED_AT;
+        Self {
+            coordinator,
+            pages: Mutex::default(),
+        }
     }
 }
 
@@ -86,7 +69,7 @@ impl SafetyPolicyEngine for &Recorder {
 }
 
 struct Mesh<'a, D> {
-    agents: AgentGroup<InMemoryBus, &'a Recorder, D, &'a Recorder, &'a Recorder>,
+    agents: AgentGroup<InMemoryBus, ScriptedCoordinator, D, &'a Recorder, &'a Recorder>,
     bus: InMemoryBus,
     second: i64,
 }
@@ -107,7 +90,7 @@ impl<'a, D: DiagnosticEngine> Mesh<'a, D> {
         let bus = InMemoryBus::default();
         let ports = AgentPorts {
             bus: bus.clone(),
-            coordinator: recorder,
+            coordinator: recorder.coordinator.clone(),
             engine: wrap(EvidenceEngine::new(
                 built_in_catalogue(),
                 retriever,
@@ -247,7 +230,7 @@ async fn proposes_the_revert_and_stops_when_the_change_is_repeated() {
     assert_eq!(mesh.run_until(10, &broken).await, None);
     let record = mesh.run_until(20, &broken).await.unwrap();
     assert_eq!(record.suspects, [suspect.clone()]);
-    let proposal = recorder.proposals.lock().unwrap().remove(0);
+    let proposal = recorder.coordinator.proposals().remove(0);
     let revert = proposal.action.remediation.revert().unwrap().clone();
     assert_eq!(WayBack::Revert(revert), suspect.way_back);
     assert_eq!(
@@ -272,7 +255,7 @@ async fn proposes_the_revert_and_stops_when_the_change_is_repeated() {
     assert!(record.needs_person_since.is_some());
     assert!(record.decision.unwrap().contains("CronJob sync"));
     assert!(recorder.pages.lock().unwrap()[0].contains("CronJob sync"));
-    assert_eq!(*recorder.proposals.lock().unwrap(), []);
+    assert_eq!(recorder.coordinator.proposals().len(), 1);
 }
 
 #[tokio::test]
@@ -308,7 +291,7 @@ async fn chooses_the_remedy_by_the_suspects() {
     ] {
         let recorder = Recorder::default();
         let record = Mesh::new(&recorder).run_until(90, &readings).await.unwrap();
-        let proposal = recorder.proposals.lock().unwrap().pop();
+        let proposal = recorder.coordinator.proposals().pop();
         assert!(proposal.iter().all(|p| p.severity == Severity::Two));
         let found = proposal.map(|p| (p.cause, p.action.remediation));
         assert_eq!(found, expected, "{:?}", record.diagnosis);
@@ -326,9 +309,9 @@ async fn hands_over_a_command_and_blames_no_rollout_while_the_pods_recover() {
     mesh.run_until(90, &crashing(vec![suspect])).await;
     assert!(recorder.pages.lock().unwrap()[0].ends_with("back: kubectl delete networkpolicy api"));
     mesh.run_until(260, &crashing(Vec::new())).await;
-    assert_eq!(*recorder.proposals.lock().unwrap(), []);
+    assert_eq!(recorder.coordinator.proposals(), []);
     mesh.run_until(300, &crashing(Vec::new())).await;
-    assert_eq!(recorder.proposals.lock().unwrap().len(), 1);
+    assert_eq!(recorder.coordinator.proposals().len(), 1);
 }
 
 #[tokio::test]

@@ -62,7 +62,7 @@ async fn reports_coordinator_timeout() {
 #[tokio::test]
 async fn retries_with_same_request_id() {
     let fixture = ButtonServerFixture::new().await;
-    fixture.ledger.fail_next_commands(2);
+    fixture.ledger.lock().failures_left = 2;
     let sent = fixture
         .click_and_wait("U1KIM", "picket_approve", "1760000000.000101")
         .await;

@@ -6,23 +6,13 @@ use crate::server::{spawn, spawn_with};
 use async_nats::jetstream::stream::Config;
 use picket_adapters::conformance::{gauge_batch, gauge_value};
 use picket_core::config::NatsSettings;
-use picket_core::ports::{Bus, PortError, PortResult};
+use picket_core::ports::{Bus, PortError};
+use picket_test_kit::eventually;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
-
-/// Repeats a call until it succeeds. Each attempt has its own deadline.
-async fn eventually<T, F: Future<Output = PortResult<T>>>(call: impl Fn() -> F) -> T {
-    let until = Instant::now() + Duration::from_secs(60);
-    loop {
-        match call().await {
-            Ok(value) => return value,
-            Err(error) => assert!(Instant::now() < until, "{error}"),
-        }
-    }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn signs_in_over_tls_at_one_of_several_servers() {
@@ -111,15 +101,15 @@ async fn starts_before_the_server_and_outlives_its_storage() {
         let _server = spawn(&dir.path().join(disk), server.port()).unwrap();
         for n in &values {
             let (batch, key) = (gauge_batch("east", *n), dedupe_key(*n));
-            eventually(|| bus.publish(&batch, &key)).await;
+            eventually("publish", || bus.publish(&batch, &key)).await;
             let topic = format!("graph.{n}");
-            eventually(|| bus.put(&topic, vec![])).await;
+            eventually("put", || bus.put(&topic, vec![])).await;
         }
-        let read = eventually(|| bus.latest("graph.", revision)).await;
+        let read = eventually("latest", || bus.latest("graph.", revision)).await;
         assert_eq!(read.len(), values.len());
         assert!(read[0].revision > revision);
         revision = read[values.len() - 1].revision;
-        let pulled = eventually(|| bus.pull(&from, 9, 1_000)).await;
+        let pulled = eventually("pull", || bus.pull(&from, 9, 1_000)).await;
         assert_eq!(pulled.iter().map(gauge_value).collect::<Vec<_>>(), values);
         let last = pulled[values.len() - 1].sequence;
         bus.acknowledge(&from, last).await.unwrap();

@@ -28,7 +28,7 @@ async fn writes_on_the_newest_version_after_status_updates() {
         execute_permit_with_errors(&world, conflict_errors(2)).await,
         (3, EntryState::Observing)
     );
-    let report = world.entries(0).await.unwrap().remove(0).report;
+    let report = world.ledger.entry("act-1").report;
     let Some(Report::Applied { receipt }) = report else {
         panic!("{report:?}")
     };
@@ -68,8 +68,8 @@ async fn does_not_write_to_a_changed_target() {
 #[tokio::test]
 async fn does_not_write_again_after_failover_stop_or_deadline() {
     let events: [fn(&FakePorts); 3] = [
-        |world| world.ledger.lock().unwrap().epochs += 1,
-        |world| world.ledger.lock().unwrap().stop.epoch += 1,
+        |world| *actuator_epoch(&mut world.ledger.lock()) += 1,
+        |world| world.ledger.lock().status.stop.epoch += 1,
         |world| world.advance_time_ms(22_001),
     ];
     for (index, during_refresh) in events.into_iter().enumerate() {

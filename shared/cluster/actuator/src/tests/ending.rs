@@ -32,9 +32,9 @@ async fn notices_that_another_actuator_has_registered() {
 async fn refuses_the_lost_group_after_a_restore() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.ledger.lock().unwrap().restore_epoch = 1;
+    world.ledger.lock().status.restore_epoch = 1;
     world.step(&mut actuator).await.unwrap();
-    world.ledger.lock().unwrap().restore_epoch = 0;
+    world.ledger.lock().status.restore_epoch = 0;
     world.add_permit("act-1", "shop");
     let error = world.step(&mut actuator).await.unwrap_err();
     assert!(error.to_string().contains("restore epoch 0"), "{error}");

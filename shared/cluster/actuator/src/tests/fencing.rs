@@ -5,8 +5,8 @@ use super::*;
 
 impl FakePorts {
     fn set_stop(&self, epoch: u64, token: u64) {
-        let mut ledger = self.ledger.lock().unwrap();
-        ledger.stop = StopView {
+        let mut ledger = self.ledger.lock();
+        ledger.status.stop = StopView {
             set: true,
             epoch,
             fence_token: FencingToken(token),
@@ -18,20 +18,20 @@ impl FakePorts {
     /// Adds an entry that a process with another journal has claimed.
     fn add_foreign_claim(&self, entry: &str, state: EntryState) {
         self.add_permit(entry, "shop");
-        let mut ledger = self.ledger.lock().unwrap();
-        let known = ledger.entries.get_mut(&entry.into()).unwrap();
-        known.claim = Some(ClaimRequest {
+        let claim = ClaimRequest {
             entry: entry.into(),
             digest: sample_action().digest(),
             actuator_epoch: 99,
             before_digest: Digest::of(b"other"),
             audit_hash: Digest::of(b"other"),
+        };
+        self.ledger.lock().update(&entry.into(), |known| {
+            (known.state, known.claim) = (state, Some(claim));
         });
-        ledger.set_entry_state(&entry.into(), state);
     }
 
     fn is_fenced(&self, entry: &str) -> bool {
-        self.ledger.lock().unwrap().entries[&EntryId::from(entry)].fenced
+        self.ledger.entry(entry).fenced
     }
 }
 
@@ -80,7 +80,7 @@ async fn unconfirmed_fences_are_not_reported_and_do_not_block() {
     ));
     assert_eq!(world.take_calls()[0], "fence all 9, unlocked");
     assert_eq!(
-        world.ledger.lock().unwrap().stop.fences_missing.len(),
+        world.ledger.lock().status.stop.fences_missing.len(),
         1,
         "the STOP must still be waiting for this cluster's fences"
     );

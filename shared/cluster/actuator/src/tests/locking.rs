@@ -226,7 +226,7 @@ async fn indeterminate_claim_keeps_lock_until_resolved() {
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     // Only the ledger decides when the claim is resolved.
-    world.ledger.lock().unwrap().changes.pop();
+    world.ledger.lock().changes.pop();
     world.set_entry_state("act-1", EntryState::Indeterminate);
     for _ in 0..4 {
         world.advance_time_ms(LOCK_TTL_MS * 2 / 3);

@@ -5,8 +5,8 @@ use picket_core::ports::Journal as _;
 
 fn repeat_permit(world: &FakePorts) {
     world.take_calls();
-    let changes = &mut world.ledger.lock().unwrap().changes;
-    changes.push(("act-1".into(), EntryState::Permitted));
+    let changes = &mut world.ledger.lock().changes;
+    changes.push(changes[0].clone());
 }
 
 #[tokio::test]
@@ -36,7 +36,7 @@ async fn repeated_permit_is_refused_after_its_claim_has_left_the_journal() {
     world.add_permit("act-1", "shop");
     world.step(&mut actuator).await.unwrap();
     world.set_entry_state("act-1", EntryState::Settled);
-    world.ledger.lock().unwrap().backup_revision = u64::MAX;
+    world.ledger.lock().status.backup_revision = u64::MAX;
 
     repeat_permit(&world);
     world.step(&mut actuator).await.unwrap();

@@ -21,21 +21,21 @@ impl FakePorts {
     }
 
     fn set_backup_revision(&self, revision: u64) {
-        self.ledger.lock().unwrap().backup_revision = revision;
+        self.ledger.lock().status.backup_revision = revision;
     }
 
     fn revision(&self) -> u64 {
-        self.ledger.lock().unwrap().changes.len() as u64
+        self.ledger.lock().revision()
     }
 
     /// Restores the coordinator from a backup that predates all actions.
     fn restore_from_backup(&self) {
-        let mut ledger = self.ledger.lock().unwrap();
-        let (mut changes, epoch) = (Vec::new(), ledger.restore_epoch + 1);
-        std::mem::swap(&mut ledger.changes, &mut changes);
+        let mut ledger = self.ledger.lock();
+        let epoch = ledger.status.restore_epoch + 1;
+        ledger.changes.clear();
         ledger.entries.clear();
-        ledger.restore_epoch = epoch;
-        ledger.restore = Some(RestoreView {
+        ledger.status.restore_epoch = epoch;
+        ledger.status.restore = Some(RestoreView {
             by: "human:kim".into(),
             since: Timestamp(0),
             ready_at: Timestamp(0),
@@ -44,7 +44,7 @@ impl FakePorts {
             unknown_acts: Vec::new(),
             unknown_acts_total: 0,
         });
-        ledger.stop = StopView {
+        ledger.status.stop = StopView {
             set: true,
             epoch: epoch << 40,
             fence_token: FencingToken::new(epoch, 1),
@@ -130,19 +130,20 @@ async fn reports_outcomes_raises_fences_and_uploads_journal_once_after_restore()
     world.take_calls();
     world.set_claim_response(ClaimResponse::Confirmed);
     world.restore_from_backup();
-    let before = world.ledger.lock().unwrap().epochs;
+    let before = *actuator_epoch(&mut world.ledger.lock());
     for _ in 0..3 {
         world.step(&mut actuator).await.unwrap();
     }
-    let (epochs, uploaded) = {
-        let ledger = world.ledger.lock().unwrap();
-        let uploaded: Vec<_> = ledger
-            .uploaded
-            .iter()
-            .map(|act| (act.claim.entry.to_string(), act.report.clone()))
-            .collect();
-        (ledger.epochs, uploaded)
-    };
+    let mut uploaded = Vec::new();
+    for (.., command) in world.ledger.commands() {
+        if let Command::UploadJournal { acts, .. } = command {
+            uploaded.extend(
+                acts.into_iter()
+                    .map(|act| (act.claim.entry.to_string(), act.report)),
+            );
+        }
+    }
+    let epochs = *actuator_epoch(&mut world.ledger.lock());
     assert_eq!(epochs, before + 1, "a restore invalidates the old epoch");
     let [
         (first, Some(Report::Applied { .. })),

@@ -29,11 +29,11 @@ async fn waits_long_only_with_nothing_to_do() {
     let mut actuator = world.actuator().with_idle_wait(5_000);
     let mut wait_of_step = async || {
         _ = world.step(&mut actuator).await;
-        std::mem::take(&mut world.ledger.lock().unwrap().longest_wait_ms)
+        std::mem::take(&mut world.ledger.lock().longest_wait_ms)
     };
-    world.ledger.lock().unwrap().stop.set = true;
+    world.ledger.lock().status.stop.set = true;
     assert_eq!(wait_of_step().await, 0);
-    world.ledger.lock().unwrap().stop.set = false;
+    world.ledger.lock().status.stop.set = false;
     world.not_ready.store(1, Ordering::SeqCst);
     world.add_permit("act-1", "shop");
     assert_eq!(wait_of_step().await, 5_000);
@@ -44,7 +44,6 @@ async fn waits_long_only_with_nothing_to_do() {
 async fn quarantine_leaves_the_observer_time_to_inspect_the_pod() {
     let world = FakePorts::new();
     let mut actuator = world.actuator();
-    world.add_permit("act-1", "shop");
     let mut body = permit("act-1", "shop").body;
     let action = Action {
         remediation: Remediation::QuarantinePod { pod: "a".into() },
@@ -52,9 +51,7 @@ async fn quarantine_leaves_the_observer_time_to_inspect_the_pod() {
     };
     body.work = Work::Do { action };
     (body.digest, body.issued_at) = (body.work.digest(), Timestamp(1_000_000));
-    for known in world.ledger.lock().unwrap().entries.values_mut() {
-        known.permit = Permit::sign(body.clone(), &signing_key());
-    }
+    world.add_signed_permit(Permit::sign(body, &signing_key()));
     for (ms, expected) in [(4_999, EntryState::Permitted), (1, EntryState::Observing)] {
         world.advance_time_ms(ms);
         world.step(&mut actuator).await.unwrap();
@@ -81,7 +78,7 @@ async fn cleans_up_after_cancelled_action() {
     );
     // The work is proposed again and cancelled before the actuator sees a permit.
     world.add_permit("act-2", "shop");
-    world.ledger.lock().unwrap().changes.pop();
+    world.ledger.lock().changes.pop();
     world.set_entry_state("act-2", EntryState::Cancelled);
     world.step(&mut actuator).await.unwrap();
     assert_eq!(

@@ -53,7 +53,7 @@ async fn marks_a_models_proposal_and_goes_on_after_its_refusal() {
     assert_eq!(record.investigation.unwrap().steps.len(), steps + 1);
 
     mesh.run_until(200, &broken).await;
-    let proposals = recorder.proposals.lock().unwrap();
+    let proposals = recorder.coordinator.proposals();
     let marks: Vec<_> = proposals
         .iter()
         .map(|p| (p.model.as_deref(), p.severity))

@@ -1,0 +1,13 @@
+//! What the tests of several crates share: a scripted coordinator, and a way to wait.
+//!
+//! Prefer `InMemoryBus` and `InMemoryCoordinator`, which follow the real rules. The scripted
+//! coordinator is for states and answers that those rules make hard to reach.
+
+mod coordinator;
+mod ledger;
+mod users;
+mod wait;
+
+pub use coordinator::ScriptedCoordinator;
+pub use ledger::{APPROVAL_TTL_MS, Ledger, Submission, move_to, refusal};
+pub use wait::{Attempt, eventually, eventually_blocking, eventually_within};
