@@ -125,7 +125,7 @@ mod tests {
         tracing::subscriber::with_default(subscriber, || {
             for n in 0..1000 {
                 tracing::warn!(target: "openraft::replication", n, "unreachable");
-                tracing::warn!(target: "picket::roles::notifier::pager", n, "page");
+                tracing::warn!(target: "picket::roles::pager", n, "page");
                 tracing::info!(target: "openraft::core", n, "progress");
             }
         });

@@ -241,7 +241,7 @@ async fn record_founding(wiring: &Wiring, founder: &str, epoch: u64) -> anyhow::
     anyhow::ensure!(
         claim_founding(&server, &namespace, &lease, founder).await?,
         "every coordinator has lost its data, and a second group would forget what the first did: \
-         restore a backup with a restore epoch above all earlier ones (docs/guides/operations.md), or \
+         restore a backup with a restore epoch above all earlier ones (docs/guides/backup.md), or \
          allow a new start with `kubectl -n {namespace} delete lease {lease}`"
     );
     Ok(())

@@ -3,6 +3,7 @@
 mod agents;
 mod allowed;
 mod layout;
+mod links;
 mod modules;
 
 use allowed::{ALLOWED_DEPENDENCIES, PURE_CRATES, PURE_EXTERNAL_DEPENDENCIES};

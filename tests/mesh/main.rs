@@ -36,6 +36,7 @@ mod signed_in_run;
 mod silence;
 mod store;
 mod support_bundle;
+mod tutorials;
 mod uninstall;
 mod up;
 mod up_run;

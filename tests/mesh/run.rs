@@ -68,6 +68,20 @@ impl DemoRun {
 
     /// Same as [`Self::start`], with additional environment variables for every process.
     pub fn start_with(scenario: &str, seed: u64, variables: &[(&str, &std::ffi::OsStr)]) -> Self {
+        Self::spawn(scenario, seed, variables, "--unattended")
+    }
+
+    /// Starts a demo that leaves one approval to its visitor.
+    pub fn attended(scenario: &str, seed: u64) -> Self {
+        Self::spawn(scenario, seed, &[], "--attended")
+    }
+
+    fn spawn(
+        scenario: &str,
+        seed: u64,
+        variables: &[(&str, &std::ffi::OsStr)],
+        mode: &str,
+    ) -> Self {
         // `picket demo` starts this program.
         program_path("picket-lab");
         _ = rustls::crypto::ring::default_provider().install_default();
@@ -77,6 +91,7 @@ impl DemoRun {
         let child = picket()
             .args([
                 "demo",
+                mode,
                 "--scenario",
                 scenario,
                 "--seed",

@@ -1,5 +1,5 @@
 //! Follows an intruder from outside the cluster to what is worth having. The paths are findings of
-//! their own, and their links weigh all other findings. docs/concepts/attack-paths.md explains the numbers.
+//! their own, and their links weigh all other findings. docs/reference/checks.md explains the numbers.
 
 mod gain;
 mod network;

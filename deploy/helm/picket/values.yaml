@@ -66,7 +66,7 @@ persistence:
   keep: true
 
 restore:
-  # A file in /backups, or s3://BUCKET/KEY (docs/guides/operations.md).
+  # A file in /backups, or s3://BUCKET/KEY (docs/guides/backup.md).
   from: ""
   # Raise it for each further restore.
   epoch: 1

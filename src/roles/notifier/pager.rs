@@ -30,7 +30,8 @@ impl Pager {
 
 impl Notifier for Pager {
     async fn notify(&self, key: &str, text: &str) -> PortResult<()> {
-        tracing::warn!(key, text, "page");
+        // Teams find pages in their logs by this target.
+        tracing::warn!(target: "picket::roles::pager", key, text, "page");
         let Some(receiver) = self.receiver.clone() else {
             return Ok(());
         };

@@ -8,7 +8,6 @@ use crate::ids::{ClusterName, ServiceId};
 use crate::manifest::AgentManifest;
 use crate::precondition::MEMORY_MIN_BYTES;
 use crate::quantity;
-use crate::signal::sanitize_subject_token;
 use crate::time::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -239,7 +238,7 @@ impl RequestRecord {
 
     #[must_use]
     pub fn topic_prefix(cluster: &ClusterName) -> String {
-        format!("requests.{}.", sanitize_subject_token(cluster.as_str()))
+        crate::topics::REQUESTS.of(cluster).name
     }
 
     #[must_use]
