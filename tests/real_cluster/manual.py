@@ -68,7 +68,9 @@ def manual(fleet: Fleet) -> None:
     joined, link, _ = fleet.add_node(JOINED)
     for release in (hub, joined):
         provide_registry_and_storage(release)
-    for command in commands("tutorials/getting-started.md", "2. Install") + commands("tutorials/getting-started.md", "3. Sign in"):
+    for command in commands("tutorials/getting-started.md", "2. Install") + commands(
+        "tutorials/getting-started.md", "3. Sign in"
+    ):
         if command.startswith("picket login"):
             # The reader would use a browser.
             admin.sign_in()

@@ -1,4 +1,4 @@
-"""The first admin of a hub, who reaches it as docs/tutorials/getting-started.md describes: by a forwarded port and a login."""
+"""The first admin of a hub, who forwards a port and logs in as docs/tutorials/getting-started.md describes."""
 
 import http.client
 import json

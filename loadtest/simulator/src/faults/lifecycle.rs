@@ -40,6 +40,8 @@ pub struct ActiveFault {
     pub pods_before: Timestamp,
     /// The image of a bad release.
     pub bad_image: String,
+    /// The pod template before the release of that image.
+    pub template_before: serde_json::Value,
     /// The pod that an intruder is in.
     pub intruded_pod: String,
     /// The working set that causes the OOM kills.
@@ -107,6 +109,7 @@ impl SimCluster {
             started_at: onset,
             pods_before: onset,
             bad_image: String::new(),
+            template_before: serde_json::Value::Null,
             intruded_pod: String::new(),
             memory_demand_bytes: 0.0,
             volume_bytes: 0.0,
@@ -364,6 +367,10 @@ impl SimCluster {
             | FaultKind::CrashLoop
             | FaultKind::NoWayBack
             | FaultKind::SelfHealingDeployment => {
+                let key = objects::deployment_key(&self.services[at].spec);
+                if let Some(deployment) = self.store.get(&key) {
+                    self.faults[index].template_before = deployment["spec"]["template"].clone();
+                }
                 // The harm begins when the release's first pod starts.
                 self.faults[index].bad_image = self.deploy_new_image(at);
             }

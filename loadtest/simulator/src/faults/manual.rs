@@ -8,8 +8,8 @@ use crate::topology::CPU_REQUEST_SHARE;
 use serde_json::json;
 
 impl SimCluster {
-    /// Repairs faults that persist in the cluster's state. Others, such as a bad release or a stuck
-    /// process, need no change, because their effects stop when the fault ends.
+    /// Repairs faults that persist in the cluster's state. Others, such as a stuck process,
+    /// need no change, because their effects stop when the fault ends.
     pub(super) fn repair_manually(&mut self, index: usize) {
         let fault = &self.faults[index];
         let (at, kind, used_before) = (fault.at, fault.plan.kind, fault.volume_used_bytes);
@@ -17,6 +17,9 @@ impl SimCluster {
             FaultKind::CertificateExpiring => {
                 let life_ms = (self.parameters.certificate_life_s * 1000.0) as i64;
                 self.issue_certificate(at, self.now.plus_ms(life_ms));
+            }
+            FaultKind::ErrorSurge | FaultKind::BadDeployment | FaultKind::CrashLoop => {
+                self.roll_back_manually(index);
             }
             FaultKind::DiskFilling => {
                 if let Some(volume) = self.services[at].volume.as_mut() {
@@ -55,6 +58,21 @@ impl SimCluster {
             }
             _ => {}
         }
+    }
+
+    /// Picket reads the history of changes, so a harmful release must not heal where it stands.
+    fn roll_back_manually(&mut self, index: usize) {
+        let (fault, now) = (&self.faults[index], self.now.to_rfc3339());
+        let key = objects::deployment_key(&self.services[fault.at].spec);
+        self.store.update(&key, |deployment| {
+            let template = &mut deployment["spec"]["template"];
+            if template["spec"]["containers"][0]["image"] == fault.bad_image {
+                *template = fault.template_before.clone();
+                deployment["metadata"]["managedFields"] = json!([{
+                    "manager": "kubectl", "operation": "Update", "apiVersion": "apps/v1", "time": now
+                }]);
+            }
+        });
     }
 
     fn set_cpu_request(&mut self, at: usize, cores: f64) {

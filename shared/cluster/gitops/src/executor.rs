@@ -1,4 +1,4 @@
-//! Executes actions as git commits (docs/internals/protocol.md: Act, Proof, Undo, GitOps).
+//! Executes actions as git commits (docs/internals/protocol.md: Proof, Undo, Other targets).
 
 mod protocol;
 

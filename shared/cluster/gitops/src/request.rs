@@ -1,5 +1,5 @@
 //! Opens a pull request for an action if a forge is configured, so that people can see the change
-//! and checks run before the merge (docs/internals/protocol.md, "GitOps").
+//! and checks run before the merge (docs/internals/protocol.md, "Other targets").
 
 use crate::branch::{Branch, PULL_REQUEST_BRANCH_PREFIX};
 use crate::forge::{CheckStatus, ForgeClient, NewPullRequest, PullRequest, PullRequestState};
