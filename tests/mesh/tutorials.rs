@@ -29,7 +29,8 @@ async fn look_at_a_cluster() {
         // This one runs until it is interrupted, and has its own test.
         if command != ["up"] {
             let mut picket = picket();
-            picket.args(&command).env("KUBECONFIG", &kubeconfig);
+            let arguments = command.iter().map(|word| word.replace("NAME", "lab"));
+            picket.args(arguments).env("KUBECONFIG", &kubeconfig);
             let printed = run_successfully(picket.env("XDG_DATA_HOME", home.path()));
             assert!(!printed.is_empty(), "{command:?}");
         }

@@ -4,6 +4,7 @@ use crate::run::{free_port, picket};
 use picket::setup::wiring::Wiring;
 use picket_core::config::{Config, Span};
 use picket_core::ports::Bus as _;
+use picket_inventory::History;
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -201,7 +202,24 @@ fn assert_contains(new: &Value, old: &Value, path: &str) {
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn gives_the_answers_of_the_second_format() {
-    let mut mesh = MeshProcesses::unpack("408cc86e");
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("408cc86e"));
+}
+
+#[test]
+#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+fn gives_the_answers_of_the_third_format() {
+    let mut mesh = MeshProcesses::unpack("53310f7c");
+    assert_gives_stored_answers(&mut mesh);
+    let folder = mesh.folder.path().join("data/observer-sandbox");
+    let stored = std::fs::read_to_string(folder.join("history.jsonl")).unwrap();
+    let history = History::restore(stored.as_bytes(), Default::default()).unwrap();
+    let mut saved = Vec::new();
+    history.save(&mut saved).unwrap();
+    let changes = |text: &str| text.matches("\n{\"change\":").count();
+    assert_eq!(changes(str::from_utf8(&saved).unwrap()), changes(&stored));
+}
+
+fn assert_gives_stored_answers(mesh: &mut MeshProcesses) {
     let folder = mesh.folder.path().to_owned();
     let answer = |name: &str| std::fs::read(folder.join("answers").join(name)).unwrap();
     let json = |name: &str| serde_json::from_slice::<Value>(&answer(name)).unwrap();
