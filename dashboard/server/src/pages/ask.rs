@@ -8,6 +8,7 @@ use axum::Json;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use futures::future::BoxFuture;
+use picket_core::access::Role;
 use picket_core::investigation::{Investigation, InvestigationEnd};
 use picket_core::knowledge::Document;
 use picket_core::ports::TopicValue;
@@ -107,10 +108,14 @@ pub async fn ask(caller: Caller, Json(asked): Json<Question>) -> Reply<Answer> {
     }
     let (server, scope) = (&*caller.server, Scope::of_caller(caller.access.clone()));
     let mut answer = Answer::default();
-    let why = match (&server.model, server.model_questions.try_acquire()) {
+    // Questions spend the budget that diagnoses need.
+    let may_spend = caller.access.role() >= Some(Role::Approver);
+    let take_turn = || server.model_questions.try_acquire();
+    let why = match (&server.model, may_spend.then(take_turn)) {
         (None, _) => "The dashboard has no language model",
-        (Some(_), Err(_)) => "The model is busy with other questions",
-        (Some(model), Ok(_turn)) => {
+        (Some(_), None) => "Asking the model needs the role approver",
+        (Some(_), Some(Err(_))) => "The model is busy with other questions",
+        (Some(model), Some(Ok(_turn))) => {
             let done = model.answer(server, &scope, question).await;
             let by = caller.access.who.as_str();
             tracing::info!(by, cost_usd = done.cost_usd, end = %done.end, "a model was asked");

@@ -100,14 +100,31 @@ async fn a_model_answers_within_the_scope_and_a_search_stands_in_for_it() {
 
     let third = async {
         drop(model.started.acquire_many(2).await);
-        let answer = ask(&running, "viewer", "cart").await;
+        let answer = ask(&running, "approver", "cart").await;
         model.released.add_permits(2);
         answer
     };
-    let waiting = || ask(&running, "viewer", "wait");
+    let waiting = || ask(&running, "approver", "wait");
     let (first, _, third) = tokio::join!(waiting(), waiting(), third);
     assert!(first.investigation.is_some() && third.investigation.is_none());
     assert!(third.notice.contains("busy") && !third.found.is_empty());
+    running.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_viewer_gets_a_search_and_never_the_model() {
+    let model = Arc::new(ScriptedModel {
+        started: Semaphore::new(0),
+        released: Semaphore::new(2),
+    });
+    let running = add_teams(fake::start_dashboard_with_model(model.clone()).await).await;
+    let answer = ask(&running, "viewer", "cart").await;
+    assert!(answer.investigation.is_none() && !answer.found.is_empty());
+    assert!(answer.notice.contains("role approver"), "{answer:?}");
+    for (user, calls) in [("viewer", 0), ("approver", 1)] {
+        ask(&running, user, "wait").await;
+        assert_eq!(model.started.available_permits(), calls, "{user}");
+    }
     running.shut_down().await;
 }
 
