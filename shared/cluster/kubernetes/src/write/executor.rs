@@ -308,6 +308,8 @@ impl<O: VersionedStore> ObjectExecutor<O> {
             .read_cluster_fence()
             .await?
             .token_of(reading.target.as_ref());
+        let cut = reading.cut_down(&at, fields);
+        cut.map_err(|why| refusal_error(&at, &why))?;
         Ok(TargetSnapshot {
             token,
             ..encode_snapshot(at, &reading)?
@@ -421,7 +423,8 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         conflicts: usize,
     ) -> PortResult<Option<TargetSnapshot>> {
         let at = &before.object;
-        let Some(target) = decode_prepared_state(work, before)?.target else {
+        let mut reading = decode_prepared_state(work, before)?;
+        let Some(target) = reading.target.take() else {
             return Ok(None);
         };
         self.objects.pause(conflicts).await;
@@ -431,7 +434,12 @@ impl<O: VersionedStore> RemediationExecutor for ObjectExecutor<O> {
         }
         let mut refreshed = before.clone();
         refreshed.resource_version = resource_version(Some(&current));
-        refreshed.content["target"] = current;
+        reading.target = Some(current);
+        if let Some(fields) = reading.planned.take() {
+            let cut = reading.cut_down(at, fields);
+            cut.map_err(|why| refusal_error(at, &why))?;
+        }
+        refreshed.content["target"] = reading.target.into();
         Ok(Some(refreshed))
     }
 

@@ -1,6 +1,7 @@
 //! Changes a cluster: plans each write, checks it, and sends it once.
 
 pub(crate) mod certificate;
+pub(crate) mod excerpt;
 pub(crate) mod executor;
 pub(crate) mod fences;
 pub(crate) mod generation;

@@ -2,7 +2,7 @@
 //! only on what was read before the claim [M3].
 
 use super::patch::{FieldsByPointer, values_at, widen_to_new_maps, with_fields};
-use super::{certificate, generation, stamp};
+use super::{certificate, excerpt, generation, stamp};
 use crate::client::objects::Kind;
 use crate::read::workload;
 use picket_core::action::{Action, Remediation, Reversibility};
@@ -53,6 +53,26 @@ pub(crate) struct PlanInput {
     /// depend on the entry or the time are left out.
     #[serde(default)]
     pub expected: FieldsByPointer,
+    /// The fields to write, if `target` is only an [`excerpt`] from which they cannot be computed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub planned: Option<FieldsByPointer>,
+}
+
+impl PlanInput {
+    /// Replaces a ConfigMap by its [`excerpt`]. `fields` were planned for the whole object.
+    pub(crate) fn cut_down(
+        &mut self,
+        at: &ObjectRef,
+        fields: FieldsByPointer,
+    ) -> Result<(), String> {
+        if at.kind == Kind::ConfigMap.as_str()
+            && let Some(target) = &mut self.target
+        {
+            *target = excerpt::of(target, &fields)?;
+            self.planned = Some(fields);
+        }
+        Ok(())
+    }
 }
 
 /// Returns the object that an action names. A renewal names a Secret and writes the Certificate of
@@ -125,6 +145,9 @@ pub(crate) fn fields_to_write(
     entry: &EntryId,
     now: Timestamp,
 ) -> Result<FieldsByPointer, String> {
+    if let Some(planned) = &reading.planned {
+        return Ok(planned.clone());
+    }
     match work {
         Work::Do { action } if action.kind().is_containment() => {
             super::quarantine::fields_to_write(action, reading)
@@ -260,7 +283,8 @@ pub(crate) fn unchanged_since(at: &ObjectRef, before: &Value, current: &Value) -
     if certificate::is_certificate(at) && certificate::has_issuance_started(before, current) {
         return false;
     }
-    comparable_content(before) == comparable_content(current)
+    excerpt::matches(before, current)
+        .unwrap_or_else(|| comparable_content(before) == comparable_content(current))
 }
 
 /// Returns whether a write that was planned for `before` may be sent on the version of `current`.
@@ -277,10 +301,11 @@ pub(crate) fn differs_only_in_status(at: &ObjectRef, before: &Value, current: &V
     is_same_release
         && unchanged_since(at, before, current)
         && token(before) == token(current)
-        && content(before).is_ok_and(|before| Ok(before) == content(current))
+        && excerpt::matches(before, current)
+            .unwrap_or_else(|| content(before).is_ok_and(|before| Ok(before) == content(current)))
 }
 
-fn comparable_content(object: &Value) -> Value {
+pub(super) fn comparable_content(object: &Value) -> Value {
     let mut object = strip_unneeded(object.clone());
     if let Value::Object(map) = &mut object {
         // The items of a list may lack their type.

@@ -167,6 +167,64 @@ pub(super) async fn run_suite<W: TestCluster + Send + Sync, F: Future<Output = W
     }
     refuses_another_object_or_state(&RevertFixture::new(make().await, Kind::Service)).await;
     needs_the_restart(&RevertFixture::new(make().await, Kind::ConfigMap)).await;
+    for is_old_journal in [false, true] {
+        let fixture = RevertFixture::new(make().await, Kind::ConfigMap);
+        journal_has_only_the_reverted_keys(&fixture, is_old_journal).await;
+    }
+}
+
+/// Earlier releases journaled the whole ConfigMap, and those entries must still prove and undo.
+async fn journal_has_only_the_reverted_keys<W: TestCluster>(
+    fixture: &RevertFixture<W>,
+    is_old_journal: bool,
+) {
+    let (executor, work) = (executor(&fixture.world), &fixture.work);
+    let mut applied = fixture.object();
+    applied["metadata"]["annotations"]["last-applied"] = json!(applied["data"].to_string());
+    fixture.world.put_external(applied);
+    let prepare = async || {
+        let mut before = executor.prepare(work).await.unwrap();
+        assert!(!before.content.to_string().contains("fast"), "{before:?}");
+        if is_old_journal {
+            before.content = json!({"target": fixture.object(), "expected": {"/data/port": "8"}});
+        }
+        before
+    };
+
+    let (before, claim) = (prepare().await, signed_claim("act-1", work, 7));
+    let prove = || executor.prove(claim.entry(), claim.token(), work, &before, NOW);
+    // The second proof finds another version, and has to compare the content.
+    for _ in 0..2 {
+        assert!(matches!(prove().await, Ok(ActionEffectStatus::Absence)));
+    }
+    let set_mode = |mode: &str| {
+        let mut theirs = fixture.object();
+        theirs["data"]["mode"] = json!(mode);
+        fixture.world.put_external(theirs);
+    };
+    set_mode("slow");
+    assert!(matches!(prove().await, Ok(ActionEffectStatus::Neither(_))));
+    set_mode("fast");
+
+    let (before, claim) = (prepare().await, signed_claim("act-2", work, 9));
+    executor.execute(&claim, &before, NOW).await.unwrap();
+    assert_eq!(
+        fixture.object()["data"],
+        json!({"port": "8", "mode": "fast"})
+    );
+    let proof = executor.prove(claim.entry(), claim.token(), work, &before, NOW);
+    let Ok(ActionEffectStatus::Effect(receipt)) = proof.await else {
+        panic!("the proof has missed the write");
+    };
+    let undo = undo_of_action(work.action().remediation.clone(), receipt);
+    let before = executor.prepare(&undo).await.unwrap();
+    assert!(!json!([undo, before]).to_string().contains("fast"));
+    let claim = signed_claim("act-3", &undo, 11);
+    executor.execute(&claim, &before, NOW).await.unwrap();
+    assert_eq!(
+        fixture.object()["data"],
+        json!({"port": "9", "mode": "fast"})
+    );
 }
 
 async fn refuses_another_object_or_state<W: TestCluster>(fixture: &RevertFixture<W>) {
