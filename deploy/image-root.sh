@@ -1,5 +1,5 @@
 #!/bin/sh
-# Fills the empty folder ROOT with the files of Picket's image. Containerfile and `cargo xtask image` both call it.
+# Fills the empty folder ROOT with the files of Picket's image. `cargo xtask image` calls it, and adds the notices.
 # The packages come from this machine's Debian or Ubuntu, so their C library suits a program that was built here.
 # It installs nothing and needs no root.
 #

@@ -15,6 +15,7 @@ mod model;
 mod packages;
 mod probe;
 mod python;
+mod release;
 mod suites;
 mod test_programs;
 
@@ -42,6 +43,9 @@ enum Command {
         /// Run the randomised tests much longer. This takes hours.
         #[arg(long)]
         thorough: bool,
+        /// Run only the unit tests, which need nothing but Rust.
+        #[arg(long, conflicts_with_all = ["thorough", "real_cluster", "scenarios"])]
+        unit: bool,
         /// Run only the tests on real pods (docs/internals/real-cluster.md). If
         /// PICKET_TEST_KUBECONFIG names the kubeconfig of a disposable cluster, test Picket's
         /// requests to it instead.
@@ -74,6 +78,8 @@ enum Command {
     Probe,
     /// Build the container image, without a container daemon.
     Image(image::ImageOptions),
+    /// Build a release: the archive, the image, the chart, checksums and a bill of materials.
+    Release(release::ReleaseOptions),
     /// Measure speed. Needs a release build, which takes many minutes the first time.
     #[command(subcommand)]
     Bench(bench::BenchCommand),
@@ -100,6 +106,7 @@ fn main() -> ExitCode {
             _ => cluster::run_scenarios(&scenarios),
         },
         Command::Cluster(command) => cluster::run(&command),
+        Command::Test { unit: true, .. } => suites::unit_tests(),
         Command::Test { thorough, .. } => suites::test(thorough),
         Command::SetUp => suites::set_up(false).map(drop),
         Command::Check { since } => suites::check(since.as_deref()),
@@ -108,6 +115,7 @@ fn main() -> ExitCode {
         }
         Command::Probe => probe::build(),
         Command::Image(options) => image::run(&options),
+        Command::Release(options) => release::run(&options),
         Command::Bench(command) => bench::run(&command),
         Command::Eval(options) => eval::run(&options),
         Command::Model => demo::build()
