@@ -1,16 +1,17 @@
 //! Installs the system packages that Picket needs, if that is possible without asking the user.
 
+mod downloads;
 mod llama_cpp;
 mod pgvector;
-mod renderers;
 
+pub use downloads::{ACTIONLINT, CARGO_DENY, SHELLCHECK, ensure_renderers};
 pub use llama_cpp::ensure_llama_cpp;
 pub use pgvector::ensure_pgvector;
-pub use renderers::ensure_renderers;
 
 use anyhow::{Context as _, bail};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 
 /// A file and the Debian package that contains it.
 #[derive(Copy, Clone)]
@@ -20,6 +21,12 @@ pub struct Package {
     file: &'static str,
     debian: &'static str,
     why: &'static str,
+}
+
+impl Package {
+    pub fn is_installed(&self) -> bool {
+        is_installed(self.file)
+    }
 }
 
 pub const NATS: Package = Package {
@@ -225,13 +232,23 @@ pub fn ensure_venv() -> anyhow::Result<()> {
     }
 }
 
-fn can_make_venvs() -> bool {
+pub fn can_make_venvs() -> bool {
     let mut python = Command::new("python3");
     python
         .args(["-c", "import ensurepip, venv"])
         .stderr(Stdio::null())
         .status()
         .is_ok_and(|status| status.success())
+}
+
+/// Returns whether this user can install packages with apt. sudo may ask for a password.
+pub fn may_install() -> bool {
+    // A user whom sudo refuses is asked only once.
+    static MAY_INSTALL: LazyLock<bool> = LazyLock::new(|| {
+        let sudo = || Command::new("sudo").args(["apt-get", "--version"]).output();
+        is_installed("apt-get") && (is_root() || sudo().is_ok_and(|out| out.status.success()))
+    });
+    *MAY_INSTALL
 }
 
 fn install(names: &[&str], list: &str) -> anyhow::Result<()> {

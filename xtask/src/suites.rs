@@ -1,12 +1,19 @@
 //! `cargo xtask test` and `cargo xtask check`: define what each runs, and print
 //! how long each stage took.
 
-use crate::cached_packages::{OF_ALL_TESTS, Packages};
+mod changes;
+mod linters;
+mod machine;
+mod needs;
+
+use crate::cached_packages::Packages;
 use crate::cargo::{cargo, target_directory, workspace};
-use crate::test_programs::{self, Options, cargo_command};
-use crate::{dashboard, model, packages, python};
-use anyhow::{Context as _, Result, bail, ensure};
-use std::path::{Path, PathBuf};
+use crate::test_programs::{self, Options, TestCounts, TestProgram, cargo_command};
+use crate::{dashboard, model, python};
+use anyhow::{Context as _, Result, ensure};
+use changes::{changed_packages, git};
+use machine::Machine;
+use needs::{LeftOut, Missing, Need};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -142,6 +149,9 @@ const LANGUAGE_MODEL_TEST_SOURCE: &str = "agents/built_in/tests/http_models.rs";
 /// The test program that contains the tests for a real cluster.
 const REAL_CLUSTER_TEST_SOURCE: &str = "shared/cluster/kubernetes/src/lib.rs";
 
+/// If this variable is set, `cargo xtask test` fails instead of leaving a test out.
+const EVERYTHING_VARIABLE: &str = "PICKET_TEST_EVERYTHING";
+
 /// Longest time that a test program may take.
 const TEST_PROGRAM_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The same limit with `--thorough`.
@@ -184,55 +194,57 @@ impl Drop for StageTimer {
     }
 }
 
-/// Installs what the tests need. Returns the environment variables with which they find it.
+/// Installs what the tests need.
 ///
 /// # Errors
 /// Returns an error that names what cannot be installed.
-pub fn set_up(thorough: bool) -> Result<Vec<(&'static str, PathBuf)>> {
-    packages::ensure(&[
-        packages::NATS,
-        packages::ETCD,
-        packages::REDIS,
-        packages::PROMETHEUS,
-        packages::NODE_EXPORTER,
-        packages::POSTGRES,
-        packages::ALERTMANAGER,
-        packages::GIT,
-        packages::SSHD,
-        packages::CHROMIUM,
-        packages::NODE,
-        packages::NPM,
-        packages::PYTHON,
-        packages::IPROUTE,
-    ])?;
-    if thorough {
-        packages::ensure(&[packages::PROTOC, packages::PROTO_FILES])?;
-    }
-    packages::ensure_venv()?;
-    for pinned in OF_ALL_TESTS.into_iter().chain([python::CHECKERS, BIOME]) {
-        pinned.install()?;
-    }
-    packages::ensure_pgvector()?;
-    let mut environment = packages::ensure_renderers()?;
-    if thorough {
-        environment.push(("PICKET_LLAMA_CPP", packages::ensure_llama_cpp()?));
-    }
-    Ok(environment)
+pub fn set_up(thorough: bool) -> Result<()> {
+    let mut missing = machine::set_up(thorough)?.missing;
+    missing.remove(&Need::Root);
+    let names = needs::names(&missing);
+    ensure!(missing.is_empty(), "please install as root: {names}");
+    Ok(())
 }
 
-/// Installs what is missing and runs every test.
+/// Installs what is missing and runs every test that this machine can run.
 ///
 /// # Errors
 /// Returns an error that names what failed.
 pub fn test(thorough: bool) -> Result<()> {
     let mut stages = StageTimer::new();
-    let mut environment = set_up(thorough)?;
+    let Machine {
+        mut environment,
+        missing,
+    } = machine::set_up(thorough)?;
+    ensure!(
+        missing.is_empty() || std::env::var_os(EVERYTHING_VARIABLE).is_none(),
+        "{EVERYTHING_VARIABLE} is set, but some tests need {}; run as root on Debian",
+        needs::names(&missing)
+    );
     stages.end_stage("set-up");
     run("format", FORMAT_CHECK_ARGS, &mut stages)?;
-    check_format_of_listed_modules()?;
-    print_heading("Python and JavaScript");
-    python::check()?;
-    lint_javascript()?;
+    print_heading("scripts and dependencies");
+    let mut left_out = LeftOut::default();
+    for (name, need, check) in [
+        (
+            "format of checks and causes",
+            Need::Git,
+            check_format_of_listed_modules as fn() -> _,
+        ),
+        (
+            "lints and unit tests of Python",
+            Need::Python,
+            python::check,
+        ),
+        ("lints of JavaScript", Need::Node, lint_javascript),
+    ] {
+        if missing.contains(&need) {
+            left_out.add(name.to_owned(), [need].into());
+        } else {
+            check()?;
+        }
+    }
+    linters::check()?;
     stages.end_stage("scripts");
     run("lints of the page", PAGE_LINT_ARGS, &mut stages)?;
 
@@ -254,6 +266,7 @@ pub fn test(thorough: bool) -> Result<()> {
             *program = program.clone().with_arguments(&["--include-ignored"]);
         }
     }
+    skip_tests(&mut programs, &missing, &mut left_out)?;
     environment.push(("PICKET_MODEL_DIR", model));
     let mut cpu_bound = CPU_BOUND_TESTS.to_vec();
     cpu_bound.retain(|source| is_run(source));
@@ -277,9 +290,62 @@ pub fn test(thorough: bool) -> Result<()> {
     )?;
     stages.end_stage("running tests");
     drop(stages);
+    report(&tally, &left_out)
+}
+
+/// Runs the unit tests that need only Rust. It installs nothing.
+///
+/// # Errors
+/// Returns an error that names what failed.
+pub fn unit_tests() -> Result<()> {
+    let mut programs = test_programs::build(XTASK_SELECTION_ARGS)?;
+    let selection = [&product_selection(false)[..], &["--lib", "--bins"]].concat();
+    programs.extend(test_programs::build(&selection)?);
+    run_unit_tests(programs, &needs::all())
+}
+
+fn run_unit_tests(mut programs: Vec<TestProgram>, missing: &Missing) -> Result<()> {
+    let mut left_out = LeftOut::default();
+    skip_tests(&mut programs, missing, &mut left_out)?;
+    let mut cpu_bound = CPU_BOUND_TESTS.to_vec();
+    cpu_bound.retain(|source| programs.iter().any(|program| program.source == *source));
+    let options = Options {
+        cpu_bound: &cpu_bound,
+        environment: Vec::new(),
+        settings: &[],
+        limit: TEST_PROGRAM_TIMEOUT,
+        workers: std::thread::available_parallelism().map_or(2, usize::from),
+    };
+    report(&test_programs::run(programs, &options)?, &left_out)
+}
+
+/// Makes the programs skip the tests that need something missing, and notes these tests.
+fn skip_tests(
+    programs: &mut [TestProgram],
+    missing: &Missing,
+    left_out: &mut LeftOut,
+) -> Result<()> {
+    for program in programs {
+        let (source, rules) = (program.source.clone(), needs::rules_of(&program.source));
+        if rules.is_empty() {
+            continue;
+        }
+        let tests = program.list().context(source.clone())?;
+        for (test, lacks) in needs::decide(rules, &tests, missing).context(source.clone())? {
+            program.skip(test);
+            left_out.add(format!("{source}: {test}"), lacks);
+        }
+    }
+    Ok(())
+}
+
+fn report(tally: &TestCounts, left_out: &LeftOut) -> Result<()> {
     println!(
-        "{} passed, {} failed, {} ignored",
-        tally.passed, tally.failed, tally.ignored
+        "{left_out}\n{} passed, {} failed, {} ignored, {} left out",
+        tally.passed,
+        tally.failed,
+        tally.ignored,
+        left_out.count()
     );
     ensure!(tally.failed == 0, "tests failed; each is named above");
     Ok(())
@@ -383,26 +449,9 @@ pub fn check(base: Option<&str>) -> Result<()> {
         .flat_map(|name| ["--package", name.as_str()])
         .chain(["--lib", "--bins", INCREMENTAL_BUILD_ARG])
         .collect();
-    let programs = test_programs::build(&selection)?;
-    let workers = std::thread::available_parallelism().map_or(2, usize::from);
-    let tally = test_programs::run(
-        programs,
-        &Options {
-            cpu_bound: &[],
-            environment: Vec::new(),
-            settings: &[],
-            limit: TEST_PROGRAM_TIMEOUT,
-            workers,
-        },
-    )?;
+    let result = run_unit_tests(test_programs::build(&selection)?, &Missing::new());
     stages.end_stage("unit tests");
-    drop(stages);
-    println!(
-        "{} passed, {} failed, {} ignored",
-        tally.passed, tally.failed, tally.ignored
-    );
-    ensure!(tally.failed == 0, "tests failed; each is named above");
-    Ok(())
+    result
 }
 
 /// Runs cargo for one stage.
@@ -425,123 +474,9 @@ fn print_heading(name: &str) {
     println!("\n== {name} ==");
 }
 
-/// Returns the names of the packages with files that differ from `base`, whether
-/// committed, changed or new. The default is the commit where this branch left its
-/// upstream branch, or else the last commit.
-fn changed_packages(base: Option<&str>) -> Result<Vec<String>> {
-    let base = match base {
-        Some(given) => given.to_owned(),
-        None => git(&["merge-base", "HEAD", "@{upstream}"]).unwrap_or_else(|_| "HEAD".to_owned()),
-    };
-    let tracked = git(&["diff", "--name-only", "--relative", base.trim()])?;
-    let new = git(&["ls-files", "--others", "--exclude-standard"])?;
-    let metadata = cargo()
-        .args(["metadata", "--locked", "--no-deps", "--format-version", "1"])
-        .output()
-        .context("cargo cannot be run")?;
-    ensure!(
-        metadata.status.success(),
-        "cargo metadata failed: {}",
-        String::from_utf8_lossy(&metadata.stderr)
-    );
-    let metadata: serde_json::Value = serde_json::from_slice(&metadata.stdout)?;
-    let root = workspace();
-    let mut packages = Vec::new();
-    for package in metadata["packages"]
-        .as_array()
-        .context("cargo metadata lists no packages")?
-    {
-        let (name, manifest) = (package["name"].as_str(), package["manifest_path"].as_str());
-        let folder = manifest
-            .and_then(|path| Path::new(path).parent())
-            .context("a package has no manifest")?;
-        let folder = folder
-            .strip_prefix(&root)
-            .context("a package is outside the workspace")?;
-        packages.push((
-            folder.to_string_lossy().into_owned(),
-            name.context("a package has no name")?.to_owned(),
-        ));
-    }
-    Ok(owning_packages(
-        tracked.lines().chain(new.lines()),
-        &packages,
-    ))
-}
-
-/// Returns the packages that the files belong to; `packages` contains folders and names. If folders
-/// are nested, the innermost one counts.
-fn owning_packages<'a>(
-    files: impl Iterator<Item = &'a str>,
-    packages: &[(String, String)],
-) -> Vec<String> {
-    // The page can only be compiled for browsers.
-    const BROWSER_ONLY_PACKAGE: &str = "picket-dashboard-ui";
-    let mut found: Vec<String> = files
-        .filter(|file| {
-            file.ends_with(".rs")
-                || file.ends_with(".toml")
-                || file.ends_with(".yaml")
-                || file.ends_with(".cedar")
-        })
-        .filter_map(|file| {
-            let holds = |folder: &&(String, String)| Path::new(file).starts_with(&folder.0);
-            packages
-                .iter()
-                .filter(holds)
-                .max_by_key(|(folder, _)| folder.len())
-                .map(|(_, name)| name.clone())
-        })
-        .filter(|name| name != BROWSER_ONLY_PACKAGE)
-        .collect();
-    found.sort();
-    found.dedup();
-    found
-}
-
-fn git(arguments: &[&str]) -> Result<String> {
-    let output = Command::new("git")
-        .args(arguments)
-        .current_dir(workspace())
-        .output()
-        .context("git cannot be run")?;
-    if !output.status.success() {
-        bail!(
-            "git {}: {}",
-            arguments.join(" "),
-            String::from_utf8_lossy(&output.stderr).trim()
-        );
-    }
-    Ok(String::from_utf8(output.stdout)?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn file_belongs_to_innermost_package() {
-        let packages = [
-            ("", "picket"),
-            ("coordinator", "picket-coordinator"),
-            ("coordinator/client", "picket-coordinator-client"),
-        ]
-        .map(|(folder, name)| (folder.to_owned(), name.to_owned()));
-        let files = [
-            "coordinator/client/src/lib.rs",
-            "coordinator/src/api.rs",
-            "coordinator/src/node.rs",
-            "README.md",
-        ];
-        assert_eq!(
-            owning_packages(files.into_iter(), &packages),
-            ["picket-coordinator", "picket-coordinator-client"]
-        );
-        assert_eq!(
-            owning_packages(["src/main.rs"].into_iter(), &packages),
-            ["picket"]
-        );
-    }
 
     #[test]
     fn listed_test_sources_exist() {

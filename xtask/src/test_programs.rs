@@ -2,7 +2,8 @@
 //!
 //! Cargo runs them one after another, which leaves most cores idle. Tests that talk to real
 //! processes have timeouts and would disturb each other, so only one of them runs at a time. Tests
-//! that only compute run beside it with low priority.
+//! that only compute run beside it with low priority. nextest would start a process for each test,
+//! and each would build again what the tests of a program share.
 
 use crate::cargo::{cargo, remove_package_env, workspace};
 use crate::compiler;
@@ -33,6 +34,34 @@ impl TestProgram {
     pub fn with_arguments(mut self, arguments: &[&str]) -> Self {
         self.command.extend(arguments.iter().map(PathBuf::from));
         self
+    }
+
+    /// Returns the names of its tests, including the ignored ones.
+    ///
+    /// # Errors
+    /// Returns an error if the program does not list them.
+    pub fn list(&self) -> Result<Vec<String>> {
+        let program = self.command.first().context("the command is empty")?;
+        let output = Command::new(program).arg("--list").output()?;
+        ensure!(
+            output.status.success(),
+            "`--list` ended with {}",
+            output.status
+        );
+        let printed = String::from_utf8(output.stdout)?;
+        let names = printed
+            .lines()
+            .filter_map(|line| line.strip_suffix(": test"));
+        Ok(names.map(str::to_owned).collect())
+    }
+
+    /// Makes the program leave out the test with exactly this name. It is then counted nowhere.
+    pub fn skip(&mut self, test: &str) {
+        // The harness refuses a second `--exact`.
+        if !self.command.contains(&"--exact".into()) {
+            self.command.push("--exact".into());
+        }
+        self.command.extend(["--skip", test].map(PathBuf::from));
     }
 }
 
@@ -481,6 +510,22 @@ mod tests {
             }
         );
         assert!(run(vec![passes], &options(&["renamed"])).is_err());
+    }
+
+    #[test]
+    fn skipped_tests_do_not_count_as_passed() {
+        let mut own = TestProgram {
+            command: vec![std::env::current_exe().unwrap()],
+            ..shell_test_program("own", "")
+        };
+        for test in own.list().unwrap() {
+            if !test.ends_with("::results_are_summed_up") {
+                own.skip(&test);
+            }
+        }
+        own.skip("test_programs::tests::results");
+        let tally = run(vec![own], &options(&[])).unwrap();
+        assert_eq!((tally.passed, tally.failed, tally.ignored), (1, 0, 0));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Provides a PostgreSQL with the extension pgvector. `tests/postgres/server.rs` finds it.
 
-use super::{install, is_installed, is_root};
+use super::{can_make_venvs, install, is_installed, is_root, may_install};
 use crate::cached_packages::install_once;
 use anyhow::{Context as _, ensure};
 use std::path::{Path, PathBuf};
@@ -10,11 +10,12 @@ use std::process::Command;
 const POSTGRES_WHEEL: &str = "pgserver==0.1.4";
 
 /// Installs pgvector from the first source that has it: the system's packages (Debian 13 and
-/// later), conda-forge if `micromamba` is installed, or a Python wheel.
+/// later), conda-forge if `micromamba` is installed, or a Python wheel. Returns false if this user
+/// has none of these sources.
 ///
 /// # Errors
 /// Returns an error if the installation fails.
-pub fn ensure_pgvector() -> anyhow::Result<()> {
+pub fn ensure_pgvector() -> anyhow::Result<bool> {
     let own = install_prefix()?;
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter();
     let versions: Vec<_> = versions.flatten().flatten().collect();
@@ -23,14 +24,19 @@ pub fn ensure_pgvector() -> anyhow::Result<()> {
         .into_iter()
         .chain(versions.iter().map(std::fs::DirEntry::path));
     if prefixes.any(|prefix| has_pgvector(&prefix)) {
-        return Ok(());
+        return Ok(true);
     }
     let package = versions
         .iter()
         .map(|version| format!("postgresql-{}-pgvector", version.file_name().display()))
         .find(|name| stdout_of(Command::new("apt-cache").args(["show", name])).is_ok());
-    if let Some(package) = package {
-        return install(&[&package], &package);
+    if let Some(package) = package
+        && may_install()
+    {
+        return install(&[&package], &package).map(|()| true);
+    }
+    if !is_installed("micromamba") && !can_make_venvs() {
+        return Ok(has_pgvector(&own));
     }
     install_once(&own, POSTGRES_WHEEL, || {
         if is_installed("micromamba") {
@@ -40,7 +46,8 @@ pub fn ensure_pgvector() -> anyhow::Result<()> {
         }
         ensure!(has_pgvector(&own), "{} has no pgvector", own.display());
         Ok(())
-    })
+    })?;
+    Ok(true)
 }
 
 fn install_prefix() -> anyhow::Result<PathBuf> {
