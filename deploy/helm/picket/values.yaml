@@ -1,7 +1,7 @@
 # docs/guides/helm.md explains these values.
 
 image:
-  # Required. No image is published: `cargo xtask image` builds one.
+  # The packaged chart of a release names its image. Otherwise required: `cargo xtask image` builds one.
   repository: ""
   # Defaults to the chart's appVersion.
   tag: ""

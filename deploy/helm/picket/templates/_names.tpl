@@ -67,7 +67,7 @@ metadata:
 {{- define "picket.image" -}}
 {{- $ := index . 0 -}}
 {{- $image := index . 1 -}}
-{{- $repository := required "set image.repository. No image is published: build one with `cargo xtask image`, and push it to your registry (docs/guides/helm.md)" $image.repository -}}
+{{- $repository := required "set image.repository, or use the packaged chart of a release. Build an image with `cargo xtask image`, and push it to your registry (docs/guides/helm.md)" $image.repository -}}
 "{{ $repository }}:{{ $image.tag | default $.Chart.AppVersion | toJson | trimAll "\"" }}{{ with $image.digest }}@{{ . }}{{ end }}"
 {{- end }}
 
