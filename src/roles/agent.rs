@@ -98,7 +98,8 @@ async fn refresh_rules(
 /// # Errors
 /// Returns an error if they cannot start.
 pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::Result<()> {
-    let bus = wiring.start_bus().await?;
+    let writer = Principal::Agent(*kinds.first().context("no agent is given")?);
+    let bus = wiring.signing_as(&writer, wiring.start_bus().await?);
     // Create the language model clients first, so that invalid settings fail before the slow steps.
     let panels = kinds
         .iter()
@@ -127,7 +128,7 @@ pub async fn run(wiring: &Wiring, kinds: &[AgentKind], replay: bool) -> anyhow::
 /// Runs an agent that is not built in. It knows only its own causes and runbooks.
 pub(crate) async fn run_own(wiring: &Wiring, profile: AgentProfile) -> anyhow::Result<()> {
     let evidence = profile.engine(picket_assembly::engine_settings(&wiring.config))?;
-    let bus = wiring.start_bus().await?;
+    let bus = wiring.signing_as(&Principal::Agent(profile.kind), wiring.start_bus().await?);
     let engine = with_models(wiring, &bus, evidence, model_panel(wiring, &bus)?, false);
     run_together(wiring, bus, vec![(profile, engine)], false).await
 }

@@ -28,7 +28,7 @@ pub async fn run(wiring: &Wiring) -> anyhow::Result<()> {
     let listener = picket_http::listen(listen)
         .await
         .with_context(|| format!("hub.listen: cannot listen on {listen}"))?;
-    let bus = wiring.start_bus().await?.with_index();
+    let bus = wiring.signing_as(&Principal::Hub, wiring.start_bus().await?.with_index());
     let reporter = parts::health_reporter(wiring, Part::Hub, Some(bus.clone()));
     let rest = Rest::until_news(coordinator.clone());
     let endpoint = Hub::new(wiring, bus, coordinator);

@@ -2,6 +2,7 @@
 
 mod audit_copy;
 pub(crate) mod client;
+pub(crate) mod writers;
 
 pub(super) use audit_copy::copy_audit_log;
 
@@ -25,6 +26,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use writers::Writers;
 
 /// The environment variable that usually contains the address of a PostgreSQL database.
 const DATABASE_VARIABLE: &str = "DATABASE_URL";
@@ -110,7 +112,7 @@ fn store_directory(wiring: &Wiring) -> PathBuf {
 
 /// Runs the store until the process should exit. Errors of the store never stop the process.
 ///
-/// `identity` checks the signatures of people who confirm runbooks.
+/// `identity` checks the signatures of those who write records or confirm runbooks.
 pub async fn run(
     wiring: &Wiring,
     place: StoreLocation,
@@ -134,11 +136,21 @@ pub async fn run(
         );
     }
     let (bindings, known_bindings) = watch::channel(Bindings::default());
+    let writers = Arc::new(Writers {
+        identity,
+        bindings: known_bindings,
+    });
+    let (of_topics, of_runbooks) = (writers.clone(), writers.clone());
+    let checked_bus = bus
+        .clone()
+        .with_writer_check(Arc::new(move |topic, value, signature| {
+            let checked = of_topics.check_topic(topic, value, signature);
+            checked
+                .inspect_err(|why| tracing::warn!(topic, why, "a value on the bus is not stored"))
+                .is_ok()
+        }));
     let signer_of = move |statement: &[u8], signature: &str| -> Result<Principal, String> {
-        let signer = identity
-            .signer_of(statement, signature)
-            .map_err(|error| error.to_string())?;
-        let access = known_bindings.borrow().access_of(&signer);
+        let (signer, access) = of_runbooks.signer_of(statement, signature)?;
         if matches!(signer, Principal::Human(_))
             && !access.may(Permission::Administer, &Target::mesh())
         {
@@ -162,7 +174,7 @@ pub async fn run(
         Ok(REST_MAX)
     };
     let copy_records = async || {
-        follower.step(ledger, bus, &owner).await?;
+        follower.step(ledger, &checked_bus, &owner).await?;
         Ok(match follower.has_backlog() {
             true => Duration::ZERO,
             false => REST_MAX,
@@ -173,7 +185,7 @@ pub async fn run(
     tokio::select! {
         () = commands.run_steps_until_shutdown(POLL_INTERVAL_MS, &(), copy_commands) => {}
         () = records.run_steps_until_shutdown(POLL_INTERVAL_MS, reporter, copy_records) => {}
-        () = serve_queries(&owner, bus) => {}
+        () = serve_queries(&owner, &writers, bus) => {}
         () = prune_periodically(&owner) => {}
         () = super::run_steps_until_shutdown(ROLL_UP_INTERVAL_MS, &(), async || owner.roll_up().await) => {}
     }
@@ -195,7 +207,7 @@ async fn follow_people(
     reader.store(&commands, &status, owner).await
 }
 
-async fn serve_queries(owner: &StoreService<AnyStore>, bus: &JetStreamBus) {
+async fn serve_queries(owner: &StoreService<AnyStore>, writers: &Writers, bus: &JetStreamBus) {
     loop {
         match bus.subscribe_to_questions(QUERY_SUBJECT).await {
             Ok(questions) => {
@@ -203,7 +215,9 @@ async fn serve_queries(owner: &StoreService<AnyStore>, bus: &JetStreamBus) {
                     Some((questions.next().await?, questions))
                 });
                 asked
-                    .for_each_concurrent(CONCURRENT_QUERIES_MAX, |asked| answer_query(owner, asked))
+                    .for_each_concurrent(CONCURRENT_QUERIES_MAX, |asked| {
+                        answer_query(owner, writers, asked)
+                    })
                     .await;
             }
             Err(error) => tracing::warn!(%error, "failed to subscribe to store requests"),
@@ -212,9 +226,12 @@ async fn serve_queries(owner: &StoreService<AnyStore>, bus: &JetStreamBus) {
     }
 }
 
-async fn answer_query(owner: &StoreService<AnyStore>, asked: IncomingQuestion) {
+async fn answer_query(owner: &StoreService<AnyStore>, writers: &Writers, asked: IncomingQuestion) {
     let answer = match serde_json::from_slice::<StoreRequest>(&asked.text) {
-        Ok(question) => owner.answer(&question).await,
+        Ok(question) => match writers.check_request(&question, &asked.text, &asked.signature) {
+            Ok(()) => owner.answer(&question).await,
+            Err(why) => StoreResponse::Failed { why },
+        },
         Err(error) => StoreResponse::Failed {
             why: format!("this release does not support the request: {error}"),
         },

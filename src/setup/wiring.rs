@@ -3,6 +3,7 @@
 use crate::commands::login::session::Login;
 use anyhow::Context as _;
 use picket_adapters::clock::RunClock;
+use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::config::{Cluster, Config};
 use picket_core::ids::{ClusterName, Principal};
@@ -110,7 +111,7 @@ impl Wiring {
         })
     }
 
-    /// Connects to the bus.
+    /// Connects to the bus, and signs as the user who runs the command.
     ///
     /// # Errors
     /// Returns an error if no server accepts the connection.
@@ -120,7 +121,16 @@ impl Wiring {
         }
         let mesh = &self.config.mesh;
         let connected = JetStreamBus::connect_with(&mesh.nats_url, &mesh.nats).await;
-        connected.context("cannot connect to the bus")
+        let bus = connected.context("cannot connect to the bus")?;
+        Ok(self.signing_as(&crate::commands::current_user(), bus))
+    }
+
+    /// Returns a bus whose writes the store can attribute to `writer`. Without that certificate the
+    /// bus still reads, and the store says why it refuses a write.
+    #[must_use]
+    pub fn signing_as(&self, writer: &Principal, bus: JetStreamBus) -> JetStreamBus {
+        let identity = TlsIdentity::read(self.pki_dir(), writer).ok();
+        bus.with_signer(identity.map(crate::roles::store::writers::signer))
     }
 
     /// Returns the bus for a role, which must start even while NATS is down.

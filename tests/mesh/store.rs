@@ -12,12 +12,13 @@ use picket_core::incident_record::IncidentRecord;
 use picket_core::phase::Phase;
 use picket_core::ports::{AuditLog as _, Bus as _, Coordinator as _};
 use picket_sqlite::SqliteAuditLog;
-use picket_store::{Baselines, StoreRequest, StoreResponse};
+use picket_store::{Baselines, QUERY_SUBJECT, StoreRequest, StoreResponse};
 use serde_json::Value;
 use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY_MS: i64 = 86_400_000;
+const FORGED_INCIDENT: &str = "inc-forged";
 
 fn stdout_of(run: &DemoRun, args: &[&str]) -> String {
     let printed = run.command(args);
@@ -250,6 +251,7 @@ async fn stored_baselines(run: &DemoRun, service: Option<&ServiceId>) -> Option<
 /// may come first.
 async fn add_earlier_incidents(run: &DemoRun) {
     let bus = load_wiring(run).connect_bus().await.unwrap();
+    let unsigned = bus.clone().with_signer(None);
     for symptom in ["oom_killed", "memory_high", "restarts"] {
         let sample = include_str!("../fixtures/stored/incident.json");
         let mut record: IncidentRecord = serde_json::from_str(sample).unwrap();
@@ -259,11 +261,44 @@ async fn add_earlier_incidents(run: &DemoRun) {
         incident.fingerprint = format!("{}|{symptom}", incident.service);
         let at = incident.onset.plus_ms(-DAY_MS);
         [incident.onset, incident.opened_at, incident.updated_at] = [at; 3];
-        let topic = IncidentRecord::topic(&incident.id);
-        bus.put(&topic, serde_json::to_vec(&record).unwrap())
-            .await
-            .unwrap();
+        let mut forged = record.clone();
+        forged.incident.id = FORGED_INCIDENT.into();
+        for (bus, record) in [(&unsigned, forged), (&bus, record)] {
+            let topic = IncidentRecord::topic(&record.incident.id);
+            bus.put(&topic, serde_json::to_vec(&record).unwrap())
+                .await
+                .unwrap();
+        }
     }
+}
+
+/// The store has the signed incidents by now, so it has also read the forged one before them.
+async fn assert_store_takes_no_unsigned_write(run: &DemoRun) {
+    let unsigned = load_wiring(run)
+        .connect_bus()
+        .await
+        .unwrap()
+        .with_signer(None);
+    let ask = async |request: StoreRequest| -> StoreResponse {
+        let answer = unsigned.ask(QUERY_SUBJECT, serde_json::to_vec(&request).unwrap());
+        serde_json::from_slice(&answer.await.unwrap()).unwrap()
+    };
+    let answer = ask(StoreRequest::PutAudit { records: vec![] }).await;
+    assert!(
+        matches!(&answer, StoreResponse::Failed { why } if why.contains("not signed")),
+        "{answer:?}"
+    );
+    let answer = ask(StoreRequest::Incidents {
+        since_ms: 30 * DAY_MS,
+        id: Some(FORGED_INCIDENT.into()),
+        after: None,
+        search: String::new(),
+    })
+    .await;
+    assert!(
+        matches!(&answer, StoreResponse::Incidents { records, .. } if records.is_empty()),
+        "{answer:?}"
+    );
 }
 
 async fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
@@ -276,6 +311,7 @@ async fn finds_earlier_incidents(run: &DemoRun, incident: &str) {
         found.contains("inc-yesterday") && !found.contains(incident),
         "{found}"
     );
+    assert_store_takes_no_unsigned_write(run).await;
 }
 
 /// Stores a baseline value that telemetry cannot produce (99 idle days), and restarts the agents.

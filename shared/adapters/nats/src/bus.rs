@@ -5,6 +5,7 @@ use super::connection::{Connection, WithoutServer};
 use super::cursor::ConsumerCursor;
 use super::index::TopicIndex;
 use super::payload;
+use super::signatures::{self, WriteSigner, WriterCheck};
 use super::streams::{LazyStream, StreamSettings, creation_stamp};
 use super::topics::{read_latest_values, topic_subject};
 use async_nats::HeaderMap;
@@ -41,6 +42,8 @@ pub struct JetStreamBus {
     cursors: Arc<Mutex<Cursors>>,
     telemetry_payload: TelemetryPayload,
     index: Option<Arc<TopicIndex>>,
+    signer: Option<WriteSigner>,
+    writer_check: Option<WriterCheck>,
 }
 
 impl std::fmt::Debug for JetStreamBus {
@@ -91,6 +94,8 @@ impl JetStreamBus {
             cursors: Arc::default(),
             telemetry_payload: settings.telemetry_payload,
             index: None,
+            signer: None,
+            writer_check: None,
         })
     }
 
@@ -100,6 +105,25 @@ impl JetStreamBus {
     pub fn with_index(mut self) -> Self {
         self.index = Some(Arc::default());
         self
+    }
+
+    /// Returns a bus that signs its topics and questions with `signer`, or not at all.
+    #[must_use]
+    pub fn with_signer(mut self, signer: Option<WriteSigner>) -> Self {
+        self.signer = signer;
+        self
+    }
+
+    /// Returns a bus that reads a value as empty unless it passes the check. The value keeps its
+    /// revision, so that the reader moves past it.
+    #[must_use]
+    pub fn with_writer_check(mut self, check: WriterCheck) -> Self {
+        self.writer_check = Some(check);
+        self
+    }
+
+    pub(super) fn signed_headers(&self, name: &str, value: &[u8]) -> HeaderMap {
+        signatures::headers(self.signer.as_ref(), name, value)
     }
 
     /// Returns the size of the payload that [`Bus::publish`] stores for a batch.
@@ -256,7 +280,8 @@ impl Bus for JetStreamBus {
     }
 
     async fn put(&self, topic: &str, value: Vec<u8>) -> PortResult<()> {
-        self.send(&self.topics, topic_subject(topic)?, HeaderMap::new(), value)
+        let headers = self.signed_headers(topic, &value);
+        self.send(&self.topics, topic_subject(topic)?, headers, value)
             .await
     }
 
@@ -267,7 +292,7 @@ impl Bus for JetStreamBus {
         let stream = stream.map_err(|error| self.note_failure(&self.topics, error))?;
         // The revision of a lost stream gives 0, which only matches a topic without a value.
         let sequence = revision.saturating_sub(creation_stamp(&stream.cached_info().config));
-        let mut headers = HeaderMap::new();
+        let mut headers = self.signed_headers(topic, &value);
         headers.insert(NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, sequence.to_string());
         self.send(&self.topics, subject, headers, value).await
     }
@@ -296,6 +321,7 @@ impl JetStreamBus {
                     read_latest_values(
                         &stream,
                         self.index.as_deref(),
+                        self.writer_check.as_ref(),
                         prefix,
                         is_whole_topic,
                         since,

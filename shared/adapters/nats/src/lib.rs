@@ -8,6 +8,7 @@ mod index;
 mod payload;
 mod questions;
 pub mod server;
+mod signatures;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -17,4 +18,5 @@ mod wake;
 pub use bus::JetStreamBus;
 pub use payload::{read_binary, write_binary};
 pub use questions::{IncomingQuestion, QuestionSubscription};
+pub use signatures::{WriteSigner, WriterCheck};
 pub use streams::StreamSettings;

@@ -2,6 +2,7 @@
 //! does not store them.
 
 use super::bus::JetStreamBus;
+use super::signatures::signature_in;
 use async_nats::{Client, Request, RequestError, RequestErrorKind, Subject, Subscriber};
 use flate2::Compression;
 use flate2::read::{GzDecoder, GzEncoder};
@@ -23,9 +24,13 @@ impl JetStreamBus {
     /// long.
     pub async fn ask(&self, subject: &str, question: Vec<u8>) -> PortResult<Vec<u8>> {
         let what = format!("an answer on {subject}");
-        let request = Request::new()
+        let headers = self.signed_headers(subject, &question);
+        let mut request = Request::new()
             .payload(question.into())
             .timeout(Some(ANSWER_TIMEOUT));
+        if !headers.is_empty() {
+            request = request.headers(headers);
+        }
         let answer = self
             .client()
             .send_request(subject.to_owned(), request)
@@ -78,6 +83,7 @@ impl QuestionSubscription {
             if let Some(reply) = message.reply {
                 return Some(IncomingQuestion {
                     text: message.payload.to_vec(),
+                    signature: signature_in(message.headers.as_ref()).to_owned(),
                     client: self.client.clone(),
                     reply,
                 });
@@ -89,6 +95,8 @@ impl QuestionSubscription {
 /// A question and the subject for its answer.
 pub struct IncomingQuestion {
     pub text: Vec<u8>,
+    /// Empty if the sender has not signed the question.
+    pub signature: String,
     client: Client,
     reply: Subject,
 }

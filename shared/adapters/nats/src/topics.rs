@@ -2,7 +2,9 @@
 
 use super::bus::{CALL_TIMEOUT, REQUEST_TIMEOUT, with_timeout};
 use super::index::TopicIndex;
+use super::signatures::{WriterCheck, signature_in};
 use super::streams::{creation_stamp, unavailable};
+use async_nats::HeaderMap;
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, pull};
 use async_nats::jetstream::stream::{DirectGetErrorKind, Stream};
 use futures::StreamExt as _;
@@ -31,6 +33,7 @@ pub(super) fn topic_subject(topic: &str) -> PortResult<String> {
 pub(super) async fn read_latest_values(
     stream: &Stream,
     index: Option<&TopicIndex>,
+    check: Option<&WriterCheck>,
     prefix: &str,
     is_whole_topic: bool,
     since: u64,
@@ -48,12 +51,14 @@ pub(super) async fn read_latest_values(
             None => format!("{SUBJECT_PREFIX}>"),
         },
         prefix,
+        check,
         stamp,
         after: if is_of_this_stream { after } else { 0 },
         values: Vec::new(),
     };
     let is_wanted = |topic: &str| !is_whole_topic || topic == prefix;
-    if let Some(index) = index
+    // The index keeps no signatures.
+    if let Some(index) = index.filter(|_| check.is_none())
         && let Some(values) = index.read(stream, is_wanted, prefix, read.after).await
     {
         return Ok(values);
@@ -80,6 +85,7 @@ struct TopicRead<'a> {
     stream: &'a Stream,
     filter: String,
     prefix: &'a str,
+    check: Option<&'a WriterCheck>,
     stamp: u64,
     /// The sequence number up to which everything is read.
     after: u64,
@@ -87,13 +93,20 @@ struct TopicRead<'a> {
 }
 
 impl TopicRead<'_> {
-    fn add(&mut self, subject: &str, sequence: u64, value: &[u8]) {
+    fn add(&mut self, subject: &str, sequence: u64, value: &[u8], headers: Option<&HeaderMap>) {
         self.after = sequence;
         let topic = subject.strip_prefix(SUBJECT_PREFIX);
         if let Some(topic) = topic.filter(|topic| topic.starts_with(self.prefix)) {
+            let is_believed = self
+                .check
+                .is_none_or(|check| check(topic, value, signature_in(headers)));
             self.values.push(TopicValue {
                 topic: topic.to_owned(),
-                value: value.to_vec(),
+                value: if is_believed {
+                    value.to_vec()
+                } else {
+                    Vec::new()
+                },
                 revision: self.stamp + sequence,
             });
         }
@@ -106,7 +119,13 @@ impl TopicRead<'_> {
         let name = &stream.cached_info().config.name;
         match request.next_by_subject(self.filter.clone()).send().await {
             Ok(message) => {
-                self.add(&message.subject, message.sequence, &message.payload);
+                let headers = Some(&message.headers);
+                self.add(
+                    &message.subject,
+                    message.sequence,
+                    &message.payload,
+                    headers,
+                );
                 Ok(true)
             }
             Err(error) => match error.kind() {
@@ -151,7 +170,8 @@ impl TopicRead<'_> {
                     return Err("a reconnection has lost a message".into());
                 }
                 left = info.pending;
-                self.add(&message.subject, info.stream_sequence, &message.payload);
+                let (sequence, headers) = (info.stream_sequence, message.headers.as_ref());
+                self.add(&message.subject, sequence, &message.payload, headers);
             }
             if received == before {
                 break;

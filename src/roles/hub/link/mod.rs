@@ -36,7 +36,8 @@ impl ClusterBus {
         if wiring.config.hub.is_joined() {
             return Self::connect(wiring, role).await;
         }
-        Ok(Self::Nats(wiring.start_bus().await?))
+        let bus = wiring.start_bus().await?;
+        Ok(Self::Nats(wiring.signing_as(role, bus)))
     }
 
     /// Returns a bus that can be used at once.
@@ -46,7 +47,8 @@ impl ClusterBus {
     pub async fn connect(wiring: &Wiring, role: &Principal) -> anyhow::Result<Self> {
         let hub = &wiring.config.hub;
         if !hub.is_joined() {
-            return Ok(Self::Nats(wiring.connect_bus().await?));
+            let bus = wiring.connect_bus().await?;
+            return Ok(Self::Nats(wiring.signing_as(role, bus)));
         }
         let link = HubLink::new(tls_of(wiring, role)?, &hub.join)?;
         Ok(Self::Link(link.with_copies_from(&hub.copies_from)))
