@@ -3,7 +3,7 @@
 
 use ed25519_dalek::VerifyingKey;
 use picket_actuator::{Actuator, ActuatorPorts, ActuatorSettings, OuterLockConfig};
-use picket_agent_runtime::{AgentGroup, AgentPorts, AgentProfile, AgentSettings};
+use picket_agent_runtime::{AcceptanceCheck, AgentGroup, AgentPorts, AgentProfile, AgentSettings};
 use picket_built_in_agents::{built_in_catalogue, problem_finders};
 use picket_core::config::{Config, Timing};
 use picket_core::ids::ClusterName;
@@ -118,6 +118,7 @@ pub struct AgentProcess {
     pub replay: bool,
     /// Returns the elapsed real time in milliseconds.
     pub stopwatch: Arc<dyn Fn() -> f64 + Send + Sync>,
+    pub check_acceptance: AcceptanceCheck,
 }
 
 /// Builds agents that share one detector.
@@ -146,6 +147,7 @@ pub fn agents<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine
             ..CorrelationSettings::default()
         },
         stopwatch: process.stopwatch,
+        check_acceptance: process.check_acceptance,
     };
     AgentGroup::new(members, settings, process.nonce)
 }

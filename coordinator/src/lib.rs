@@ -11,7 +11,9 @@
 //! - `api/`: the calls of clients and other nodes
 //! - `pki`: creates certificates
 //! - `statement`: signs statements with them
+//! - `acceptance`: the statement that a user may accept a finding
 
+pub mod acceptance;
 pub mod api;
 pub mod backup;
 pub mod disk;

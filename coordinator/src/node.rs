@@ -180,7 +180,8 @@ pub async fn serve_on(listener: TcpListener, config: NodeConfig) -> Result<NodeH
         pki::cluster_id(&ca)?,
         config.clock.clone(),
     );
-    let node = Arc::new(node.with_token_key_in(config.pki_dir.clone()));
+    let node = node.with_token_key_in(config.pki_dir.clone());
+    let node = Arc::new(node.with_identity(identity.clone()));
     let stop = CancellationToken::new();
     let mut tasks = JoinSet::new();
     tasks.spawn(api::listen::run(

@@ -64,6 +64,7 @@ fn read_roots(path: &Path) -> Result<(CertificateDer<'static>, Arc<RootCertStore
 }
 
 /// A certificate with its key and CA. Each handshake uses the certificate that the files hold then.
+#[derive(Clone)]
 pub struct TlsIdentity {
     ca: CertificateDer<'static>,
     roots: Arc<RootCertStore>,

@@ -14,7 +14,6 @@ use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::parts::{HealthTracker, Part, PartHealth, PartReport};
 use picket_core::ports::Bus as _;
 use picket_core::time::Timestamp;
-use picket_core::topics;
 use picket_dashboard_api::findings::AcceptRequest;
 use picket_dashboard_api::routes;
 use picket_nats::JetStreamBus;
@@ -153,7 +152,7 @@ pub async fn run(wiring: &Wiring, command: &FindingCommand) -> anyhow::Result<()
                 why: why.clone(),
                 at: now,
             };
-            let record = accept(&source, id, &acceptance).await?;
+            let record = accept(wiring, &source, id, &acceptance).await?;
             if matches!(source, RecordSource::Bus(_)) {
                 let comment = format!("until {end}: {why}");
                 let note = picket_core::access::UserNote::new(
@@ -312,6 +311,7 @@ async fn find(source: &RecordSource, id: &str) -> anyhow::Result<FindingRecord> 
 
 /// Asks the agent to accept a finding, and returns the finding once the agent has done so.
 async fn accept(
+    wiring: &Wiring,
     source: &RecordSource,
     id: &str,
     acceptance: &FindingAcceptance,
@@ -321,10 +321,9 @@ async fn accept(
     match source {
         RecordSource::Bus(bus) => {
             let topic = format!("{}{id}", FindingAcceptance::topic_prefix(&record.cluster));
-            topics::FINDING_ACCEPTED
-                .named(topic)
-                .put(bus.as_ref(), acceptance)
-                .await?;
+            let (user, target) = (super::user_client(wiring)?, record.target());
+            let signed = user.sign_acceptance(id, &target, acceptance).await?;
+            bus.put(&topic, signed).await?;
         }
         RecordSource::Dashboard(login) => {
             let request = AcceptRequest {
@@ -340,7 +339,7 @@ async fn accept(
     for _ in 0..ACCEPT_CHECKS_MAX {
         tokio::time::sleep(ACCEPT_CHECK_INTERVAL).await;
         let mut records = read_findings(source, &page).await?.into_iter();
-        // The dashboard fills in the name and the time itself.
+        // The coordinator fills in the name and the time itself.
         let is_this =
             |one: &FindingAcceptance| one.until == acceptance.until && one.why == acceptance.why;
         let is_accepted = |now: &FindingRecord| {

@@ -244,5 +244,6 @@ fn agent_settings(step_ms: i64) -> AgentSettings {
             ..CorrelationSettings::default()
         },
         stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
+        check_acceptance: Arc::new(|_, _| None),
     }
 }

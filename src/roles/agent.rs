@@ -29,6 +29,8 @@ use picket_agent_runtime::AgentPolicyCheck;
 use picket_agent_runtime::{AgentPorts, AgentProfile};
 use picket_assembly::AgentProcess;
 use picket_built_in_agents::agent_profile;
+use picket_coordinator::acceptance;
+use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::CoordinatorClient;
 use picket_core::ids::{AgentKind, ClusterName, Principal};
 use picket_core::incident::IncidentStatus;
@@ -181,6 +183,9 @@ async fn run_together(
         .iter()
         .map(|&kind| parts::health_reporter(wiring, Part::Agent { kind }, Some(bus.clone())))
         .collect();
+    // The replicas of a process ask under the same name, in whichever order they list the agents.
+    let role = Principal::Agent(*kinds.iter().min().context("no agent is given")?);
+    let identity = TlsIdentity::read(wiring.pki_dir(), &role)?;
     let started = Instant::now();
     // The lease supplies the name, the nonce and the clusters.
     let process = AgentProcess {
@@ -189,10 +194,11 @@ async fn run_together(
         clusters: Vec::new(),
         replay,
         stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
+        check_acceptance: Arc::new(move |record, value| {
+            acceptance::verify(&identity, &record.finding.id, &record.target(), value)
+        }),
     };
     let mut agents = picket_assembly::agents(&wiring.config, process, members);
-    // The replicas of a process ask under the same name, in whichever order they list the agents.
-    let role = Principal::Agent(*kinds.iter().min().context("no agent is given")?);
     let coordinator = wiring.coordinator_client(&role)?;
     let mut candidate = Candidate::new(coordinator.clone(), &role);
     let reporter = ReporterOnDuty {

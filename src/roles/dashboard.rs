@@ -12,11 +12,12 @@ use picket_coordinator::tls::TlsIdentity;
 use picket_coordinator_client::{CoordinatorClient, OnBehalfOf};
 use picket_core::access::RolesView;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry};
+use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::manifest::AgentManifest;
 use picket_core::parts::Part;
 use picket_core::policy::{Policy, PolicyVersion};
-use picket_core::ports::{Bus as _, Coordinator as _, PortError, TopicValue};
+use picket_core::ports::{Bus as _, Coordinator as _, PortError, PortResult, TopicValue};
 use picket_core::secret::Secret;
 use picket_dashboard_server::{Call, Dashboard, DashboardConfig, Mesh};
 use picket_nats::JetStreamBus;
@@ -111,6 +112,19 @@ struct Connections {
     bus: JetStreamBus,
 }
 
+impl Connections {
+    fn client_of_user(&self, token: Option<Secret>) -> PortResult<CoordinatorClient> {
+        let client = match token {
+            Some(token) => Some(self.reader.on_behalf_of(OnBehalfOf::Token {
+                token,
+                confirmation: None,
+            })),
+            None => self.human.clone(),
+        };
+        client.ok_or_else(|| PortError::missing_permission("the dashboard", "nobody has signed in"))
+    }
+}
+
 impl Mesh for Connections {
     fn status(&self) -> Call<'_, CoordinatorStatus> {
         Box::pin(self.reader.status())
@@ -144,21 +158,19 @@ impl Mesh for Connections {
     }
 
     fn submit(&self, token: Option<Secret>, id: RequestId, command: Command) -> Call<'_, Answer> {
-        let client = match token {
-            Some(token) => Some(self.reader.on_behalf_of(OnBehalfOf::Token {
-                token,
-                confirmation: None,
-            })),
-            None => self.human.clone(),
-        };
+        Box::pin(async move { self.client_of_user(token)?.submit(id, command).await })
+    }
+
+    fn sign_acceptance<'a>(
+        &'a self,
+        token: Option<Secret>,
+        record: &'a FindingRecord,
+        acceptance: &'a FindingAcceptance,
+    ) -> Call<'a, Vec<u8>> {
         Box::pin(async move {
-            match client {
-                Some(client) => client.submit(id, command).await,
-                None => Err(PortError::missing_permission(
-                    "the dashboard",
-                    "nobody has signed in",
-                )),
-            }
+            let (user, target) = (self.client_of_user(token)?, record.target());
+            user.sign_acceptance(&record.finding.id, &target, acceptance)
+                .await
         })
     }
 

@@ -134,4 +134,10 @@ async fn example_agent_is_governed_like_a_built_in_one() {
     picket(&["stop"]);
     let last = state_of(&waiting[1]).await.next_back();
     assert_eq!(last, Some(EntryState::Cancelled));
+
+    // The command succeeds once the agent has checked the coordinator's signature.
+    let listed = picket(&["finding", "ls", "--agent", "example", "--json"]);
+    let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
+    let id = listed["findings"][0]["id"].as_str().unwrap();
+    picket(&["finding", "accept", id, "--until=30d", "--why=planned"]);
 }

@@ -108,7 +108,7 @@ impl ClusterView {
             intake: TelemetryConsumer::new(&name, cluster, settings.replay)
                 .with_request_metrics(&settings.detection.request_metrics),
             detector: Detector::new(settings.detection.clone()),
-            findings: ClusterFindings::new(cluster, profiles),
+            findings: ClusterFindings::new(cluster, profiles, settings.check_acceptance.clone()),
             requests: RequestRecords::default(),
             containing: BTreeSet::new(),
             correlators: correlators.collect(),

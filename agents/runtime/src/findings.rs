@@ -8,7 +8,7 @@ mod news;
 pub(crate) use episodes::is_episode_of_check;
 
 use crate::usage_check::{UsageCheck, UsageResult, WorkloadUsage};
-use crate::{Adviser, AgentProfile, Check, CheckInputs, Found, ObjectsMirror};
+use crate::{AcceptanceCheck, Adviser, AgentProfile, Check, CheckInputs, Found, ObjectsMirror};
 use book::FindingBook;
 use history::HistoryMirror;
 use picket_core::advice::WorkloadAdvice;
@@ -41,6 +41,7 @@ pub(crate) struct ClusterFindings {
     agents: BTreeMap<AgentKind, AgentFindings>,
     is_loaded: bool,
     accepted_revision: u64,
+    check_acceptance: AcceptanceCheck,
     read_at: Option<Timestamp>,
     /// When the checks were last queued. `None` if the objects have changed since.
     queued_at: Option<Timestamp>,
@@ -67,7 +68,11 @@ struct CheckedSymptom {
 }
 
 impl ClusterFindings {
-    pub fn new(cluster: &ClusterName, profiles: &[AgentProfile]) -> Self {
+    pub fn new(
+        cluster: &ClusterName,
+        profiles: &[AgentProfile],
+        check_acceptance: AcceptanceCheck,
+    ) -> Self {
         let checks = profiles.iter().flat_map(|profile| profile.checks);
         let adviser = profiles.iter().find_map(|p| Some((p.kind, p.adviser?)));
         let kinds = checks.flat_map(|check| check.kinds);
@@ -101,6 +106,7 @@ impl ClusterFindings {
             agents: agents.collect(),
             is_loaded: false,
             accepted_revision: 0,
+            check_acceptance,
             read_at: None,
             queued_at: None,
             queue: Vec::new(),
@@ -260,8 +266,11 @@ impl ClusterFindings {
         for value in bus.latest(&prefix, self.accepted_revision).await? {
             self.accepted_revision = self.accepted_revision.max(value.revision);
             let id = value.topic.strip_prefix(&prefix).unwrap_or_default();
-            if let Ok(acceptance) = serde_json::from_slice(&value.value) {
-                for agent in self.agents.values_mut() {
+            // An acceptance from before they were signed fails the check, but its finding has it.
+            for agent in self.agents.values_mut() {
+                if let Some(record) = agent.book.get(id)
+                    && let Some(acceptance) = (self.check_acceptance)(record, &value.value)
+                {
                     agent.book.accept(id, &acceptance, now);
                 }
             }

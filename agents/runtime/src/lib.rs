@@ -41,7 +41,7 @@ pub use leases::{Leased, ReplicaLease};
 pub use objects_mirror::ObjectsMirror;
 pub use picket_diagnosis::{EngineSettings, EvidenceEngine};
 pub use plan::{Plan, PlanInputs, Planner};
-pub use settings::{AgentPorts, AgentProfile, AgentSettings};
+pub use settings::{AcceptanceCheck, AgentPorts, AgentProfile, AgentSettings};
 pub use supplied::Supplied;
 pub use symptom::FoundSymptom;
 pub use usage_check::{UsageCheck, UsageResult, WorkloadUsage};

@@ -5,7 +5,7 @@ use crate::knowledge::Runbook;
 use crate::{Check, UsageCheck};
 use picket_core::action::Action;
 use picket_core::finding::Weights;
-use picket_core::finding_record::FindingRecord;
+use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::{AgentKind, ClusterName};
 use picket_core::manifest::PriorityClass;
 use picket_core::policy::SettingSpec;
@@ -19,6 +19,11 @@ use std::sync::Arc;
 /// Returns what has become of the savings of an agent's findings, by the findings' ids.
 pub type FollowSavings =
     fn(&[&FindingRecord], &crate::CheckInputs<'_>) -> BTreeMap<String, SavingProgress>;
+
+/// Returns the acceptance in a value from the bus, if it comes from a user who may accept this
+/// finding.
+pub type AcceptanceCheck =
+    Arc<dyn Fn(&FindingRecord, &[u8]) -> Option<FindingAcceptance> + Send + Sync>;
 
 /// The behaviour that distinguishes the SRE, FinOps and SecOps agents.
 #[derive(Clone)]
@@ -108,6 +113,7 @@ pub struct AgentSettings {
     pub correlation: CorrelationSettings,
     /// Elapsed real time in milliseconds, for the latency of a diagnosis and each cluster's share of a step.
     pub stopwatch: Arc<dyn Fn() -> f64 + Send + Sync>,
+    pub check_acceptance: AcceptanceCheck,
 }
 
 /// The ports that the agent calls.
@@ -140,6 +146,10 @@ impl AgentSettings {
             detection: DetectionSettings::default(),
             correlation: CorrelationSettings::default(),
             stopwatch: Arc::new(|| 0.0),
+            check_acceptance: Arc::new(|_, value| {
+                let acceptance = serde_json::from_slice::<FindingAcceptance>(value).ok();
+                acceptance.filter(|one| one.by == "ann")
+            }),
         }
     }
 }

@@ -3,7 +3,8 @@
 use crate::CoordinatorClient;
 use crate::client::ApiCall;
 use picket_core::access::token::{CHAT_USER_HEADER, CONFIRMATION_HEADER};
-use picket_core::access::{Access, Activity, RolesView};
+use picket_core::access::{Access, Activity, RolesView, Target};
+use picket_core::finding_record::FindingAcceptance;
 use picket_core::ports::{PortError, PortResult};
 use picket_core::secret::Secret;
 use reqwest::RequestBuilder;
@@ -76,6 +77,25 @@ impl CoordinatorClient {
             server_waits_ms: 0,
         })
         .await
+    }
+
+    /// Has the coordinator sign an acceptance in the caller's name and with its own time. Returns
+    /// the value for the finding's topic.
+    ///
+    /// # Errors
+    /// `Refused` unless the caller is an operator for `target`; otherwise the same as
+    /// [`Self::access`].
+    pub async fn sign_acceptance(
+        &self,
+        finding: &str,
+        target: &Target,
+        acceptance: &FindingAcceptance,
+    ) -> PortResult<Vec<u8>> {
+        let (until, why) = (acceptance.until, &acceptance.why);
+        let body =
+            serde_json::json!({ "finding": finding, "target": target, "until": until, "why": why });
+        let signed: serde_json::Value = self.call(&ApiCall::SignAcceptance(&body)).await?;
+        Ok(signed.to_string().into_bytes())
     }
 
     /// Returns the commands of users after the one with this number, oldest first. The coordinator

@@ -94,6 +94,7 @@ pub(crate) enum ApiCall<'a> {
         text: Bytes,
     },
     ChangeMembers(&'a MemberRequest),
+    SignAcceptance(&'a serde_json::Value),
     Read {
         path: &'a str,
         query: &'a [(&'a str, String)],
@@ -106,6 +107,7 @@ impl ApiCall<'_> {
         match self {
             Self::Submit { .. } => "/v1/submit",
             Self::ChangeMembers(_) => "/v1/members",
+            Self::SignAcceptance(_) => "/v1/acceptances",
             Self::Read { path, .. } => path,
         }
     }
@@ -114,6 +116,7 @@ impl ApiCall<'_> {
         match self {
             Self::Submit { id, .. } => format!("submit {id}"),
             Self::ChangeMembers(request) => request.change.to_string(),
+            Self::SignAcceptance(_) => "accepting a finding".to_owned(),
             Self::Read { path, .. } => format!("read {path}"),
         }
     }
@@ -434,6 +437,7 @@ impl CoordinatorClient {
             // Only HTTP has room for a user's credentials.
             ApiCall::Submit { text, .. } => self.inner.http.post(url).body(text.clone()),
             ApiCall::ChangeMembers(body) => self.inner.http.post(url).json(body),
+            ApiCall::SignAcceptance(body) => self.inner.http.post(url).json(body),
             ApiCall::Read { query, .. } => self.inner.http.get(url).query(query),
         };
         let request = match &self.user {

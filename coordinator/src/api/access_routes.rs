@@ -1,13 +1,17 @@
-//! Routes that show who may do what, and what users have done.
+//! Routes that show and attest who may do what, and show what users have done.
 
 use super::error::Problem;
 use super::openapi::{DocumentedRoute, OperationDoc};
 use super::{Caller, Node, reads};
+use crate::acceptance::{self, SignedAcceptance};
 use axum::Json;
+use axum::extract::rejection::JsonRejection;
 use axum::extract::{Query, State};
-use axum::routing::get;
+use axum::routing::{get, post};
 use picket_core::access::{Access, Activity, CallerKind, Permission, RolesView, Target};
+use picket_core::finding_record::FindingAcceptance;
 use picket_core::ids::Principal;
+use picket_core::time::Timestamp;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::sync::Arc;
@@ -38,6 +42,15 @@ pub(super) fn documented_routes() -> Vec<DocumentedRoute> {
                 "Lists the latest commands of users, oldest first. The read is linearizable.",
             )
             .with_query_parameters::<ActivityQuery>()
+            .with_error_statuses(&[400, 401, 403, 429, 503]),
+        },
+        DocumentedRoute {
+            path: "/v1/acceptances",
+            handler: post(sign_acceptance),
+            operation: OperationDoc::post::<AcceptanceRequest, SignedAcceptance>(
+                "Signs the caller's acceptance of a finding, and stores nothing. Requires an \
+                 operator for the target.",
+            )
             .with_error_statuses(&[400, 401, 403, 429, 503]),
         },
     ]
@@ -104,4 +117,44 @@ async fn list_activity(
         .machine
         .read(|state| state.activity(query.after, &access));
     Ok(Json(activity))
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct AcceptanceRequest {
+    /// The id of the finding.
+    finding: String,
+    /// The finding's cluster, namespace and agent.
+    target: Target,
+    until: Timestamp,
+    why: String,
+}
+
+async fn sign_acceptance(
+    State(node): State<Arc<Node>>,
+    Caller(principal): Caller,
+    body: Result<Json<AcceptanceRequest>, JsonRejection>,
+) -> Result<Json<SignedAcceptance>, Problem> {
+    const WHAT: &str = "accepting a finding";
+    let Json(request) = body.map_err(|error| Problem::bad_request(WHAT, error.body_text()))?;
+    let _slot = node
+        .calls
+        .try_acquire()
+        .map_err(|_| Problem::too_many_calls(WHAT))?;
+    let access = reads::begin_read(&node, &principal, WHAT).await?;
+    if !access.may(Permission::Acknowledge, &request.target) {
+        let why = format!("{principal} needs the role operator for {}", request.target);
+        return Err(Problem::forbidden(WHAT, why));
+    }
+    let Some(identity) = &node.identity else {
+        return Err(Problem::unavailable(WHAT, "this node signs nothing"));
+    };
+    let accepted = FindingAcceptance {
+        until: request.until,
+        by: access.who,
+        why: request.why,
+        at: (node.clock)(),
+    };
+    acceptance::sign(identity, &request.finding, &request.target, accepted)
+        .map(Json)
+        .map_err(|error| Problem::internal(WHAT, error.to_string()))
 }

@@ -22,6 +22,7 @@ pub use caller::Caller;
 
 use crate::raft::machine::ReplicatedStateMachine;
 use crate::raft::{EncodedRequest, LogCommand, NodeEnvironment, TypeConfig};
+use crate::tls::TlsIdentity;
 use axum::Router;
 use ed25519_dalek::SigningKey;
 use error::Problem;
@@ -74,6 +75,8 @@ pub struct Node<C: NodeEnvironment = TypeConfig> {
     pub changing_members: Semaphore,
     /// The folder with the key that verifies Picket tokens. Without one, no token is accepted.
     pki_dir: Option<PathBuf>,
+    /// Signs acceptances of findings. A simulated node has none.
+    identity: Option<TlsIdentity>,
     calls: Semaphore,
     watches: Semaphore,
     news_waits: Semaphore,
@@ -105,6 +108,7 @@ impl<C: NodeEnvironment> Node<C> {
             backing_up: Semaphore::new(1),
             changing_members: Semaphore::new(1),
             pki_dir: None,
+            identity: None,
             calls: Semaphore::new(CONCURRENT_CALLS_MAX),
             watches: Semaphore::new(CONCURRENT_WATCHES_MAX),
             news_waits: Semaphore::new(CONCURRENT_WATCHES_MAX),
@@ -115,6 +119,11 @@ impl<C: NodeEnvironment> Node<C> {
     #[must_use]
     pub fn with_token_key_in(mut self, pki_dir: PathBuf) -> Self {
         self.pki_dir = Some(pki_dir);
+        self
+    }
+
+    pub(crate) fn with_identity(mut self, identity: TlsIdentity) -> Self {
+        self.identity = Some(identity);
         self
     }
 

@@ -3,11 +3,13 @@
 
 use crate::group::{TEST_TIMEOUT, TestCluster};
 use crate::watch::{post_facts_and_enable_autonomy, propose};
-use picket_coordinator::pki;
+use picket_coordinator::tls::TlsIdentity;
+use picket_coordinator::{acceptance, pki};
 use picket_coordinator_client::{CoordinatorClient, LedgerWatch, OnBehalfOf, WatchEvent};
 use picket_core::access::token::{ConfirmationClaims, TokenClaims};
-use picket_core::access::{AccessChange, Binding, Confirmed, SecondAdmin};
+use picket_core::access::{AccessChange, Binding, Confirmed, SecondAdmin, Target};
 use picket_core::coordination::{Answer, Command, Decision, LedgerEntry};
+use picket_core::finding_record::FindingAcceptance;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::limits::LimitRule;
 use picket_core::manifest::{AgentManifest, PriorityClass};
@@ -509,5 +511,36 @@ async fn two_tokens_make_no_second_approval_without_a_confirmation() {
     assert_eq!(
         [entry.first_approved_by.unwrap(), entry.approved_by.unwrap()],
         ["user:approver", "user:operator"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_an_operator_of_its_target_accepts_a_finding() {
+    let mesh = Mesh::start().await;
+    let reader = TlsIdentity::read(&mesh.group.pki_dir(), &Principal::Dashboard).unwrap();
+    let [shop, pay] = ["shop", "pay"]
+        .map(|name| Target::namespace(&"east".into(), name).of_agent(AgentKind::Sre));
+    let wanted = FindingAcceptance {
+        until: in_ms(60_000),
+        by: "user:somebody-else".into(),
+        why: "planned".into(),
+        at: in_ms(0),
+    };
+    let mut accepted_by = Vec::new();
+    let callers = CALLERS.map(|name| mesh.caller(name));
+    for caller in callers.iter().chain([&mesh.dashboard, &mesh.admin]) {
+        match caller.sign_acceptance("f-1", &shop, &wanted).await {
+            Ok(value) => {
+                let verify =
+                    |id: &str, target: &Target| acceptance::verify(&reader, id, target, &value);
+                assert_eq!((verify("f-2", &shop), verify("f-1", &pay)), (None, None));
+                accepted_by.push(verify("f-1", &shop).unwrap().by);
+            }
+            Err(error) => assert!(matches!(error, PortError::Refused { .. }), "{error}"),
+        }
+    }
+    assert_eq!(
+        accepted_by.join(" "),
+        "user:operator user:admin user:shop service:service human:test"
     );
 }

@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use picket_core::access::RolesView;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry};
+use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::RequestId;
 use picket_core::manifest::AgentManifest;
 use picket_core::policy::{Policy, PolicyVersion};
@@ -26,6 +27,13 @@ pub trait Mesh: Send + Sync {
     /// Sends a command as the user whose token this is. Without a token, it acts as the configured
     /// person, and MUST refuse if sign-in is on.
     fn submit(&self, token: Option<Secret>, id: RequestId, command: Command) -> Call<'_, Answer>;
+    /// Has the coordinator check the role of the same user, and returns the value for the bus.
+    fn sign_acceptance<'a>(
+        &'a self,
+        token: Option<Secret>,
+        record: &'a FindingRecord,
+        acceptance: &'a FindingAcceptance,
+    ) -> Call<'a, Vec<u8>>;
     /// Adds to the audit what a user did, or was refused, without a command.
     fn note(&self, note: picket_core::access::UserNote) -> Call<'_, ()>;
     /// See [`picket_core::ports::Bus::latest`].

@@ -268,10 +268,11 @@ impl<'a> Mesh<'a> {
         record.unwrap().incident
     }
 
-    async fn accept_for_s(&self, name: &str, seconds: i64) {
+    /// Only the acceptances of `ann` pass the agents' check.
+    async fn accept_for_s(&self, name: &str, by: &str, seconds: i64) {
         let acceptance = FindingAcceptance {
             until: self.now.plus_ms(seconds * 1000),
-            by: "ann".into(),
+            by: by.into(),
             why: "planned".into(),
             at: self.now,
         };
@@ -291,7 +292,7 @@ impl<'a> Mesh<'a> {
         assert!(episode.is_episode());
         assert_eq!(self.proposal_count(), 1);
         assert_eq!(self.ports.coordinator.proposals()[0].incident, episode.id);
-        self.accept_for_s(name, 200).await;
+        self.accept_for_s(name, "ann", 200).await;
         self.run_for_s(5).await;
         assert_eq!(self.episode(name).await.status, IncidentStatus::Resolved);
         self.restart();
@@ -353,6 +354,24 @@ async fn symptom_of_a_check_proposes_without_telemetry_or_page_unless_accepted()
     let why = mesh.why_unknown("wasteful").await.unwrap();
     assert_eq!(why, "the cluster sends no current telemetry");
     mesh.assert_acceptance_suspends_proposals("web").await;
+}
+
+#[tokio::test]
+async fn unchecked_acceptance_neither_accepts_nor_ends_a_stored_one() {
+    let ports = Ports::default();
+    let mut mesh = Mesh::new(&ports, &["cart", "pay"]);
+    mesh.run_for_s(10).await;
+    mesh.accept_for_s("cart", "ann", 200).await;
+    mesh.run_for_s(5).await;
+    // As after an upgrade, the topic now holds a value that fails the check.
+    mesh.accept_for_s("cart", "eve", 0).await;
+    mesh.accept_for_s("pay", "eve", 200).await;
+    mesh.restart();
+    mesh.run_for_s(10).await;
+    assert_eq!(
+        (mesh.state("cart").await, mesh.state("pay").await),
+        (Accepted, Open)
+    );
 }
 
 #[tokio::test]

@@ -274,8 +274,8 @@ pub async fn accept(
     .await
 }
 
-/// The agent keeps the acceptance with the finding. It only keeps the agent from proposing, so the
-/// coordinator has no part in it.
+/// The agent keeps the acceptance with the finding. It believes only one that the coordinator has
+/// signed.
 pub async fn accept_many(
     caller: Caller,
     Json(act): Json<AcceptManyRequest>,
@@ -310,12 +310,13 @@ pub async fn accept_many(
         let now = format_utc(view.now);
         return Err(Failure::bad_request(format!("Choose a date after {now}.")));
     }
-    let value = serde_json::to_vec(&acceptance).unwrap_or_default();
     let comment = format!("until {}: {}", format_utc(acceptance.until), acceptance.why);
     for record in records {
         let (id, by) = (&record.finding.id, &acceptance.by);
         let topic = FindingAcceptance::topic_prefix(&record.cluster) + id;
-        caller.server.mesh.put(&topic, value.clone()).await?;
+        let mesh = &caller.server.mesh;
+        let signed = mesh.sign_acceptance(caller.token.clone(), &record, &acceptance);
+        mesh.put(&topic, signed.await?).await?;
         let note =
             picket_core::access::UserNote::new(by, "accept_finding", id, record.target(), &comment);
         crate::caller::record(&caller.server, note).await;

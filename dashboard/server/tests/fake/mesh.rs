@@ -10,6 +10,7 @@ use picket_adapters::in_memory::InMemoryBus;
 use picket_core::access::{RolesView, User, UserKind};
 use picket_core::config::StoreSettings;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, LedgerEntry};
+use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::{Principal, RequestId};
 use picket_core::manifest::AgentManifest;
 use picket_core::policy::{Policy, PolicyVersion};
@@ -136,6 +137,15 @@ impl Mesh for FakeMesh {
                 _ => Ok(self.submit_as(who, id.as_str(), command).await),
             }
         })
+    }
+
+    fn sign_acceptance<'a>(
+        &'a self,
+        _: Option<Secret>,
+        _: &'a FindingRecord,
+        acceptance: &'a FindingAcceptance,
+    ) -> Call<'a, Vec<u8>> {
+        Box::pin(ready(Ok(serde_json::to_vec(acceptance).unwrap())))
     }
 
     fn note(&self, note: picket_core::access::UserNote) -> Call<'_, ()> {

@@ -88,7 +88,8 @@ max_payload: 4MB
 jetstream { store_dir: /data, max_file_store: {{ .Values.nats.maxFileStore }}, max_memory_store: 64MB }
 authorization {
   users: [
-    { user: picket, password: $PICKET_PASSWORD }
+    # An agent that starts takes over the findings on the bus, with their acceptances.
+    { user: picket, password: $PICKET_PASSWORD, permissions: { publish: { deny: ["topics.finding.>"] } } }
     # An agent must not write the evidence that its actions are graded by, nor suppress a page.
     { user: agent, password: $AGENT_PASSWORD, permissions: { publish: { deny: [
       "telemetry.>", "replay.>", "topics.grade.>", "topics.notifier.>", "topics.prometheus.>", "topics.stop.>",

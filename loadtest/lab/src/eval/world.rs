@@ -301,6 +301,7 @@ impl SimulatedWorld {
             clusters: names.clone(),
             replay: false,
             stopwatch: Arc::new(move || started.elapsed().as_secs_f64() * 1000.0),
+            check_acceptance: Arc::new(|_, _| None),
         };
         // Each cluster's telemetry is disturbed by its own random numbers.
         let channels = (0..)

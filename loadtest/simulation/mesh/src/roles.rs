@@ -156,6 +156,7 @@ impl RoleContext {
             clusters: vec![self.site.name.clone()],
             replay: false,
             stopwatch: Arc::new(|| 0.0),
+            check_acceptance: Arc::new(|_, _| None),
         };
         let profile = without_waiting_for_other_incidents(agent_profile(kind));
         let mut agent = picket_assembly::agents(&self.config(), process, [(profile, ports)]);

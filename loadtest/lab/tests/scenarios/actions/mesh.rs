@@ -346,6 +346,7 @@ fn build_agents(
         clusters: vec![CLUSTER.into()],
         replay: false,
         stopwatch: Arc::new(|| 0.0),
+        check_acceptance: Arc::new(|_, _| None),
     };
     picket_assembly::agents(config, process, members)
 }
