@@ -136,10 +136,7 @@ pub async fn run(
         );
     }
     let (bindings, known_bindings) = watch::channel(Bindings::default());
-    let writers = Arc::new(Writers {
-        identity,
-        bindings: known_bindings,
-    });
+    let writers = Arc::new(Writers::new(identity, known_bindings, wiring.clock_fn()));
     let (of_topics, of_runbooks) = (writers.clone(), writers.clone());
     let checked_bus = bus
         .clone()
@@ -174,6 +171,13 @@ pub async fn run(
         Ok(REST_MAX)
     };
     let copy_records = async || {
+        if writers.upgraded_at.get().is_none()
+            && let Ok(at) = owner.upgraded_to_signed_writes_at().await
+        {
+            _ = writers.upgraded_at.set(at);
+            // Unsigned values were skipped while the database was down.
+            follower = LedgerAndBusReader::default();
+        }
         follower.step(ledger, &checked_bus, &owner).await?;
         Ok(match follower.has_backlog() {
             true => Duration::ZERO,

@@ -5,6 +5,7 @@ use picket::setup::wiring::Wiring;
 use picket_core::config::{Config, Span};
 use picket_core::ports::Bus as _;
 use picket_inventory::History;
+use picket_store::{QUERY_SUBJECT, StoreRequest, StoreResponse};
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -140,6 +141,20 @@ async fn republish_topics(config: &Path, topics: Vec<(String, Vec<u8>)>) {
     }
 }
 
+/// Writes as the processes of earlier builds do, which may outlive the recorder's upgrade.
+#[tokio::main(flavor = "current_thread")]
+async fn assert_store_takes_unsigned_write(config: &Path) {
+    let bus = Wiring::load(config).unwrap().connect_bus().await.unwrap();
+    let bus = bus.with_signer(None);
+    let request = serde_json::to_vec(&StoreRequest::PutAudit { records: vec![] }).unwrap();
+    let end = Instant::now() + STARTUP_TIMEOUT;
+    while let StoreResponse::Failed { why } =
+        serde_json::from_slice(&bus.ask(QUERY_SUBJECT, request.clone()).await.unwrap()).unwrap()
+    {
+        assert!(Instant::now() < end, "{why}");
+    }
+}
+
 #[test]
 #[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn resumes_from_first_release_data() {
@@ -260,6 +275,7 @@ fn assert_gives_stored_answers(mesh: &mut MeshProcesses) {
             assert_contains(new, old, &id.to_string());
         }
     }
+    assert_store_takes_unsigned_write(&folder.join("picket.yaml"));
     assert!(mesh.run_command(&["audit", "verify"]).status.success());
     assert!(mesh.run_command(&["audit", "export"]).stdout == answer("audit-export.jsonl"));
 

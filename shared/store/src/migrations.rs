@@ -13,7 +13,7 @@ struct Migration {
 /// The migrations in order. The first one creates version 1. Never change a released migration.
 /// Each kind of record has its own tables, so a new kind adds tables and does not change the
 /// others. Queries filter and sort by the columns; `body` holds the whole record as JSON.
-const MIGRATIONS: [Migration; 7] = [
+const MIGRATIONS: [Migration; 8] = [
     ADD_DECISIONS_AND_INCIDENTS,
     ADD_DOCUMENT_TABLES,
     ADD_HISTORY_TABLES,
@@ -21,6 +21,7 @@ const MIGRATIONS: [Migration; 7] = [
     ADD_DASHBOARD_TABLES,
     ADD_POD_EVIDENCE,
     ADD_POST_MORTEMS,
+    REQUIRE_SIGNED_WRITES,
 ];
 
 const ADD_DECISIONS_AND_INCIDENTS: Migration = Migration {
@@ -185,6 +186,15 @@ const ADD_POST_MORTEMS: Migration = Migration {
         );",
     down: "DROP TABLE post_mortems;",
 };
+
+/// Changes no table. Its row among the versions tells whether a build whose writers do not sign
+/// has created the store, and when it was upgraded.
+const REQUIRE_SIGNED_WRITES: Migration = Migration {
+    name: "signed writes",
+    up: "",
+    down: "",
+};
+pub const SELECT_UPGRADE_TO_SIGNED_WRITES: &str = "SELECT at FROM versions WHERE version = 8 AND at <> (SELECT at FROM versions WHERE version = 1)";
 
 /// The schema version that this program requires.
 pub const NEWEST_SCHEMA_VERSION: i64 = MIGRATIONS.len() as i64;

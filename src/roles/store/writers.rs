@@ -4,11 +4,17 @@
 use picket_coordinator::tls::TlsIdentity;
 use picket_core::access::{Access, Bindings, Permission, Role, Target};
 use picket_core::ids::Principal;
+use picket_core::time::{Clock, Timestamp};
 use picket_core::topics;
 use picket_nats::WriteSigner;
-use picket_store::{QUERY_SUBJECT, StoreRequest};
-use std::sync::Arc;
+use picket_store::{QUERY_SUBJECT, StoreRequest, format_utc};
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
+
+/// Earlier builds do not sign. An upgraded store takes their writes for as long as the bus keeps a
+/// value, so that none is lost and the team has time to upgrade the other writers.
+const UNSIGNED_WRITES_MS: i64 = 7 * 86_400_000;
 
 /// `name` is a topic, or the subject of the store's requests.
 fn bytes_to_sign(name: &str, value: &[u8]) -> Vec<u8> {
@@ -31,11 +37,25 @@ pub fn signer(identity: TlsIdentity) -> WriteSigner {
 
 /// Checks signatures against the mesh's CA and the roles in force.
 pub struct Writers {
-    pub identity: TlsIdentity,
-    pub bindings: watch::Receiver<Bindings>,
+    identity: TlsIdentity,
+    bindings: watch::Receiver<Bindings>,
+    clock: Clock,
+    /// When the store was upgraded to signed writes, if it was. Unset until the database answers.
+    pub upgraded_at: OnceLock<Option<Timestamp>>,
+    warned_in_minute: AtomicI64,
 }
 
 impl Writers {
+    pub fn new(identity: TlsIdentity, bindings: watch::Receiver<Bindings>, clock: Clock) -> Self {
+        Self {
+            identity,
+            bindings,
+            clock,
+            upgraded_at: OnceLock::new(),
+            warned_in_minute: AtomicI64::new(-1),
+        }
+    }
+
     /// Returns the signer of a statement, and the signer's roles.
     pub fn signer_of(
         &self,
@@ -55,17 +75,30 @@ impl Writers {
         may_write: impl FnOnce(&Principal, &Access) -> bool,
     ) -> Result<(), String> {
         if signature.is_empty() {
-            return Err(
-                "the write is not signed: the writer needs this release, and its \
-                        certificate in mesh.pki_dir"
-                    .to_owned(),
-            );
+            return self.check_unsigned(name);
         }
         let (signer, access) = self.signer_of(&bytes_to_sign(name, value), signature)?;
         if access.may(Permission::Administer, &Target::mesh()) || may_write(&signer, &access) {
             return Ok(());
         }
         Err(format!("{signer} may not write this record to the store"))
+    }
+
+    fn check_unsigned(&self, name: &str) -> Result<(), String> {
+        let now = (self.clock)();
+        let upgraded_at = self.upgraded_at.get().copied().flatten();
+        let end = upgraded_at.map(|at| at.plus_ms(UNSIGNED_WRITES_MS));
+        let end = end.filter(|end| now < *end).ok_or(
+            "the write is not signed: the writer needs this release, and its certificate in \
+             mesh.pki_dir",
+        )?;
+        let minute = now.0 / 60_000;
+        if self.warned_in_minute.swap(minute, Ordering::Relaxed) != minute {
+            let until = format_utc(end);
+            let advice = "upgrade the writer, and give it its certificate";
+            tracing::warn!(name, %until, "the store takes unsigned writes only for now: {advice}");
+        }
+        Ok(())
     }
 
     pub fn check_topic(&self, topic: &str, value: &[u8], signature: &str) -> Result<(), String> {
@@ -174,10 +207,15 @@ mod tests {
         let principals = expected.clone().map(|(who, _)| who);
         picket_coordinator::pki::init(folder.path(), &principals, &[]).unwrap();
         let identity = |who: &Principal| TlsIdentity::read(folder.path(), who).unwrap();
-        let writers = Writers {
-            identity: identity(&Principal::Dashboard),
-            bindings: watch::channel(Bindings::default()).1,
+        let writers_at = |now: i64| {
+            let (own, bindings) = (identity(&Principal::Dashboard), Bindings::default());
+            Writers::new(
+                own,
+                watch::channel(bindings).1,
+                Arc::new(move || Timestamp(now)),
+            )
         };
+        let writers = writers_at(UNSIGNED_WRITES_MS - 1);
         let written = |sign: &dyn Fn(&str) -> String| {
             let mut written = String::new();
             for topic in crate::roles::store::STORED_TOPICS {
@@ -202,5 +240,11 @@ mod tests {
             assert_eq!(written(&|_| sign("incident.other", b"1").unwrap()), "");
         }
         assert_eq!(written(&|_| String::new()), "");
+
+        writers.upgraded_at.set(Some(Timestamp(0))).unwrap();
+        assert_eq!(written(&|_| String::new()), all);
+        let week_later = writers_at(UNSIGNED_WRITES_MS);
+        week_later.upgraded_at.set(Some(Timestamp(0))).unwrap();
+        assert!(week_later.check_topic("incident.a", b"1", "").is_err());
     }
 }

@@ -3,6 +3,8 @@
 
 mod answers;
 
+use crate::migrations::SELECT_UPGRADE_TO_SIGNED_WRITES;
+use crate::sql::Statement;
 use crate::{
     BatchJournal, NEWEST_SCHEMA_VERSION, PrunedCounts, RecordBatch, Retention, SignatureVerifier,
     Store, StoreStatus,
@@ -154,6 +156,16 @@ impl<S: Store> StoreService<S> {
     /// Returns an error if the store does not answer.
     pub async fn roll_up(&self) -> PortResult<()> {
         crate::measures::roll_up(&self.store, self.now_minus_ms(ROLL_UP_DELAY_MS)).await
+    }
+
+    /// Returns when the store was upgraded from a build whose writers do not sign, if it was.
+    ///
+    /// # Errors
+    /// Returns an error if the store does not answer.
+    pub async fn upgraded_to_signed_writes_at(&self) -> PortResult<Option<Timestamp>> {
+        let query = Statement::new(SELECT_UPGRADE_TO_SIGNED_WRITES.to_owned(), []);
+        let row = self.store.rows(query).await?.pop();
+        row.map(|row| row[0].time()).transpose()
     }
 
     async fn status(&self) -> StoreServiceStatus {
