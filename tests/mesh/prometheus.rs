@@ -184,10 +184,6 @@ fn services_with_detected_fault(config: &std::path::Path) -> Vec<&'static str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(
-    not(has_prometheus),
-    ignore = "Debian's package `prometheus` is not installed"
-)]
 async fn detects_faults_through_discovered_prometheus() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let place = TestDir {

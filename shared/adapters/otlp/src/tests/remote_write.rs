@@ -296,10 +296,6 @@ async fn is_responding(address: String) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(
-    not(has_prometheus),
-    ignore = "Debian's package `prometheus` is not installed"
-)]
 async fn receives_node_disks_from_real_prometheus() {
     let (gateway, bus) = start_gateway_on_bus().await;
     let exporter = ServerChild::start(&NODE_EXPORTER, &[], async |ports: &[u16]| {

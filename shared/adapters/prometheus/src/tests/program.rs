@@ -381,10 +381,6 @@ pub(super) async fn start_prometheus(series: &str) -> (ServerChild, HttpTranspor
 }
 
 #[tokio::test]
-#[cfg_attr(
-    not(has_prometheus),
-    ignore = "Debian's package `prometheus` is not installed"
-)]
 async fn converts_exporter_series_to_detection_metrics() {
     let (_server, transport) = start_prometheus(&open_metrics_text()).await;
     let bus = InMemoryBus::default();

@@ -114,10 +114,6 @@ fn series() -> String {
 }
 
 #[tokio::test]
-#[cfg_attr(
-    not(has_prometheus),
-    ignore = "Debian's package `prometheus` is not installed"
-)]
 async fn imports_a_history_and_keeps_it_current() {
     let (_server, transport) = start_prometheus(&series()).await;
     let (mut reader, bus) = (
@@ -189,10 +185,6 @@ async fn imports_a_history_and_keeps_it_current() {
 }
 
 #[tokio::test]
-#[cfg_attr(
-    not(has_prometheus),
-    ignore = "Debian's package `prometheus` is not installed"
-)]
 async fn reads_what_pods_requested_on_a_node_that_is_gone() {
     let mut text = String::new();
     for (series, minutes, value) in [
