@@ -38,7 +38,7 @@ pub enum PkiCommand {
         /// Directory created by `picket pki init`. Must contain ca.key.
         dir: PathBuf,
         /// Identities to issue certificates for: node:N, human:NAME, observer:CLUSTER,
-        /// actuator:CLUSTER, agent:NAME, dashboard, gateway, hub, sign-in, notifier, recorder.
+        /// actuator:CLUSTER, agent:NAME, dashboard, gateway, hub, sign-in, notifier, recorder, backup.
         #[arg(required = true)]
         principals: Vec<Principal>,
         /// Comma-separated host names and IP addresses of the coordinator nodes.

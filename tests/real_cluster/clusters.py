@@ -9,7 +9,7 @@ import images
 import workloads
 from fleet import SHORT_WAITS, WRITES, Fleet
 from node import Failure, eventually, run
-from release import CHART, NAME, Release
+from release import CHART, NAME, PACKAGED, Release
 
 TOKEN = "picket.dev/fencing-token"
 
@@ -80,7 +80,7 @@ def upgrade(fleet: Fleet) -> None:
         release.chart = earlier / "chart"
         with (earlier / "picket.tar").open("rb") as image:
             images.load_archive(release.node.socket, image)
-    fleet.install_hub(WRITES | SHORT_WAITS | endpoint | {"image": {"tag": "earlier"}})
+    fleet.install_hub(WRITES | SHORT_WAITS | endpoint | {"image": {"repository": "picket", "tag": "earlier"}})
     fleet.join(joined)
     repair(fleet, "before", hub)
     admin.picket("stop")
@@ -91,7 +91,8 @@ def upgrade(fleet: Fleet) -> None:
         return {*(entry["id"] for entry in admin.ledger()), *incidents, *map(str, admin.get("audit")["items"])}
 
     before = records()
-    hub.helm("upgrade", NAME, CHART, "--reset-then-reuse-values", "--set=image.tag=local")
+    image = "image=null" if PACKAGED else "image.tag=local"
+    hub.helm("upgrade", NAME, CHART, "--reset-then-reuse-values", f"--set={image}")
     hub.wait_until_ready()
     eventually(lambda: before <= records(), 120, "all earlier records")
     fleet.say(f"the hub is upgraded, and has its {len(before)} records")

@@ -4,7 +4,6 @@ import argparse
 import collections
 import contextlib
 import json
-import os
 import shutil
 import threading
 import time
@@ -18,7 +17,7 @@ import workloads
 from link import Link
 from load import Load
 from node import ENVIRONMENT, ERRORS, HERE, Failure, Node, describe, eventually
-from release import READY_TIMEOUT_S, Release
+from release import READY_TIMEOUT_S, Release, image_file
 from scenarios import Api
 from session import Session
 from workloads import Json
@@ -133,7 +132,7 @@ class Fleet:
         self.number = self.number % 99 + 1
         node = Node(self.number, 6 if self.folder.name == "ipv6" else 4)
         self.cleanup.enter_context(node.started())
-        with Path(os.environ["PICKET_IMAGE"]).open("rb") as image:
+        with image_file().open("rb") as image:
             images.load_archive(node.socket, image)
         nats = shutil.which("nats-server", path=ENVIRONMENT["PATH"])
         images.load_program(node.socket, "nats:local", Path(nats or "nats-server"))

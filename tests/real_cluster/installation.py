@@ -4,7 +4,6 @@ import argparse
 import contextlib
 import datetime
 import json
-import os
 import signal
 import time
 from collections.abc import Callable
@@ -20,7 +19,7 @@ import verdict
 import workloads
 from fleet import SHORT_WAITS, WRITES, Fleet, is_applied
 from node import ERRORS, Failure, describe, eventually, install_from_conda, run
-from release import CHART, HELM, NAME, READY_TIMEOUT_S, Release, in_network
+from release import CHART, HELM, NAME, READY_TIMEOUT_S, Release, image_file, in_network, unpack_chart
 from scenarios import Traffic
 from workloads import Json
 
@@ -318,8 +317,8 @@ def run_test(name: str, options: argparse.Namespace, binary: Path, sdk: Path) ->
 
 def run_tests(options: argparse.Namespace, binary: Path, sdk: Path) -> bool:
     """Returns true if all have passed."""
-    if not os.path.isfile(os.environ.get("PICKET_IMAGE", "")):
-        raise Failure("set PICKET_IMAGE to the file that `cargo xtask image --tag picket:local` writes")
+    image_file()
+    unpack_chart()
     install_from_conda(HELM, ["kubernetes-helm=4"])
     results = []
     for name in options.installations:

@@ -8,10 +8,9 @@ from pathlib import Path
 import workloads
 from fleet import Fleet
 from node import ENDS_WITH_PARENT, ENVIRONMENT, HERE, Failure, eventually, run
-from release import CHART, HELM, NAME, Release, in_network
+from release import CHART, HELM, NAME, PACKAGED, WORKING_FOLDER, Release, in_network
 
 ROOT = HERE.parent.parent
-IMAGE = "registry.example/picket:0.1.0"
 JOINED = "eu-west"
 
 
@@ -23,7 +22,7 @@ def commands(page: str, heading: str) -> list[str]:
 
 
 class Reader:
-    """Types commands in a clone of the repository, with the program and Helm on the PATH."""
+    """Types commands beside the chart, with the program and Helm on the PATH."""
 
     def __init__(self, fleet: Fleet) -> None:
         self.fleet, self.programs = fleet, fleet.folder / "bin"
@@ -34,7 +33,8 @@ class Reader:
         self.fleet.say(f"$ {re.sub(r'token=[^ ]+', 'token=…', command)}")
         path = f"PATH={self.programs}:{HELM / 'bin'}:{ENVIRONMENT['PATH']}"
         command, in_background, _ = f"{command} ".partition(" & ")
-        shell = in_network(release.node, path, "bash", "-ec", f"cd {ROOT}; {'exec ' * bool(in_background)}{command}")
+        script = f"cd {WORKING_FOLDER}; {'exec ' * bool(in_background)}{command}"
+        shell = in_network(release.node, path, "bash", "-ec", script)
         if in_background:
             self.fleet.admin.close()
             self.fleet.admin.forwarder = started = subprocess.Popen([*ENDS_WITH_PARENT, *shell], stdout=subprocess.PIPE)
@@ -49,9 +49,8 @@ def provide_registry_and_storage(release: Release) -> None:
     nats = re.search(r"repository: (\S+/nats), tag: ([^,]+)", (CHART / "values.yaml").read_text())
     if not nats:
         raise Failure("values.yaml names no image of NATS")
-    for local, name in (("picket:local", IMAGE), ("nats:local", f"{nats[1]}:{nats[2]}")):
-        ctr = ["ctr", "--address", str(release.node.socket), "--namespace", "k8s.io"]
-        run([*ctr, "images", "tag", f"docker.io/library/{local}", name])
+    ctr = ["ctr", "--address", str(release.node.socket), "--namespace", "k8s.io"]
+    run([*ctr, "images", "tag", "docker.io/library/nats:local", f"{nats[1]}:{nats[2]}"])
     metadata = {"name": "standard", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
     kind = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass"}
     release.kubernetes.apply([{**kind, "metadata": metadata, "provisioner": "kubernetes.io/no-provisioner"}])
@@ -74,6 +73,8 @@ def manual(fleet: Fleet) -> None:
         if command.startswith("picket login"):
             # The reader would use a browser.
             admin.sign_in()
+        elif command.startswith("helm install") and not PACKAGED:
+            reader.type(hub, f"{command} --set image.repository=picket,image.tag=local")
         else:
             reader.type(hub, command)
 

@@ -3,6 +3,8 @@
 import base64
 import contextlib
 import json
+import os
+import tarfile
 import threading
 import time
 import urllib.error
@@ -13,16 +15,34 @@ from typing import Any
 
 import workloads
 from mesh import get_json
-from node import CACHE, ERRORS, HERE, Node, eventually, run
+from node import CACHE, ERRORS, HERE, Failure, Node, eventually, run
 from trial import Kubernetes
 from workloads import Json
 
-CHART = HERE.parent.parent / "deploy" / "helm" / "picket"
+# A folder that `cargo xtask release` has written. Its chart and image then replace those of the clone.
+PACKAGED = Path(os.environ["PICKET_RELEASE"]).resolve() if "PICKET_RELEASE" in os.environ else None
+# The folder in which a user types the manual's commands.
+WORKING_FOLDER = PACKAGED / "unpacked" if PACKAGED else HERE.parent.parent
+CHART = WORKING_FOLDER / "deploy" / "helm" / "picket"
 HELM = CACHE / "helm"
 # The name of the release and of its namespace, as in the command that `picket cluster add` prints.
 NAME = "picket"
-IMAGES = {"image": {"repository": "picket", "tag": "local"}, "nats": {"image": {"repository": "nats", "tag": "local"}}}
+OWN_IMAGE = {} if PACKAGED else {"image": {"repository": "picket", "tag": "local"}}
+IMAGES = {**OWN_IMAGE, "nats": {"image": {"repository": "nats", "tag": "local"}}}
 READY_TIMEOUT_S = 420
+
+
+def image_file() -> Path:
+    given = next(PACKAGED.glob("picket-*-image-*.tar"), "") if PACKAGED else os.environ.get("PICKET_IMAGE", "")
+    if not os.path.isfile(given):
+        raise Failure("set PICKET_RELEASE to a release's folder, or PICKET_IMAGE to an image with the tag picket:local")
+    return Path(given)
+
+
+def unpack_chart() -> None:
+    for package in PACKAGED.glob("picket-*.tgz") if PACKAGED else []:
+        with tarfile.open(package) as archive:
+            archive.extractall(CHART.parent, filter="data")
 
 
 def in_network(node: Node, *command: str | Path) -> list[str]:

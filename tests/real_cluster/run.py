@@ -190,7 +190,7 @@ def parse_options() -> tuple[list[Scenario], argparse.Namespace]:
 def main() -> bool:
     scenarios, options = parse_options()
     if options.needs_image:
-        return bool(options.installations)
+        return bool(options.installations) and "PICKET_RELEASE" not in os.environ
     node = Node(options.number)
     node.check()
     if options.check:
