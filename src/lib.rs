@@ -1,7 +1,11 @@
 //! The modules of the `picket` binary. They connect the other crates, with one module for each role
 //! and each command.
 
+// The futures of the roles nest deeply.
+#![recursion_limit = "256"]
+
 pub mod agent_program;
+pub mod cli;
 pub mod commands;
 pub mod process;
 pub mod roles;
