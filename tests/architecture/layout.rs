@@ -5,7 +5,10 @@ use super::{linked_crates, workspace_root};
 #[test]
 fn large_crates_keep_their_modules_in_folders() {
     for (folder, expected) in [
-        ("src", &["agent_program.rs", "lib.rs", "main.rs"][..]),
+        (
+            "src",
+            &["agent_program.rs", "cli.rs", "lib.rs", "main.rs"][..],
+        ),
         ("shared/core/src", &["lib.rs"]),
         (
             "shared/detection/src",

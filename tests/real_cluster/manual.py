@@ -38,7 +38,11 @@ class Reader:
         if in_background:
             self.fleet.admin.close()
             self.fleet.admin.forwarder = started = subprocess.Popen([*ENDS_WITH_PARENT, *shell], stdout=subprocess.PIPE)
-            return started.stdout.readline().decode() if started.stdout else ""
+            forwarding = started.stdout.readline().decode() if started.stdout else ""
+            # A Service reaches a pod about a second after `helm --wait` has seen it ready. No reader is that fast.
+            if self.fleet.admin.token:
+                self.fleet.admin.status()
+            return forwarding
         output = run(shell, stdin, timeout_s=600)
         with (self.fleet.folder / "terminal.txt").open("a") as terminal:
             print(f"$ {command}\n{output}", file=terminal)
