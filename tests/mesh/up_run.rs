@@ -9,7 +9,7 @@ use picket_loadtest::parameters::SimParameters;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Serves a simulated cluster with additional objects. Returns the cluster and a kubeconfig.
@@ -48,7 +48,7 @@ pub struct UpRun {
     folder: tempfile::TempDir,
     /// Address of the dashboard.
     pub listen: String,
-    _ports: MutexGuard<'static, ()>,
+    _ports: std::fs::File,
 }
 
 impl UpRun {
@@ -57,10 +57,9 @@ impl UpRun {
         _ = rustls::crypto::ring::default_provider().install_default();
         let (cluster, access) = serve_simulated_cluster(objects).await;
         // Two runs would compete for the ports that `picket up` prefers.
-        static PREFERRED_PORTS_LOCK: Mutex<()> = Mutex::new(());
-        let guard = PREFERRED_PORTS_LOCK
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let lock = concat!(env!("CARGO_TARGET_TMPDIR"), "/preferred-ports.lock");
+        let guard = std::fs::File::create(lock).unwrap();
+        guard.lock().unwrap();
         let folder = tempfile::tempdir().unwrap();
         let kubeconfig = folder.path().join("config");
         std::fs::write(&kubeconfig, access).unwrap();

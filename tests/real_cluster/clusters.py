@@ -91,8 +91,8 @@ def upgrade(fleet: Fleet) -> None:
         return {*(entry["id"] for entry in admin.ledger()), *incidents, *map(str, admin.get("audit")["items"])}
 
     before = records()
-    image = "image=null" if PACKAGED else "image.tag=local"
-    hub.helm("upgrade", NAME, CHART, "--reset-then-reuse-values", f"--set={image}")
+    new_image = "image=null" if PACKAGED else "image.tag=local"
+    hub.helm("upgrade", NAME, CHART, "--reset-then-reuse-values", f"--set={new_image}")
     hub.wait_until_ready()
     eventually(lambda: before <= records(), 120, "all earlier records")
     fleet.say(f"the hub is upgraded, and has its {len(before)} records")
