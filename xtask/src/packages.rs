@@ -4,7 +4,7 @@ mod downloads;
 mod llama_cpp;
 mod pgvector;
 
-pub use downloads::{ACTIONLINT, CARGO_DENY, SHELLCHECK, ensure_renderers};
+pub use downloads::{ACTIONLINT, CARGO_DENY, NEXTEST, SHELLCHECK, ensure_renderers};
 pub use llama_cpp::ensure_llama_cpp;
 pub use pgvector::ensure_pgvector;
 

@@ -8,8 +8,8 @@ mod needs;
 
 use crate::cached_packages::Packages;
 use crate::cargo::{cargo, target_directory, workspace};
-use crate::test_programs::{self, Options, TestCounts, TestProgram, cargo_command};
-use crate::{dashboard, model, python};
+use crate::test_programs::{self, TestCounts, TestProgram, with_compiler};
+use crate::{dashboard, model, packages, python};
 use anyhow::{Context as _, Result, ensure};
 use changes::{changed_packages, git};
 use machine::Machine;
@@ -81,81 +81,22 @@ const LINT_ARGS: &[&str] = &[
     "warnings",
 ];
 
-/// Test programs that only compute and do not depend on real time, the longest first.
-const CPU_BOUND_TESTS: &[&str] = &[
-    "remaining lints",
-    "loadtest/simulation/mesh/tests/planted_faults.rs",
-    "loadtest/lab/tests/scenarios/main.rs",
-    "loadtest/simulation/mesh/tests/mesh_seeds.rs",
-    "loadtest/simulation/coordinator/tests/seeds.rs",
-    "tests/chaos/tests/fuzz_requests.rs",
-    "agents/built_in/tests/retrieval.rs",
-    "agents/built_in/tests/grounding.rs",
-    "loadtest/evaluation/tests/public_sets/main.rs",
-    "agents/runtime/tests/recorded/main.rs",
-    "coordinator/state_machine/tests/random/main.rs",
-    "loadtest/simulation/coordinator/tests/planted_faults.rs",
-    "tests/protocol_model/tests/protocol/main.rs",
-    "loadtest/lab/src/lib.rs",
-    "src/lib.rs",
-    "agents/built_in/tests/diagnosis/main.rs",
-    "agents/diagnosis/src/lib.rs",
-    "shared/knowledge/src/lib.rs",
-    "coordinator/state_machine/src/lib.rs",
-    "loadtest/simulator/tests/emitters.rs",
-    "shared/detection/src/lib.rs",
-    "shared/embedding/src/lib.rs",
-    "documentation",
+/// Variables with which tests run longer under `--thorough`. `.config/nextest.toml` sets the numbers
+/// of seeds, which differ between the simulations.
+const THOROUGH_VARIABLES: [(&str, &str); 4] = [
+    ("NEXTEST_PROFILE", "thorough"),
+    ("PICKET_FUZZ_INPUTS", "10000000"),
+    ("PICKET_CHAOS_SECONDS", "600"),
+    ("PICKET_BUILD_EXAMPLE_OUTSIDE", "1"),
 ];
-
-/// Test programs that only `--thorough` runs: those for planted faults, public data sets and the
-/// protocol model.
-const THOROUGH_TESTS: &[&str] = &[
-    "remaining lints",
-    "loadtest/simulation/mesh/tests/planted_faults.rs",
-    "loadtest/simulation/coordinator/tests/planted_faults.rs",
-    "tests/protocol_model/tests/protocol/main.rs",
-    "loadtest/evaluation/tests/public_sets/main.rs",
-    "agents/built_in/tests/retrieval.rs",
-    "agents/built_in/tests/grounding.rs",
-    "agents/runtime/tests/recorded/main.rs",
-    "loadtest/simulator/tests/emitters.rs",
-];
-
-/// Tests that run longer with `--thorough`: source, variable and value.
-const THOROUGH_TEST_SETTINGS: &[(&str, &str, &str)] = &[
-    (
-        "loadtest/simulation/mesh/tests/mesh_seeds.rs",
-        "PICKET_SIM_SEEDS",
-        "100",
-    ),
-    (
-        "loadtest/simulation/coordinator/tests/seeds.rs",
-        "PICKET_SIM_SEEDS",
-        "2000",
-    ),
-    (
-        "tests/chaos/tests/fuzz_requests.rs",
-        "PICKET_FUZZ_INPUTS",
-        "10000000",
-    ),
-    ("tests/chaos/tests/chaos.rs", "PICKET_CHAOS_SECONDS", "600"),
-    ("tests/mesh/main.rs", "PICKET_BUILD_EXAMPLE_OUTSIDE", "1"),
-];
-
-/// The test program whose ignored test needs llama.cpp. `--thorough` runs it.
-const LANGUAGE_MODEL_TEST_SOURCE: &str = "agents/built_in/tests/http_models.rs";
+/// Selects the test that needs llama.cpp.
+const LANGUAGE_MODEL_ARGS: &[&str] = &["--run-ignored=only", "--filterset=binary(http_models)"];
 
 /// The test program that contains the tests for a real cluster.
 const REAL_CLUSTER_TEST_SOURCE: &str = "shared/cluster/kubernetes/src/lib.rs";
 
 /// If this variable is set, `cargo xtask test` fails instead of leaving a test out.
 const EVERYTHING_VARIABLE: &str = "PICKET_TEST_EVERYTHING";
-
-/// Longest time that a test program may take.
-const TEST_PROGRAM_TIMEOUT: Duration = Duration::from_secs(30 * 60);
-/// The same limit with `--thorough`.
-const THOROUGH_TEST_PROGRAM_TIMEOUT: Duration = Duration::from_secs(4 * 60 * 60);
 
 /// Measures how long each stage takes.
 struct StageTimer {
@@ -249,45 +190,45 @@ pub fn test(thorough: bool) -> Result<()> {
     run("lints of the page", PAGE_LINT_ARGS, &mut stages)?;
 
     print_heading("tests");
-    let mut programs = test_programs::build(XTASK_SELECTION_ARGS)?;
+    let own_programs = test_programs::build(XTASK_SELECTION_ARGS)?;
     let selection = product_selection(thorough);
-    programs.extend(test_programs::build(&selection)?);
+    let programs = test_programs::build(&selection)?;
     stages.end_stage("compiling, lints");
+    if thorough {
+        run("remaining lints", REMAINING_LINT_ARGS, &mut stages)?;
+    }
     let model = model::ensure(&target_directory()?.join("debug/picket"))?;
-    programs.push(cargo_command(
-        "documentation",
-        &[DOCTEST_ARGS, &selection].concat(),
-    ));
-    programs.push(cargo_command("remaining lints", REMAINING_LINT_ARGS));
-    let is_run = |source: &str| thorough || !THOROUGH_TESTS.contains(&source);
-    programs.retain(|program| is_run(&program.source));
-    for program in &mut programs {
-        if thorough && program.source == LANGUAGE_MODEL_TEST_SOURCE {
-            *program = program.clone().with_arguments(&["--include-ignored"]);
+    environment.push(("PICKET_MODEL_DIR", model));
+    let nextest_program = packages::NEXTEST.ensure()?;
+    let nextest = |arguments: &[&str]| {
+        let mut command = with_compiler(Command::new(&nextest_program));
+        command.args(["nextest", "run", "--locked", "--color=never"]);
+        command.args(&selection).args(arguments);
+        command.current_dir(workspace()).envs(environment.clone());
+        command.envs(THOROUGH_VARIABLES.into_iter().filter(|_| thorough));
+        command
+    };
+    let mut skipped = Vec::new();
+    for program in &programs {
+        for test in tests_to_skip(program, &missing, &mut left_out)? {
+            skipped.push(format!(" - (binary(={}) & test(={test}))", program.name));
         }
     }
-    skip_tests(&mut programs, &missing, &mut left_out)?;
-    environment.push(("PICKET_MODEL_DIR", model));
-    let mut cpu_bound = CPU_BOUND_TESTS.to_vec();
-    cpu_bound.retain(|source| is_run(source));
-    let tally = test_programs::run(
-        programs,
-        &Options {
-            cpu_bound: &cpu_bound,
-            environment,
-            settings: if thorough {
-                THOROUGH_TEST_SETTINGS
-            } else {
-                &[]
-            },
-            limit: if thorough {
-                THOROUGH_TEST_PROGRAM_TIMEOUT
-            } else {
-                TEST_PROGRAM_TIMEOUT
-            },
-            workers: std::thread::available_parallelism().map_or(2, usize::from),
-        },
-    )?;
+    let mut tally = TestCounts::default();
+    if thorough {
+        tally.run(nextest(LANGUAGE_MODEL_ARGS))?;
+        // The next command counts the other tests.
+        tally.ignored = 0;
+    }
+    tally.run(nextest(&[&format!(
+        "--filterset=all(){}",
+        skipped.concat()
+    )]))?;
+    tally.ignored = tally.ignored.saturating_sub(skipped.len());
+    run_programs(&own_programs, &missing, &mut left_out, &mut tally)?;
+    let mut doctests = with_compiler(cargo());
+    doctests.args(DOCTEST_ARGS).args(&selection);
+    tally.run(doctests)?;
     stages.end_stage("running tests");
     drop(stages);
     report(&tally, &left_out)
@@ -301,42 +242,50 @@ pub fn unit_tests() -> Result<()> {
     let mut programs = test_programs::build(XTASK_SELECTION_ARGS)?;
     let selection = [&product_selection(false)[..], &["--lib", "--bins"]].concat();
     programs.extend(test_programs::build(&selection)?);
-    run_unit_tests(programs, &needs::all())
+    run_unit_tests(&programs, &needs::all())
 }
 
-fn run_unit_tests(mut programs: Vec<TestProgram>, missing: &Missing) -> Result<()> {
-    let mut left_out = LeftOut::default();
-    skip_tests(&mut programs, missing, &mut left_out)?;
-    let mut cpu_bound = CPU_BOUND_TESTS.to_vec();
-    cpu_bound.retain(|source| programs.iter().any(|program| program.source == *source));
-    let options = Options {
-        cpu_bound: &cpu_bound,
-        environment: Vec::new(),
-        settings: &[],
-        limit: TEST_PROGRAM_TIMEOUT,
-        workers: std::thread::available_parallelism().map_or(2, usize::from),
-    };
-    report(&test_programs::run(programs, &options)?, &left_out)
+fn run_unit_tests(programs: &[TestProgram], missing: &Missing) -> Result<()> {
+    let (mut left_out, mut tally) = Default::default();
+    run_programs(programs, missing, &mut left_out, &mut tally)?;
+    report(&tally, &left_out)
 }
 
-/// Makes the programs skip the tests that need something missing, and notes these tests.
-fn skip_tests(
-    programs: &mut [TestProgram],
+/// Runs the programs one after another, which needs no nextest.
+fn run_programs(
+    programs: &[TestProgram],
     missing: &Missing,
     left_out: &mut LeftOut,
+    tally: &mut TestCounts,
 ) -> Result<()> {
     for program in programs {
-        let (source, rules) = (program.source.clone(), needs::rules_of(&program.source));
-        if rules.is_empty() {
-            continue;
+        println!("{}", program.source);
+        let mut command = program.command();
+        command.args(["--quiet", "--exact"]);
+        for test in tests_to_skip(program, missing, left_out)? {
+            command.args(["--skip", &test]);
         }
-        let tests = program.list().context(source.clone())?;
-        for (test, lacks) in needs::decide(rules, &tests, missing).context(source.clone())? {
-            program.skip(test);
-            left_out.add(format!("{source}: {test}"), lacks);
-        }
+        tally.run(command)?;
     }
     Ok(())
+}
+
+/// Returns the tests that need something missing, and notes them as left out.
+fn tests_to_skip(
+    program: &TestProgram,
+    missing: &Missing,
+    left_out: &mut LeftOut,
+) -> Result<Vec<String>> {
+    let (source, rules) = (&program.source, needs::rules_of(&program.source));
+    if rules.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (tests, mut skipped) = (program.list().context(source.clone())?, Vec::new());
+    for (test, lacks) in needs::decide(rules, &tests, missing).context(source.clone())? {
+        skipped.push(test.to_owned());
+        left_out.add(format!("{source}: {test}"), lacks);
+    }
+    Ok(skipped)
 }
 
 fn report(tally: &TestCounts, left_out: &LeftOut) -> Result<()> {
@@ -407,17 +356,10 @@ pub fn real_cluster() -> Result<()> {
         .find(|program| program.source == REAL_CLUSTER_TEST_SOURCE)
         .with_context(|| format!("no test program is built from {REAL_CLUSTER_TEST_SOURCE}"))?;
     // The tests mostly wait for pods, so their number need not match the cores.
-    let arguments = ["in_a_real_cluster", "--ignored", "--test-threads=6"];
-    let tally = test_programs::run(
-        vec![program.with_arguments(&arguments)],
-        &Options {
-            cpu_bound: &[],
-            environment: vec![(KUBECONFIG_VARIABLE, kubeconfig)],
-            settings: &[],
-            limit: TEST_PROGRAM_TIMEOUT,
-            workers: 1,
-        },
-    )?;
+    let (mut command, mut tally) = (program.command(), TestCounts::default());
+    command.args(["in_a_real_cluster", "--ignored", "--test-threads=6"]);
+    command.env(KUBECONFIG_VARIABLE, kubeconfig);
+    tally.run(command)?;
     ensure!(tally.failed == 0, "tests failed; each is named above");
     ensure!(
         tally.passed > 0,
@@ -449,7 +391,7 @@ pub fn check(base: Option<&str>) -> Result<()> {
         .flat_map(|name| ["--package", name.as_str()])
         .chain(["--lib", "--bins", INCREMENTAL_BUILD_ARG])
         .collect();
-    let result = run_unit_tests(test_programs::build(&selection)?, &Missing::new());
+    let result = run_unit_tests(&test_programs::build(&selection)?, &Missing::new());
     stages.end_stage("unit tests");
     result
 }
@@ -472,22 +414,4 @@ fn run(name: &'static str, arguments: &[&str], stages: &mut StageTimer) -> Resul
 
 fn print_heading(name: &str) {
     println!("\n== {name} ==");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn listed_test_sources_exist() {
-        let sources = CPU_BOUND_TESTS
-            .iter()
-            .copied()
-            .chain(THOROUGH_TEST_SETTINGS.iter().map(|(source, ..)| *source))
-            .chain([REAL_CLUSTER_TEST_SOURCE, LANGUAGE_MODEL_TEST_SOURCE])
-            .filter(|source| source.ends_with(".rs"));
-        for source in sources {
-            assert!(workspace().join(source).exists(), "{source} does not exist");
-        }
-    }
 }

@@ -34,6 +34,12 @@ pub const CARGO_DENY: Download = Download {
     version: "0.19.0",
     url: "https://github.com/EmbarkStudios/cargo-deny/releases/download/{version}/cargo-deny-{version}-{arch}-{target}.tar.gz",
 };
+pub const NEXTEST: Download = Download {
+    program: "cargo-nextest",
+    conda_package: "cargo-nextest",
+    version: "0.9.132",
+    url: "https://github.com/nextest-rs/nextest/releases/download/cargo-nextest-{version}/cargo-nextest-{version}-{universal_arch}-{target}.tar.gz",
+};
 pub const SHELLCHECK: Download = Download {
     program: "shellcheck",
     conda_package: "shellcheck",
@@ -80,14 +86,15 @@ impl Download {
 
     fn address(&self) -> String {
         let go_arch = ARCH.replace("x86_64", "amd64").replace("aarch64", "arm64");
-        let (os, target) = match OS {
-            "macos" => ("darwin", "apple-darwin"),
-            _ => (OS, "unknown-linux-musl"),
+        let (os, target, universal_arch) = match OS {
+            "macos" => ("darwin", "apple-darwin", "universal"),
+            _ => (OS, "unknown-linux-musl", ARCH),
         };
         (self.url.replace("{version}", self.version))
             .replace("{os}", os)
             .replace("{target}", target)
             .replace("{arch}", ARCH)
+            .replace("{universal_arch}", universal_arch)
             .replace("{go_arch}", &go_arch)
     }
 

@@ -55,12 +55,13 @@ pub fn set_up(thorough: bool) -> Result<Machine> {
     if !packages::ensure_pgvector()? {
         missing.insert(Need::Postgres);
     }
-    for linter in [
+    for program in [
+        packages::NEXTEST,
         packages::CARGO_DENY,
         packages::SHELLCHECK,
         packages::ACTIONLINT,
     ] {
-        linter.ensure()?;
+        program.ensure()?;
     }
     let mut environment = packages::ensure_renderers()?;
     if thorough {
