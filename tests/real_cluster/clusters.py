@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 from pathlib import Path
 
@@ -91,7 +92,9 @@ def upgrade(fleet: Fleet) -> None:
         return {*(entry["id"] for entry in admin.ledger()), *incidents, *map(str, admin.get("audit")["items"])}
 
     before = records()
-    new_image = "image=null" if PACKAGED else "image.tag=local"
+    # Helm reuses the earlier image's values, and `null` would delete the chart's defaults with them.
+    repository = re.findall(r'(?m)^  repository: "(.*)"$', (CHART / "values.yaml").read_text())[0]
+    new_image = f"image.repository={repository},image.tag=" if PACKAGED else "image.tag=local"
     hub.helm("upgrade", NAME, CHART, "--reset-then-reuse-values", f"--set={new_image}")
     hub.wait_until_ready()
     eventually(lambda: before <= records(), 120, "all earlier records")
