@@ -265,10 +265,10 @@ fn install(names: &[&str], list: &str) -> anyhow::Result<()> {
     };
     println!("installing {list}");
     run_apt(sudo, &["update", "-q"])?;
-    run_apt(
-        sudo,
-        &[&["install", "-y", "-q", "--no-install-recommends"], names].concat(),
-    )
+    // A new machine often installs its own updates in the first minutes.
+    let wait = "--option=DPkg::Lock::Timeout=300";
+    let install = ["install", "-y", "-q", "--no-install-recommends", wait];
+    run_apt(sudo, &[&install, names].concat())
 }
 
 fn is_root() -> bool {
