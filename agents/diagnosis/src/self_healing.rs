@@ -260,7 +260,7 @@ pub fn has_lasting_severe_harm(
     incident: &Incident,
     context: &DiagnosisContext,
 ) -> bool {
-    let since = context.readings.get(service).and_then(|r| r.degraded_since);
+    let since = context.readings.get(service).and_then(|r| r.harmed_since());
     // Harm that has ended still shows for two reports. The counts by pod reveal its end sooner.
     let reports = if recent_requests(service, context).is_some() {
         1

@@ -5,6 +5,7 @@ mod requests;
 mod surroundings;
 
 use super::crashes::{UnprovenRecoveries, crash_anomalies};
+use super::degraded::DegradedServices;
 use super::facts_cache::ClusterStateCache;
 use super::findings::{ClusterFindings, UsageRound, is_episode_of_check};
 use super::intrusion::is_security_event;
@@ -37,9 +38,6 @@ const LIVE_TELEMETRY_AGE_MAX_MS: i64 = 20_000;
 /// After this long without a report, the observer or its link is down.
 const OBSERVER_SILENCE_MAX_MS: i64 = 60_000;
 
-/// Requests count as degraded now if that was seen at most this long ago.
-const CURRENT_ANOMALY_AGE_MAX_MS: i64 = 20_000;
-
 pub(super) struct ClusterView {
     cluster: ClusterName,
     intake: TelemetryConsumer,
@@ -55,7 +53,7 @@ pub(super) struct ClusterView {
     facts_cache: ClusterStateCache,
     /// The number of the observer's last report, and when it arrived.
     last_report: Option<(u64, Timestamp)>,
-    degraded: BTreeMap<ServiceId, Timestamp>,
+    degraded: DegradedServices,
     worsenings: Worsenings,
     unproven: UnprovenRecoveries,
     pod_losses: surroundings::PodLosses,
@@ -115,7 +113,7 @@ impl ClusterView {
             graph: Arc::default(),
             facts_cache: ClusterStateCache::default(),
             last_report: None,
-            degraded: BTreeMap::new(),
+            degraded: DegradedServices::default(),
             worsenings: Worsenings::default(),
             unproven: UnprovenRecoveries::default(),
             pod_losses: surroundings::PodLosses::default(),
@@ -251,7 +249,7 @@ impl ClusterView {
 
     /// Returns since when the service's requests have been slow or failing, if they still are.
     pub(super) fn degraded_since(&self, service: &ServiceId) -> Option<Timestamp> {
-        self.degraded.get(service).copied()
+        self.degraded.since(service)
     }
 
     /// Reads the call graph, workload names and cluster state that the observer last published. If
@@ -387,7 +385,9 @@ impl ClusterView {
         now: Timestamp,
     ) -> Vec<IncidentEvent> {
         let seen = self.detector.metrics_complete_until(now);
-        self.degraded = degraded_services(&deviations, seen);
+        self.degraded.observe(&deviations, seen, |service| {
+            Some(self.detector.readings(service, now).requests_reported?.1)
+        });
         self.worsenings.observe(&deviations, seen);
         self.redate(&mut deviations);
         // Telemetry that shows the same symptom also names the pod and the container.
@@ -512,21 +512,6 @@ fn declare_limits(detector: &mut Detector, cache: &ClusterStateCache) {
             detector.declare_limits(service, &other.name, other.memory_limit_bytes, None);
         }
     }
-}
-
-/// Returns since when the requests of each service have been slow or failing.
-fn degraded_services(anomalies: &[Anomaly], seen: Timestamp) -> BTreeMap<ServiceId, Timestamp> {
-    let mut found = BTreeMap::new();
-    for a in anomalies {
-        if matches!(a.symptom, Symptom::LatencyHigh | Symptom::ErrorRateHigh)
-            && a.alert_level().is_none()
-            && seen.since_ms(a.last_seen) <= CURRENT_ANOMALY_AGE_MAX_MS
-        {
-            let since = found.entry(a.service.clone()).or_insert(a.onset);
-            *since = a.onset.min(*since);
-        }
-    }
-    found
 }
 
 /// Returns whether the baselines should be updated now. Senders report at a fixed interval, so

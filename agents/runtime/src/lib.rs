@@ -9,6 +9,7 @@ pub mod causes;
 mod check;
 mod cluster;
 mod crashes;
+mod degraded;
 mod denials;
 mod early_policy;
 mod exception;

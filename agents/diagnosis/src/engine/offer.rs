@@ -49,7 +49,7 @@ impl EvidenceEngine {
                 && reason_to_wait(action, context).is_none()
         });
         let readings = context.readings.get(&best.service);
-        let Some((action, since)) = action.zip(readings.and_then(|r| r.degraded_since)) else {
+        let Some((action, since)) = action.zip(readings.and_then(|r| r.harmed_since())) else {
             return Ok(None);
         };
         assign_evidence_ids(&mut best.evidence);

@@ -89,7 +89,7 @@ impl ClusterView {
         let readings = |service: ServiceId| {
             let mut readings =
                 merge_telemetry_and_api_readings(&self.detector, &self.facts_cache, &service, now);
-            readings.degraded_since = self.degraded_since(&service);
+            self.degraded.add_to(&service, &mut readings);
             readings.clues = Some(Box::new(self.clues(&service, now)));
             readings.advice = self.findings.advice.get(&service).cloned();
             readings.metrics_interval_ms = Some(interval_ms);

@@ -137,7 +137,7 @@ fn reason_to_wait_for_warm_up(inputs: WaitInputs<'_>) -> Option<String> {
     let WaitInputs {
         incident, context, ..
     } = inputs;
-    let since = context.readings.get(&incident.service)?.degraded_since?;
+    let since = context.readings.get(&incident.service)?.harmed_since()?;
     (context.now.since_ms(since) < WARM_UP_MS).then(|| {
         format!(
             "the new pods of {} may still be warming up",

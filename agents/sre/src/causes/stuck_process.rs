@@ -164,7 +164,7 @@ fn odd_pod(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
     Some(Lead {
         clause,
         evidence: vec![contrast.to_string()],
-        act_from: since.plus_ms(HARM_BEFORE_RESTART_MS),
+        act_from: (signs.readings?.harmed_since()?).plus_ms(HARM_BEFORE_RESTART_MS),
         confidence: match is_proven {
             true => PROVEN_LEAD_CONFIDENCE,
             false => UNCONFIRMED_CONFIDENCE_MAX,

@@ -54,6 +54,9 @@ pub struct Readings {
     /// now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub degraded_since: Option<Timestamp>,
+    /// The earliest time from which users may have noticed that. `None` while they would not.
+    #[serde(skip)]
+    pub noticeable_since: Option<Timestamp>,
     /// Requests per second now.
     pub request_rate: Option<f64>,
     /// Baseline of the requests per second.
@@ -117,6 +120,14 @@ pub struct Readings {
 }
 
 impl Readings {
+    /// Returns the time from which a wait for lasting harm counts. On a busy node a service can be
+    /// slightly slow for hours, and that must not use up the wait for a new fault.
+    #[must_use]
+    pub fn harmed_since(&self) -> Option<Timestamp> {
+        let since = self.degraded_since?;
+        Some(self.noticeable_since.map_or(since, |at| since.max(at)))
+    }
+
     /// Returns true if telemetry shows the service's requests or its memory.
     #[must_use]
     pub const fn is_measured(&self) -> bool {
