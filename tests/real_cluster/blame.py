@@ -27,7 +27,7 @@ VAGUE_KEYS = {"spec", "metadata", "template", "containers", "labels", "data"}
 class Case:
     """What has happened in a fault's namespace."""
 
-    record: Record = field(default_factory=Record)
+    record: Record = field(default_factory=lambda: Record(counts_latency=False))
     named_at: float | None = None
     # The suspect or the sentence that named the cause.
     named_as: str = ""
@@ -41,8 +41,7 @@ class Case:
 
     def success(self, start: float, end: float) -> float | None:
         """Latency does not count, because so many pods start at once."""
-        requests = self.record.between(start, end)
-        return sum(one.status == 200 for one in requests) / len(requests) if requests else None
+        return self.record.good_share(start, end) if self.record.between(start, end) else None
 
     @property
     def symptom_at(self) -> float | None:

@@ -32,6 +32,14 @@ class BlameTest(unittest.TestCase):
         self.assertTrue(text_names("Service api: no pod has targetPort 8081", PORT.change, "api"))
         self.assertFalse(text_names("Service api-green: no pod has targetPort 8081", PORT.change, "api"))
 
+    def test_resolved_is_wrong_for_failed_requests_but_not_for_slow_ones(self) -> None:
+        for status, is_wrong in ((200, False), (502, True)):
+            record = Case().record
+            record.fault_at, record.requests = 1000, [Request(at, 2, status) for at in range(900, 2000)]
+            for now in range(1100, 1200, 2):
+                record.see_incidents({"a": False}, now)
+            self.assertEqual(record.resolved_while_failing_at is not None, is_wrong)
+
     def test_time_counts_from_the_first_failed_request(self) -> None:
         self.assertTrue(case_with(range(1060, 2000), named_at=1170).is_named_in_time)
         self.assertFalse(case_with(range(1010, 2000), named_at=1170).is_named_in_time)

@@ -55,6 +55,7 @@ class Record:
     early_incidents: set[str] = field(default_factory=set)
     early_pages: int = 0
     was_open_at_fault: bool = False
+    counts_latency: bool = True
 
     def between(self, start: float, end: float) -> list[Request]:
         first, last = (bisect.bisect(self.requests, at, key=lambda request: request.ended_at) for at in (start, end))
@@ -63,7 +64,8 @@ class Record:
     def good_share(self, start: float, end: float) -> float:
         """Returns 0 for a time without requests, which shows nothing good."""
         requests = self.between(start, end)
-        return sum(request.is_good for request in requests) / max(1, len(requests))
+        good = sum(one.is_good if self.counts_latency else one.status == 200 for one in requests)
+        return good / max(1, len(requests))
 
     @property
     def applied(self) -> list[tuple[float, Action]]:
