@@ -27,7 +27,7 @@ VAGUE_KEYS = {"spec", "metadata", "template", "containers", "labels", "data"}
 class Case:
     """What has happened in a fault's namespace."""
 
-    record: Record = field(default_factory=lambda: Record(counts_latency=False))
+    record: Record = field(default_factory=Record)
     named_at: float | None = None
     # The suspect or the sentence that named the cause.
     named_as: str = ""
@@ -39,8 +39,11 @@ class Case:
     harm: set[str] = field(default_factory=set)
     notes: set[str] = field(default_factory=set)
 
+    def __post_init__(self) -> None:
+        # So many pods start at once that healthy ones answer late.
+        self.record.counts_latency = False
+
     def success(self, start: float, end: float) -> float | None:
-        """Latency does not count, because so many pods start at once."""
         return self.record.good_share(start, end) if self.record.between(start, end) else None
 
     @property

@@ -34,8 +34,7 @@ class BlameTest(unittest.TestCase):
 
     def test_resolved_is_wrong_for_failed_requests_but_not_for_slow_ones(self) -> None:
         for status, is_wrong in ((200, False), (502, True)):
-            record = Case().record
-            record.fault_at, record.requests = 1000, [Request(at, 2, status) for at in range(900, 2000)]
+            record = Case(Record(1000, [Request(at, 2, status) for at in range(900, 2000)])).record
             for now in range(1100, 1200, 2):
                 record.see_incidents({"a": False}, now)
             self.assertEqual(record.resolved_while_failing_at is not None, is_wrong)
