@@ -35,9 +35,9 @@ pub(super) struct Round<'a> {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct CommonCauses {
-    /// For each failing service: when it was first seen, and the best explanation that it has had.
-    /// That may be repaired long before its symptoms end.
-    known: BTreeMap<ServiceId, (Timestamp, OwnFault)>,
+    /// For each failing service: when it was first seen, the best explanation that it has had, and
+    /// when that last showed. It may be repaired long before its symptoms end.
+    known: BTreeMap<ServiceId, (Timestamp, OwnFault, Timestamp)>,
     /// The leader of each workload that fails with a neighbour, and when that was last seen.
     followers: BTreeMap<ServiceId, (ServiceId, Timestamp)>,
     /// Each with the last time at which the evidence showed it.
@@ -150,15 +150,17 @@ impl CommonCauses {
             let mut first_seen = round.seen;
             for service in services {
                 let known = self.known.entry(service.clone());
-                let (since, best) = known.or_insert((round.seen, OwnFault::None));
+                let (since, best, shown) =
+                    known.or_insert((round.seen, OwnFault::None, round.seen));
                 first_seen = first_seen.min(*since);
                 if service == root {
                     // Later requests can clear a release.
-                    *best = (*best).max(if own == OwnFault::Release {
-                        OwnFault::None
-                    } else {
-                        own
-                    });
+                    let lasting = Some(own).filter(|own| *own != OwnFault::Release);
+                    let lasting = lasting.unwrap_or_default();
+                    // A fault that is over does not explain harm that began after it.
+                    if lasting >= *best || onset.since_ms(*shown) > *round.later_ms.end() {
+                        (*best, *shown) = (lasting, round.seen);
+                    }
                     own = own.max(*best);
                 }
             }

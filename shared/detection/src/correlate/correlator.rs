@@ -287,13 +287,16 @@ impl Correlator {
                 }
                 AnomalyRole::Fault => {
                     // An anomaly in the calls to a callee joins that callee's incident, if it has
-                    // one.
+                    // one. The calls of a victim of the DNS do not get that far.
+                    let own = roots.get(&anomaly.service);
+                    let is_cut_off = own.is_some_and(|root| {
+                        self.around.dns.as_ref() == Some(root) && self.common.is_shared_fault(root)
+                    });
                     let through_peer = anomaly
                         .peer
                         .as_ref()
                         .and_then(|p| roots.get(p))
-                        .filter(|r| roots.values().any(|v| v == *r));
-                    let own = roots.get(&anomaly.service);
+                        .filter(|r| !is_cut_off && roots.values().any(|v| v == *r));
                     (
                         through_peer.or(own).unwrap_or(&anomaly.service).clone(),
                         None,

@@ -162,10 +162,19 @@ impl<'a> Search<'a> {
         let failed_at = (errors.filter(|e| e.kind == ErrorKind::Lookup)).map(|e| e.last_at);
         let last_at = failed_at.max().max(down_until);
         let (until, lag_ms) = (last_at.unwrap_or(now).plus_ms(TOGETHER_MS), self.lag_ms);
+        let is_hit = |one: &Failure<'_>| {
+            is_victim(one) && (one.onset >= began || one.has_failed_lookups(now))
+        };
+        let harm = self.select(is_hit).into_iter().flat_map(|one| &one.harm);
+        let callees: BTreeSet<_> = harm.filter_map(|a| a.peer.clone()).collect();
+        // Their callees slow down too, and a slight delay on a busy node hides when that began.
+        let is_slowed = |one: &Failure<'_>| {
+            (one.own < OwnFault::Release && one.is_only_slow())
+                && one.services().iter().any(|one| callees.contains(*one))
+                && (one.onset >= began || !one.harm.iter().any(|a| a.is_noticeable()))
+        };
         let cause = self.take((root, Some(what)), true, |one| {
-            is_victim(one)
-                && (one.onset >= began || one.has_failed_lookups(now))
-                && !one.has_news_after(until, lag_ms)
+            (is_hit(one) || is_slowed(one)) && !one.has_news_after(until, lag_ms)
         })?;
         Some(SharedCause { until, ..cause })
     }
@@ -241,7 +250,7 @@ impl<'a> Search<'a> {
         // A victim may go from one outage to the next without a good report between them.
         let goes_on = |one: &Failure<'_>, cause: &SharedCause| {
             let is_over = cause.until < since && self.now.since_ms(cause.until) > self.lag_ms;
-            (cause.root == *down || is_over) && cause.has_victim(one)
+            (cause.root == *down || (is_over && cause.is_named)) && cause.has_victim(one)
         };
         let span = -self.together_ms..=2 * self.together_ms;
         let mut near = self.select(|one| {

@@ -78,6 +78,13 @@ impl Cluster {
         calls.peer = Some(id(team, "api"));
     }
 
+    /// The DNS goes down at this second, and the first three teams lose their calls.
+    fn stall_dns(&mut self, at_s: i64) {
+        self.around.dns = Some(id(9, "coredns"));
+        self.around.dns_outage = Some((at_second(at_s), at_second(at_s + 90)));
+        (0..3).for_each(|team| self.lose_calls(team, at_s));
+    }
+
     /// Returns the roots of the open incidents after these seconds.
     fn run(&mut self, seconds: std::ops::Range<i64>) -> Vec<String> {
         (self.fixture.correlator).set_surroundings(Arc::new(self.around.clone()));
@@ -131,6 +138,42 @@ fn failed_lookups_join_earlier_incidents_under_the_dns() {
         3,
         "and then count by themselves"
     );
+}
+
+#[test]
+fn callee_that_was_a_little_slow_before_joins_the_dns_with_its_caller() {
+    let mut cluster = Cluster::new(true);
+    cluster.add(id(0, "api"), Symptom::LatencyHigh, 90.0, 0);
+    assert_eq!(cluster.run(0..300), ["east/team0/api"]);
+    cluster.stall_dns(300);
+    assert_eq!(cluster.run(300..350), ["east/team9/coredns"]);
+    cluster.anomalies[0].value = 700.0;
+    let calls = cluster.add(id(0, "api"), Symptom::DependencyLatencyHigh, 70.0, 350);
+    calls.peer = Some(id(0, "db"));
+    assert_eq!(cluster.run(350..390), ["east/team9/coredns"]);
+}
+
+#[test]
+fn callee_with_an_older_fault_is_not_blamed_for_calls_that_the_dns_loses() {
+    let mut cluster = Cluster::new(true);
+    cluster.add(id(0, "api"), Symptom::LatencyHigh, 900.0, 0);
+    cluster.run(0..300);
+    cluster.stall_dns(300);
+    let both = ["east/team0/api", "east/team9/coredns"];
+    assert_eq!(cluster.run(300..350), both);
+    assert_eq!(cluster.fixture.open_incidents()[0].services, [id(0, "api")]);
+}
+
+#[test]
+fn repaired_change_does_not_explain_harm_that_begins_later() {
+    let mut cluster = Cluster::new(true);
+    cluster.add(id(0, "front"), Symptom::LatencyHigh, 90.0, 0);
+    cluster.around.broken_by_change = [id(0, "front")].into();
+    cluster.run(0..60);
+    cluster.around.broken_by_change.clear();
+    assert_eq!(cluster.run(60..300), ["east/team0/front"]);
+    cluster.stall_dns(300);
+    assert_eq!(cluster.run(300..350), ["east/team9/coredns"]);
 }
 
 #[test]
@@ -359,4 +402,21 @@ fn without_calls_a_workload_that_lost_its_pods_explains_other_namespaces() {
     cluster.around.lost_pods.insert(id(9, "db"), at_second(120));
     cluster.add(id(3, "api"), Symptom::ErrorRateHigh, 1.0, 140);
     assert_eq!(cluster.run(120..600), ["east/team9/db"]);
+}
+
+#[test]
+fn without_calls_a_workload_that_goes_down_takes_no_older_victims_of_a_guess() {
+    let mut cluster = Cluster::new(false);
+    for team in 0..3 {
+        cluster.add(id(team, "api"), Symptom::ErrorRateHigh, 1.0, 0);
+    }
+    assert_eq!(cluster.run(0..60), ["east/_/Cluster/east"]);
+    cluster.anomalies.truncate(2);
+    cluster.run(60..150);
+    cluster.add(id(9, "api"), Symptom::ReplicasUnavailable, 0.0, 150);
+    cluster.around.lost_pods = [(id(9, "api"), at_second(150))].into();
+    let apart = ["east/_/Cluster/east", "east/team9/api"];
+    assert_eq!(cluster.run(150..200), apart);
+    let down = cluster.fixture.open_incidents()[1];
+    assert_eq!(down.services, [id(9, "api")]);
 }
