@@ -56,7 +56,8 @@ def provide_registry_and_storage(release: Release) -> None:
     ctr = ["ctr", "--address", str(release.node.socket), "--namespace", "k8s.io"]
     run([*ctr, "images", "tag", "docker.io/library/nats:local", f"{nats[1]}:{nats[2]}"])
     metadata = {"name": "standard", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
-    kind = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass"}
+    # With immediate binding, Kubernetes rejects each claim until the test has made its volume.
+    kind = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "volumeBindingMode": "WaitForFirstConsumer"}
     release.kubernetes.apply([{**kind, "metadata": metadata, "provisioner": "kubernetes.io/no-provisioner"}])
 
 
