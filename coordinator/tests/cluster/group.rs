@@ -81,13 +81,11 @@ impl TestCluster {
         let everybody = group.human_client(&(1..=INITIAL_NODE_COUNT).collect::<Vec<_>>());
         eventually("every node answers the leader", || async {
             let members = everybody.members().await.ok()?.members;
-            members
-                .iter()
-                .all(|member| {
-                    member.answered_ms_ago.is_some()
-                        && member.behind.is_some_and(|entries| entries < 5)
-                })
-                .then_some(())
+            let answering = members.iter().filter(|member| {
+                member.answered_ms_ago.is_some() && member.behind.is_some_and(|entries| entries < 5)
+            });
+            // A node that has not heard of its group yet lists no members.
+            (answering.count() as u64 == INITIAL_NODE_COUNT).then_some(())
         })
         .await;
         group
