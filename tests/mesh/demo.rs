@@ -15,17 +15,18 @@ const RECOVERY_TIME_TARGET_S: f64 = 120.0;
 #[test]
 fn demo_meets_its_targets() {
     for draw in 1..=ATTEMPTS_MAX {
-        let missed = missed_targets(&run_demo());
+        let (report, printed) = run_demo();
+        let missed = missed_targets(&report);
         if missed.is_empty() {
             return;
         }
-        println!("draw {draw} missed: {}", missed.join("; "));
+        println!("draw {draw} missed: {}\n{printed}", missed.join("; "));
     }
     panic!("{ATTEMPTS_MAX} runs in a row missed the demo's targets");
 }
 
-/// Runs the demo, checks the invariants and returns the report.
-fn run_demo() -> serde_json::Value {
+/// Runs the demo, checks the invariants and returns the report and what the demo printed.
+fn run_demo() -> (serde_json::Value, String) {
     let folder = tempfile::tempdir().unwrap();
     let json = folder.path().join("out.json");
     let out = picket()
@@ -47,15 +48,17 @@ fn run_demo() -> serde_json::Value {
         String::from_utf8_lossy(&out.stdout),
         String::from_utf8_lossy(&out.stderr)
     );
-    println!("{printed}");
     assert!(out.status.success(), "{printed}");
     let report: serde_json::Value = serde_json::from_slice(&std::fs::read(&json).unwrap()).unwrap();
     let violations = report["violations"]
         .as_object()
         .expect("violations by invariant");
     assert_eq!(violations.len(), 13);
-    assert!(violations.values().all(|n| n == 0), "{violations:?}");
-    report
+    assert!(
+        violations.values().all(|n| n == 0),
+        "{violations:?}\n{printed}"
+    );
+    (report, printed)
 }
 
 /// Returns the targets that the run missed.
