@@ -77,7 +77,18 @@ jobs:
         run: |
           rustup toolchain install 1.95 --profile minimal
           rustup default 1.95
-          brew install protobuf
+      # Homebrew has no package for Intel Macs.
+      - if: runner.os == 'macOS'
+        name: Install protoc
+        working-directory: ${{ runner.temp }}
+        env:
+          URL: https://github.com/protocolbuffers/protobuf/releases/download/v33.0/protoc-33.0-osx-universal_binary.zip
+          SHA256: 88c0a52f048827d6892cd3403e3ae4181208ab261f93428c86d1736f536a60ec
+        run: |
+          curl -fsSL --max-time 600 "$URL" -o protoc.zip
+          echo "$SHA256  protoc.zip" | shasum -a 256 --check
+          unzip -q protoc.zip -d protoc
+          echo "$PWD/protoc/bin" >>"$GITHUB_PATH"
       - name: Build
         env:
           IMAGE: ${{ needs.names.outputs.image }}

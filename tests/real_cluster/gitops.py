@@ -1,5 +1,6 @@
 """Tests repairs through git with real Argo CD, Gitea and pods, and with the CRDs of Flux."""
 
+import hashlib
 import json
 import os
 import time
@@ -17,7 +18,8 @@ from trial import Journal, Kubernetes
 from workloads import Json
 
 TESTS = ("gitops", "flux")
-FLUX_MANIFESTS = "https://github.com/fluxcd/flux2/releases/download/v2.7.0/install.yaml"
+FLUX_MANIFESTS = "https://github.com/fluxcd/flux2/releases/download/v2.7.2/install.yaml"
+FLUX_SHA256 = "42cd6a2668199bcabdc59b0e4634ff37fc33a5b59554e0d7b730e98e701832e4"
 LIMIT_S = 900
 # A release is suspected only if the revision before it has worked.
 HEALTHY_S = 45
@@ -35,9 +37,12 @@ def install(tests: list[str]) -> str:
     given = os.environ.get("PICKET_FLUX_CRDS")
     try:
         with urllib.request.urlopen(Path(given).resolve().as_uri() if given else FLUX_MANIFESTS, timeout=120) as file:
-            documents = file.read().decode().split("\n---\n")
+            content = file.read()
     except OSError as error:
         raise Failure(f"cannot read the CRDs of Flux ({error}); name a file with them in PICKET_FLUX_CRDS") from error
+    if not given and (found := hashlib.sha256(content).hexdigest()) != FLUX_SHA256:
+        raise Failure(f"{FLUX_MANIFESTS} has the SHA-256 {found}, but {FLUX_SHA256} is pinned")
+    documents = content.decode().split("\n---\n")
     return "\n---\n".join(one for one in documents if "\nkind: CustomResourceDefinition\n" in one)
 
 

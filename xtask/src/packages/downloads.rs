@@ -2,10 +2,14 @@
 
 use super::{find, pgvector::stdout_of};
 use crate::cached_packages::{cache_dir, install_once};
-use anyhow::Context as _;
+use crate::image::sha256_of;
+use anyhow::{Context as _, ensure};
 use std::env::consts::{ARCH, OS};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// The sums of the makers' archives, as `sha256sum` prints them.
+const SUMS: &str = include_str!("downloads.sha256");
 
 /// A program in a pinned version.
 pub struct Download {
@@ -78,22 +82,22 @@ impl Download {
         let prefix = cache_dir()?.join(program);
         install_once(&prefix, self.version, || match find("micromamba") {
             Some(micromamba) => self.install_from_conda_forge(&micromamba, &prefix),
-            None => install_from_archive(&self.address(), program, &prefix),
+            None => install_from_archive(&self.address(OS, ARCH), SUMS, program, &prefix),
         })
         .with_context(|| format!("the tests need `{program}`: please install it"))?;
         Ok(prefix.join("bin").join(program))
     }
 
-    fn address(&self) -> String {
-        let go_arch = ARCH.replace("x86_64", "amd64").replace("aarch64", "arm64");
-        let (os, target, universal_arch) = match OS {
+    fn address(&self, os: &str, arch: &str) -> String {
+        let go_arch = arch.replace("x86_64", "amd64").replace("aarch64", "arm64");
+        let (os, target, universal_arch) = match os {
             "macos" => ("darwin", "apple-darwin", "universal"),
-            _ => (OS, "unknown-linux-musl", ARCH),
+            _ => (os, "unknown-linux-musl", arch),
         };
         (self.url.replace("{version}", self.version))
             .replace("{os}", os)
             .replace("{target}", target)
-            .replace("{arch}", ARCH)
+            .replace("{arch}", arch)
             .replace("{universal_arch}", universal_arch)
             .replace("{go_arch}", &go_arch)
     }
@@ -107,7 +111,14 @@ impl Download {
     }
 }
 
-fn install_from_archive(url: &str, program: &str, prefix: &Path) -> anyhow::Result<()> {
+fn pinned_sum<'a>(url: &str, sums: &'a str) -> anyhow::Result<&'a str> {
+    (sums.lines().filter_map(|line| line.split_once("  ")))
+        .find_map(|(sum, name)| (url.rsplit('/').next() == Some(name)).then_some(sum))
+        .with_context(|| format!("xtask/src/packages/downloads.sha256 has no sum for {url}"))
+}
+
+fn install_from_archive(url: &str, sums: &str, program: &str, prefix: &Path) -> anyhow::Result<()> {
+    let pinned = pinned_sum(url, sums)?;
     let (folder, archive) = (prefix.join("bin"), prefix.join("program.tar.gz"));
     std::fs::create_dir_all(&folder)?;
     stdout_of(
@@ -115,6 +126,11 @@ fn install_from_archive(url: &str, program: &str, prefix: &Path) -> anyhow::Resu
             .args(["-fsSL", "--max-time", "600", url, "-o"])
             .arg(&archive),
     )?;
+    let found = sha256_of(&archive)?;
+    ensure!(
+        found == pinned,
+        "{url} has the SHA-256 {found}, but {pinned} is pinned"
+    );
     let files = stdout_of(Command::new("tar").arg("-tzf").arg(&archive))?;
     let file = (files.lines())
         .find(|file| file.rsplit('/').next() == Some(program))
@@ -129,4 +145,40 @@ fn install_from_archive(url: &str, program: &str, prefix: &Path) -> anyhow::Resu
             .current_dir(folder),
     )
     .map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unpacks_an_archive_only_if_it_has_the_pinned_sum() {
+        let folder = tempfile::tempdir().unwrap();
+        let prefix = folder.path();
+        std::fs::write(prefix.join("tool"), "content").unwrap();
+        let pack = ["-czf", "tool.tar.gz", "tool"];
+        stdout_of(Command::new("tar").args(pack).current_dir(prefix)).unwrap();
+        let (archive, installed) = (prefix.join("tool.tar.gz"), prefix.join("bin/tool"));
+        let url = format!("file://{}", archive.display());
+        let install = |sums: &str| install_from_archive(&url, sums, "tool", prefix);
+        for (sums, message) in [(SUMS, "has no sum"), ("00  tool.tar.gz", "00 is pinned")] {
+            let error = install(sums).unwrap_err().to_string();
+            assert!(error.contains(message), "{error}");
+            assert!(!installed.exists());
+        }
+        install(&format!("{}  tool.tar.gz", sha256_of(&archive).unwrap())).unwrap();
+        assert_eq!(std::fs::read_to_string(installed).unwrap(), "content");
+    }
+
+    #[test]
+    fn each_program_has_a_sum_for_each_platform() {
+        for download in [HELM, KUSTOMIZE, CARGO_DENY, NEXTEST, SHELLCHECK, ACTIONLINT] {
+            for os in ["linux", "macos"] {
+                for arch in ["x86_64", "aarch64"] {
+                    let url = download.address(os, arch);
+                    assert_eq!(pinned_sum(&url, SUMS).unwrap().len(), 64, "{url}");
+                }
+            }
+        }
+    }
 }
