@@ -19,7 +19,8 @@ use std::process::ExitCode;
 
 /// Finds faults in Kubernetes clusters, explains them, and repairs them under strict limits.
 #[derive(Parser)]
-#[command(version, max_term_width = 110)]
+// clap cannot put commands into groups.
+#[command(version, max_term_width = 110, help_template = include_str!("help.txt"))]
 struct Cli {
     #[command(flatten)]
     options: GlobalOptions,
@@ -391,4 +392,29 @@ async fn run(command: Command, options: &GlobalOptions) -> anyhow::Result<ExitCo
         Command::Lab(_) => return Err(lab::exec_picket_lab()),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_names_everything_once_in_a_screen_and_a_half() {
+        let mut cli = Cli::command();
+        let help = cli.render_long_help().to_string();
+        assert!(help.lines().count() <= 36, "{help}");
+        assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+        let mut listed: Vec<_> = (help.lines())
+            .filter_map(|line| line.strip_prefix("  ")?.split("  ").next())
+            .flat_map(|names| names.split_terminator(',').map(str::trim))
+            .collect();
+        let commands = cli.get_subcommands().filter(|one| !one.is_hide_set());
+        let mut commands = Vec::from_iter(commands.map(clap::Command::get_name));
+        listed.sort_unstable();
+        commands.sort_unstable();
+        assert_eq!(listed, commands, "correct src/help.txt");
+        for option in cli.get_arguments().filter_map(clap::Arg::get_long) {
+            assert!(help.contains(option), "src/help.txt lacks --{option}");
+        }
+    }
 }
