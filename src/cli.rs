@@ -20,7 +20,7 @@ use std::process::ExitCode;
 /// Finds faults in Kubernetes clusters, explains them, and repairs them under strict limits.
 #[derive(Parser)]
 // clap cannot put commands into groups.
-#[command(version, max_term_width = 110, help_template = include_str!("help.txt"))]
+#[command(version, max_term_width = 110, help_template = include_str!("commands/help.txt"))]
 struct Cli {
     #[command(flatten)]
     options: GlobalOptions,
@@ -412,9 +412,12 @@ mod tests {
         let mut commands = Vec::from_iter(commands.map(clap::Command::get_name));
         listed.sort_unstable();
         commands.sort_unstable();
-        assert_eq!(listed, commands, "correct src/help.txt");
+        assert_eq!(listed, commands, "correct src/commands/help.txt");
         for option in cli.get_arguments().filter_map(clap::Arg::get_long) {
-            assert!(help.contains(option), "src/help.txt lacks --{option}");
+            assert!(
+                help.contains(option),
+                "src/commands/help.txt lacks --{option}"
+            );
         }
     }
 }
