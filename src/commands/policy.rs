@@ -11,6 +11,7 @@ use picket_coordinator_client::CoordinatorClient;
 use picket_core::action::RemediationKind;
 use picket_core::config::Span;
 use picket_core::coordination::Command;
+use picket_core::fleet::is_joinable_name as is_dns_label;
 use picket_core::freeze::{Freeze, FreezeTime};
 use picket_core::ids::AgentKind;
 use picket_core::manifest::AgentManifest;
@@ -116,10 +117,10 @@ pub enum PolicyCommand {
         #[arg(long)]
         agent: Option<AgentKind>,
         /// Freeze only this cluster.
-        #[arg(long)]
+        #[arg(long, value_parser = parse_exact_name)]
         cluster: Option<String>,
         /// Freeze only this namespace.
-        #[arg(long)]
+        #[arg(long, value_parser = parse_exact_name)]
         namespace: Option<String>,
         /// Kind of action to allow during the freeze, such as `quarantine`. Can be repeated.
         #[arg(long, value_name = "KIND", value_parser = parse_action_kind)]
@@ -177,6 +178,16 @@ pub enum PolicyCommand {
         #[arg(long)]
         json: bool,
     },
+}
+
+/// A freeze compares names exactly, so a pattern or a list would protect nothing.
+fn parse_exact_name(text: &str) -> anyhow::Result<String> {
+    anyhow::ensure!(
+        !text.contains(|c| "*?[]{}|,;^$!%\\".contains(c)) && !text.contains(".+"),
+        "a freeze takes one exact name, not a pattern or a list, so nothing was frozen. Run the \
+         command once for each name, or leave the option out to freeze them all"
+    );
+    Ok(text.to_owned())
 }
 
 fn parse_agent_and_file(text: &str) -> anyhow::Result<(AgentKind, PathBuf)> {
@@ -444,6 +455,13 @@ pub async fn run(
             why,
             json,
         } => {
+            // The namespace of a service on AWS or Azure may have capitals and dots.
+            if let Some(name) = namespace.as_ref().filter(|name| !is_dns_label(name)) {
+                eprintln!(
+                    "warning: no Kubernetes namespace can have the name `{name}`, so this freeze \
+                     protects nothing in Kubernetes"
+                );
+            }
             let wiring = wiring()?;
             let person = super::user_client(&wiring)?;
             let now = person.status().await?.now;
