@@ -4,9 +4,8 @@
 //! A link is cut by giving the sender a hardware address that does not exist. Its packets are sent
 //! but never arrive, as behind a broken switch. This needs no firewall or traffic shaping.
 
-use nix::sched::{CloneFlags, setns};
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::Path;
 use std::process::Command;
@@ -122,8 +121,16 @@ impl NetworkNamespaces {
     /// # Errors
     /// Returns the operating system's error.
     pub fn enter(&self) -> io::Result<()> {
-        let namespace = File::open(Path::new(NETNS_DIR).join(self.name(CLIENT_ENDPOINT)))?;
-        setns(namespace, CloneFlags::CLONE_NEWNET).map_err(io::Error::from)
+        #[cfg(target_os = "linux")]
+        {
+            let namespace = fs::File::open(Path::new(NETNS_DIR).join(self.name(CLIENT_ENDPOINT)))?;
+            Ok(nix::sched::setns(
+                namespace,
+                nix::sched::CloneFlags::CLONE_NEWNET,
+            )?)
+        }
+        #[cfg(not(target_os = "linux"))]
+        Err(io::Error::other("network namespaces need Linux"))
     }
 
     fn interface_name(endpoint: u64) -> &'static str {

@@ -1,13 +1,12 @@
 //! Reads the CPU time, the memory and the log of a child process.
 
 use anyhow::{Context as _, anyhow};
-use nix::time::clock_getcpuclockid;
-use nix::unistd::Pid;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const LOG_LINES_SHOWN: usize = 10;
 const LOGS_SHOWN: usize = 12;
+const NEEDS_LINUX: &str = "this benchmark can measure processes only on Linux";
 
 pub struct Process {
     pub name: String,
@@ -25,16 +24,15 @@ pub struct Usage {
 impl Process {
     /// Returns what the process has used since its start. Fails if it has exited.
     pub fn usage(&self) -> anyhow::Result<Usage> {
+        anyhow::ensure!(cfg!(target_os = "linux"), NEEDS_LINUX);
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid));
         let status = status.unwrap_or_default();
         // A process that has exited keeps its status, without this line, until it is waited for.
         let rss = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let rss = rss.with_context(|| format!("{} has exited", self.name))?;
         let rss_kib: f64 = rss.trim().trim_end_matches(" kB").parse()?;
-        // The hundredths of a second in /proc are too coarse for an idle process.
-        let cpu = clock_getcpuclockid(Pid::from_raw(self.pid.try_into()?))?.now()?;
         Ok(Usage {
-            cpu_s: Duration::from(cpu).as_secs_f64(),
+            cpu_s: cpu_time(self.pid)?.as_secs_f64(),
             rss_mb: rss_kib * 1024.0 / 1e6,
         })
     }
@@ -49,6 +47,18 @@ impl Process {
             last => format!("\n\n{}:\n{}", self.log.display(), last.join("\n")),
         }
     }
+}
+
+/// The hundredths of a second in /proc are too coarse for an idle process.
+#[cfg(target_os = "linux")]
+fn cpu_time(pid: u32) -> anyhow::Result<Duration> {
+    let pid = nix::unistd::Pid::from_raw(pid.try_into()?);
+    Ok(nix::time::clock_getcpuclockid(pid)?.now()?.into())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn cpu_time(_: u32) -> anyhow::Result<Duration> {
+    Err(anyhow!(NEEDS_LINUX))
 }
 
 /// Adds the log of a process that has exited to an error, or else the warnings of the first ones.
