@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the program `picket` from a release. It needs no root. docs/guides/install.md explains it.
+# Installs `picket` and `picket-lab` from a release. It needs no root. docs/guides/install.md explains it.
 set -eu
 
 # `cargo xtask release --base-url URL` fills this in.
@@ -59,17 +59,23 @@ fetch_program() {
     [ "$(sum_of "$work/$archive")" = "${line%% *}" ] ||
         fail "the checksum of $archive is wrong, so it is damaged or was changed. Nothing was installed. Try again."
     tar -xzf "$work/$archive" -C "$work" || fail "cannot unpack $archive. Check that $work has room."
-    program=$work/${archive%.tar.gz}/picket
+    unpacked=$work/${archive%.tar.gz}
 }
 
 # Only the last step, a rename within the folder, touches an earlier installation.
 place_program() {
-    [ ! -d "$dir/picket" ] || fail "$dir/picket is a folder. Choose another place with --dir."
-    { mkdir -p "$dir" && staged=$(mktemp "$dir/.picket.XXXXXX") && cp "$program" "$staged" && chmod 755 "$staged"; } ||
+    { mkdir -p "$dir" && staged=$(mktemp -d "$dir/.picket.XXXXXX"); } ||
         fail "cannot write to $dir. Choose another folder with --dir."
-    version=$("$staged" --version </dev/null) ||
-        fail "the program does not start here, so it was not installed. On Linux, it needs glibc 2.34 or later."
-    mv -f "$staged" "$dir/picket"
+    for name in picket-lab picket; do
+        # Earlier archives have no picket-lab.
+        [ $name = picket ] || [ -e "$unpacked/$name" ] || continue
+        [ ! -d "$dir/$name" ] || fail "$dir/$name is a folder. Choose another place with --dir."
+        { cp "$unpacked/$name" "$staged" && chmod 755 "$staged/$name"; } ||
+            fail "cannot write to $dir. Choose another folder with --dir."
+        version=$("$staged/$name" --version </dev/null) ||
+            fail "$name does not start here, so nothing was installed. On Linux, it needs glibc 2.34 or later."
+    done
+    mv -f "$staged"/* "$dir"
 }
 
 main() {

@@ -43,9 +43,9 @@ impl Program {
             .find(|file| file.is_file())
             .with_context(|| {
                 format!(
-                    "the program `{name}` is neither in {} nor on the PATH. In Picket's source \
-                     folder, `cargo build --bin {name}` builds it, and `cargo install --path \
-                     {source}` installs it",
+                    "the program `{name}` is neither in {} nor on the PATH. A release has \
+                     it: run the release's install.sh, or copy it from the archive into that \
+                     folder. In Picket's source folder, `cargo install --path {source}` installs it",
                     own_folder.display()
                 )
             })

@@ -15,7 +15,7 @@ use std::process::Command;
 
 const CONTAINERFILE: &str = include_str!("../../deploy/Containerfile");
 /// The features of the released program.
-pub const FEATURES: &str = "--features=etcd-client";
+pub const FEATURES: &str = "--features=picket/etcd-client";
 
 #[derive(clap::Args)]
 pub struct ImageOptions {
@@ -34,7 +34,7 @@ pub fn run(options: &ImageOptions) -> Result<()> {
     let picket = options
         .binary
         .clone()
-        .map_or_else(|| build_picket(None), Ok)?;
+        .map_or_else(|| build_picket(None, &[]), Ok)?;
     if let Some(root) = &options.unpacked {
         ensure!(
             !root.exists(),
@@ -54,15 +54,15 @@ pub fn run(options: &ImageOptions) -> Result<()> {
     Ok(())
 }
 
-/// Builds the program for this machine, or for another target.
-pub fn build_picket(target: Option<&str>) -> Result<PathBuf> {
+/// Builds the program for this machine, or for another target. `more` selects further packages.
+pub fn build_picket(target: Option<&str>, more: &[&str]) -> Result<PathBuf> {
     packages::ensure(&[packages::PROTOC, packages::PROTO_FILES])?;
     dashboard::build()?;
     println!("building picket in the profile dist (the first time takes many minutes)");
     let mut build = cargo();
     build.args(["build", "--profile=dist", "--locked", "--package=picket"]);
     build.args(target.map(|target| format!("--target={target}")));
-    succeed(build.arg(FEATURES))?;
+    succeed(build.args(more).arg(FEATURES))?;
     let folder = target_directory()?.join(target.unwrap_or_default());
     Ok(folder.join("dist/picket"))
 }

@@ -18,6 +18,8 @@ use std::process::Command;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const INSTALL_SCRIPT: &str = include_str!("../../install.sh");
+/// The archive has this program too, because it runs the demo.
+const LAB_PACKAGE: &str = "--package=picket-lab";
 /// The machines that `install.sh` knows.
 const TARGETS: [&str; 4] = [
     "x86_64-unknown-linux-gnu",
@@ -41,7 +43,7 @@ pub struct ReleaseOptions {
     #[arg(long, value_name = "REPOSITORY", value_parser = parse_repository)]
     #[arg(required_unless_present = "archive_only")]
     image: Option<String>,
-    /// Use this `picket` program instead of building one.
+    /// Use this `picket` program, and the `picket-lab` beside it, instead of building them.
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
     /// Leave out the image and the chart, which need Debian or Ubuntu.
@@ -74,24 +76,28 @@ pub fn run(options: &ReleaseOptions) -> Result<()> {
     fs::create_dir_all(output).with_context(|| format!("cannot create {}", output.display()))?;
     let picket = match &options.binary {
         Some(given) => std::path::absolute(given)?,
-        None => image::build_picket((target != host).then_some(target))?,
+        None => image::build_picket((target != host).then_some(target), &[LAB_PACKAGE])?,
     };
-    let version = stdout_of(Command::new(&picket).arg("--version"))?;
-    ensure!(
-        version.trim() == format!("picket {VERSION}"),
-        "{} is `{}`; pass picket {VERSION} as --binary",
-        picket.display(),
-        version.trim()
-    );
-    if !is_mac(target) {
-        println!("the program needs glibc {}", glibc::check(&picket)?);
+    let contents = tempfile::tempdir()?;
+    let lab = picket.with_file_name("picket-lab");
+    for (name, program) in [("picket", &picket), ("picket-lab", &lab)] {
+        let version = stdout_of(Command::new(program).arg("--version"))?;
+        ensure!(
+            version.trim() == format!("{name} {VERSION}"),
+            "{} is `{}`; --binary needs {name} {VERSION}",
+            program.display(),
+            version.trim()
+        );
+        if !is_mac(target) {
+            println!("{name} needs glibc {}", glibc::check(program)?);
+        }
+        fs::copy(program, contents.path().join(name))?;
     }
 
     let name = format!("picket-{VERSION}-{target}");
     let mut components = components::of_program(target)?;
-    let contents = tempfile::tempdir()?;
     notices::write(&components, "", contents.path())?;
-    add_program(&picket, contents.path())?;
+    add_completions(&picket, contents.path())?;
     write_archive(contents.path(), &name, output)?;
     if let Some(repository) = repository {
         let file = format!("picket-{VERSION}-image-{}.tar", image::architecture());
@@ -126,8 +132,7 @@ fn parse_base_url(text: &str) -> Result<String> {
     Ok(text.to_owned())
 }
 
-fn add_program(picket: &Path, folder: &Path) -> Result<()> {
-    fs::copy(picket, folder.join("picket"))?;
+fn add_completions(picket: &Path, folder: &Path) -> Result<()> {
     fs::create_dir(folder.join("completions"))?;
     for (shell, file) in COMPLETIONS {
         let script = stdout_of(Command::new(picket).args(["completion", shell]))?;

@@ -1,6 +1,6 @@
 //! Lists what the program and the image are made of, for the notices and the bill of materials.
 
-use super::{VERSION, rustc_print, stdout_of};
+use super::{LAB_PACKAGE, VERSION, rustc_print, stdout_of};
 use crate::cargo::{cargo, workspace};
 use crate::image::FEATURES;
 use anyhow::{Context as _, Result, ensure};
@@ -52,7 +52,7 @@ pub fn rust_notices() -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// Returns what is compiled into `picket` for a target, including the dashboard's page.
+/// Returns what is compiled into the programs for a target, including the dashboard's page.
 pub fn of_program(target: &str) -> Result<Vec<Component>> {
     let mut all = crates(target)?;
     let rustc = stdout_of(Command::new("rustc").arg("--version"))?;
@@ -106,7 +106,13 @@ fn crates(target: &str) -> Result<Vec<Component>> {
         "--prefix=none",
         "--color=never",
     ];
-    let program = ["--package=picket", FEATURES, "--target", target];
+    let program = [
+        "--package=picket",
+        LAB_PACKAGE,
+        FEATURES,
+        "--target",
+        target,
+    ];
     let page = [
         "--package=picket-dashboard-ui",
         "--target=wasm32-unknown-unknown",

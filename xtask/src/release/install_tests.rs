@@ -4,6 +4,7 @@ use super::*;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
+const PROGRAMS: [&str; 2] = ["picket", "picket-lab"];
 const EARLIER: &str = "an earlier picket";
 
 /// A release whose programs print their target, and a home folder with an earlier installation.
@@ -15,7 +16,10 @@ impl Scene {
         for folder in ["release", "contents", "tools", "tmp", "my home/.local/bin"] {
             fs::create_dir_all(scene.path(folder)).unwrap();
         }
-        fs::write(scene.path("my home/.local/bin/picket"), EARLIER).unwrap();
+        for name in PROGRAMS {
+            fs::write(scene.path("my home/.local/bin").join(name), EARLIER).unwrap();
+        }
+        scene.write_script("contents/picket-lab", "true");
         for target in TARGETS {
             scene.publish(target, &format!("echo picket for {target}"));
         }
@@ -96,7 +100,7 @@ impl Scene {
         let count = |folder| fs::read_dir(self.path(folder)).unwrap().count();
         assert_eq!(
             (count("tmp"), count("my home/.local/bin")),
-            (0, 1),
+            (0, PROGRAMS.len()),
             "files were left"
         );
         result
@@ -105,8 +109,10 @@ impl Scene {
     fn assert_refused(&self, options: &[&str], reason: &str) {
         let error = self.install("", options).unwrap_err().to_string();
         assert!(error.contains(reason), "{error}");
-        let installed = fs::read_to_string(self.path("my home/.local/bin/picket"));
-        assert_eq!(installed.unwrap(), EARLIER);
+        for name in PROGRAMS {
+            let installed = fs::read_to_string(self.path("my home/.local/bin").join(name));
+            assert_eq!(installed.unwrap(), EARLIER);
+        }
     }
 }
 
@@ -137,7 +143,9 @@ fn a_released_copy_knows_its_address() {
     let scene = Scene::new();
     let address = scene.serve(|_| ()) + "/";
     scene.install(&address, &["--dir", "new/bin"]).unwrap();
-    assert!(scene.path("new/bin/picket").is_file());
+    for name in PROGRAMS {
+        assert!(scene.path("new/bin").join(name).is_file(), "{name}");
+    }
 }
 
 #[test]

@@ -125,6 +125,7 @@ impl DemoOptions {
 /// Returns an error if a component cannot be started, or if an invariant was violated.
 pub async fn run(options: &DemoOptions, quiet: bool) -> anyhow::Result<DemoReport> {
     let (product, lab) = (PICKET.find()?, std::env::current_exe()?);
+    picket_nats::server::check_installed()?;
     let seed = options.seed.unwrap_or_else(|| rand::random::<u32>().into());
     let names: Vec<String> = ["east", "west", "north", "south"]
         .iter()

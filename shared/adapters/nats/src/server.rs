@@ -11,7 +11,8 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 pub enum SpawnError {
     #[error(
         "nats-server was found neither on the PATH nor in /usr/sbin: install it (Debian, Ubuntu: \
-         `apt-get install nats-server`)"
+         `apt-get install nats-server`; macOS: `brew install nats-server`; without root, put the \
+         program from https://github.com/nats-io/nats-server/releases on the PATH)"
     )]
     Missing,
     /// The server's files or process could not be created.
