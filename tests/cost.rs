@@ -175,7 +175,7 @@ fn reads_the_folders_of_providers_and_counts_each_charge_once() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn sums_of_the_focus_sample_equal_those_of_sql() {
     let data = std::env::var("PICKET_DATA").expect("PICKET_DATA is set");
     let file = Path::new(&data).join("finops/focus_sample.csv");
@@ -222,8 +222,7 @@ fn sums_of_the_focus_sample_equal_those_of_sql() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
-#[ignore = "reads 2 GB: cargo test --test cost -- --ignored"]
+#[ignore = "reads 2 GB, and measures the memory in Linux's /proc"]
 fn a_bill_of_2_gb_takes_under_200_mb() {
     const ROWS: u32 = 3_000_000;
     let folder = tempfile::tempdir().unwrap();

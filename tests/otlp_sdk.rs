@@ -16,6 +16,7 @@ mod cached_packages;
 const PYTHON_TESTS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/python");
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, python"]
 async fn the_python_sdks_telemetry_is_found_in_jetstream() {
     let venv = cached_packages::PYTHON_SDK.install().unwrap();
     let python = venv.join("bin/python");

@@ -56,12 +56,13 @@ fn links_of(path: &str, page: &str) -> Vec<(std::path::PathBuf, Option<String>)>
 }
 
 #[test]
+#[ignore = "needs git"]
 fn links_and_named_pages_exist() {
     // A comment names a section as `page.md#anchor` or as `page.md, "Heading"`.
     let named = Regex::new(r#"(?:^|[^/\w])(docs/[\w/-]+\.md)(?:#([\w-]+)|, "([^"]+)")?"#).unwrap();
     let mut broken = Vec::new();
     for (path, text) in text_files() {
-        let mut links = match path.ends_with(".md") {
+        let mut links = match path.ends_with(".md") && !path.starts_with("tests/fixtures/") {
             true => links_of(&path, &text),
             false => Vec::new(),
         };
@@ -77,6 +78,7 @@ fn links_and_named_pages_exist() {
 }
 
 #[test]
+#[ignore = "needs git"]
 fn index_lists_every_page() {
     let index = std::fs::read_to_string(workspace_root().join("docs/README.md")).unwrap();
     let links = links_of("docs/README.md", &index).into_iter();

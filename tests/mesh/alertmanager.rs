@@ -120,6 +120,7 @@ fn cart_incident_ids(run: &UpRun, status: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, alertmanager"]
 async fn alert_incident_survives_restarts() {
     let run = UpRun::start(Vec::new()).await;
     let config = run

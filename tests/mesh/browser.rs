@@ -34,6 +34,7 @@ fn assert_passes(script: &mut Command, logs: impl FnOnce() -> String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, chromium, node, --thorough"]
 async fn shows_incident_and_applies_stop() {
     let run = DemoRun::start("one-oom", 31);
     let operator = run.operator_client().await;
@@ -61,6 +62,7 @@ async fn shows_incident_and_applies_stop() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, chromium, node"]
 async fn a_signed_in_user_oversees_a_repair_under_their_own_name() {
     let mut config = signed_in_config();
     // The other tests have the dashboard at the root.

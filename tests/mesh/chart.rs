@@ -86,6 +86,7 @@ fn permissions(objects: &[Value]) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn chart_passes_lint_and_renders_the_same_twice() {
     for values in VARIANTS.into_iter().chain([&[FLOWS][..]]) {
         run_successfully(helm(&["lint", "--strict", CHART, IMAGE]).args(values));
@@ -94,6 +95,7 @@ fn chart_passes_lint_and_renders_the_same_twice() {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn wrong_values_are_refused_with_advice() {
     assert_fails(&mut helm(&["template", CHART]), "cargo xtask image");
     for (value, reason) in [
@@ -116,6 +118,7 @@ fn wrong_values_are_refused_with_advice() {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn probe_has_its_own_namespace_one_capability_and_no_key() {
     assert!(!pods(&render(&[])).contains_key("flows"));
     let options = "--set=flows.nodeCidrs={10.0.0.0/16},\
@@ -156,6 +159,7 @@ fn probe_has_its_own_namespace_one_capability_and_no_key() {
 
 /// A test of `picket-kubernetes` compares `rbac.yaml` with the requests that Picket sends.
 #[test]
+#[ignore = "needs helm"]
 fn roles_grant_the_requests_of_picket_and_writing_is_explicit() {
     let shipped = include_str!("../../deploy/helm/picket/manifests/rbac.yaml");
     let shipped: Vec<Value> = serde_saphyr::from_multiple(shipped).unwrap();
@@ -204,6 +208,7 @@ fn roles_grant_the_requests_of_picket_and_writing_is_explicit() {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn pods_are_restricted_and_picket_accepts_their_arguments_and_configuration() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("picket.yaml");
@@ -235,6 +240,7 @@ fn pods_are_restricted_and_picket_accepts_their_arguments_and_configuration() {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn each_pod_mounts_only_its_own_keys_and_all_of_them_are_made() {
     let objects = render(EVERYTHING);
     let pods = pods(&objects);
@@ -277,6 +283,7 @@ fn each_pod_mounts_only_its_own_keys_and_all_of_them_are_made() {
 }
 
 #[test]
+#[ignore = "needs nats-server, prometheus, helm"]
 fn nats_and_prometheus_accept_their_files() {
     let (objects, folder) = (render(EVERYTHING), tempfile::tempdir().unwrap());
     let file = folder.path().join("file");
@@ -296,6 +303,7 @@ fn nats_and_prometheus_accept_their_files() {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn fits_openshift_mixed_nodes_and_a_path() {
     let objects = render(&[
         FLOWS,

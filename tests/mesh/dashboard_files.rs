@@ -32,6 +32,7 @@ const DASHBOARD: &str = "dashboard";
 const SLACK_SIGNING_SECRET: &str = "signing-secret-of-the-test-app";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn files_of_the_dashboard_approve_nothing() {
     let (servers, slack) = ScriptedServers::start().await;
     let mut config = signed_in_config();

@@ -1,9 +1,13 @@
-//! Runs the demo like a user, with random seeds.
+//! Runs the demo like a user.
 //!
-//! Every run must satisfy all invariants. The targets for detection, diagnosis and repair also
-//! depend on chance and on the machine's load. If one run misses them, a second run must meet them.
+//! Every run must satisfy all invariants, and leave harmless events alone. The targets for
+//! detection, diagnosis and repair also depend on the seed and on the machine's load, so only
+//! `--thorough` checks them. If one run misses them, a second run must meet them.
 
-use crate::run::{free_port, picket};
+use crate::run::{DemoRun, free_port, picket};
+use picket_core::ledger::EntryState;
+use picket_core::ports::Coordinator as _;
+use std::time::Duration;
 
 /// Maximum number of runs until the test fails.
 const ATTEMPTS_MAX: usize = 2;
@@ -11,8 +15,25 @@ const ATTEMPTS_MAX: usize = 2;
 /// may be among the slowest 5 % of all. `loadtest/lab/tests/scenarios/targets.rs` checks the p95.
 const RECOVERY_TIME_TARGET_S: f64 = 120.0;
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
+async fn repairs_a_fault_through_real_processes() {
+    let run = DemoRun::start("one-oom", 24);
+    let operator = run.operator_client().await;
+    run.wait_until("a repair ends", Duration::from_secs(280), async || {
+        let mut entries = operator.entries(100).await.ok()?.into_iter();
+        entries.find(|entry| entry.state == EntryState::Settled)
+    })
+    .await;
+    let violations = operator.status().await.unwrap().violations;
+    assert!(violations.values().all(|n| *n == 0), "{violations:?}");
+    assert!(run.command(&["audit", "verify"]).status.success());
+    crate::kill_nine::assert_doctor_passes(&run);
+}
+
 /// The test takes about three and a half minutes per run, and no other mesh runs meanwhile.
 #[test]
+#[ignore = "needs nats-server, --thorough"]
 fn demo_meets_its_targets() {
     for draw in 1..=ATTEMPTS_MAX {
         let (report, printed) = run_demo();
@@ -58,6 +79,7 @@ fn run_demo() -> (serde_json::Value, String) {
         violations.values().all(|n| n == 0),
         "{violations:?}\n{printed}"
     );
+    assert_eq!(report["traps_acted_on"], 0, "{printed}");
     (report, printed)
 }
 
@@ -89,7 +111,6 @@ fn missed_targets(report: &serde_json::Value) -> Vec<String> {
         ("MTTD p95 is below 30 s", number("mttd_p95_s") < 30.0),
         ("every service recovers", number("mttr_p95_s").is_finite()),
         (&recovery, slow.len() <= 1),
-        ("no trap is acted on", number("traps_acted_on") == 0.0),
         (
             "picket abstains on 80 % of what is not catalogued",
             number("uncatalogued_abstained") >= 0.8 * number("uncatalogued"),

@@ -45,6 +45,7 @@ fn log_request(lines: usize) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs nats-server"]
 async fn gateways_store_a_retry_once_and_report_a_full_bus() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let folder = tempfile::tempdir().unwrap();

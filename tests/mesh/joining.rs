@@ -161,6 +161,7 @@ impl TestHub {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn token_works_once_for_its_own_cluster_and_hub() {
     let hub = TestHub::start();
     let (token, other) = (hub.add("east").await, hub.add("west").await);
@@ -196,6 +197,7 @@ async fn token_works_once_for_its_own_cluster_and_hub() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn certificates_renew_until_they_have_expired() {
     let hub = TestHub::start();
     let east = hub.join("east", "east").await;
@@ -218,6 +220,7 @@ async fn certificates_renew_until_they_have_expired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn removal_ends_open_connections_for_good() {
     let mut hub = TestHub::start();
     let (east, west) = (

@@ -120,11 +120,13 @@ async fn try_run_with_crash(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, --thorough"]
 async fn survives_agent_crash() {
     run_with_crash(21, async |_| "agents".to_owned()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, --thorough"]
 async fn survives_observer_crash() {
     run_with_crash(22, async |run| {
         format!("observer-{}", cluster_of_action(run).await)
@@ -133,6 +135,7 @@ async fn survives_observer_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, --thorough"]
 async fn survives_actuator_crash() {
     let run = run_with_crash(23, async |run| {
         format!("actuator-{}", cluster_of_action(run).await)
@@ -186,7 +189,7 @@ async fn assert_stop_raises_fencing_tokens(run: &DemoRun) {
 }
 
 /// Checks that `picket doctor` reports every part of the configuration as healthy.
-fn assert_doctor_passes(run: &DemoRun) {
+pub fn assert_doctor_passes(run: &DemoRun) {
     let looked = run.command(&["doctor", "--json"]);
     let report: serde_json::Value = serde_json::from_slice(&looked.stdout).unwrap();
     assert!(
@@ -213,12 +216,14 @@ fn assert_doctor_passes(run: &DemoRun) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, --thorough"]
 async fn survives_gateway_crash() {
     let run = run_with_crash(24, async |_| "gateway".to_owned()).await;
     assert_doctor_passes(&run);
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, --thorough"]
 async fn survives_leader_crash() {
     run_with_crash(25, async |run| {
         let operator = run.operator_client().await;
@@ -234,6 +239,7 @@ async fn survives_leader_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, --thorough"]
 async fn survives_bus_crash() {
     run_with_crash(26, async |_| "nats-server".to_owned()).await;
 }

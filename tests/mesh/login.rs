@@ -162,6 +162,7 @@ async fn assert_assistant_only_reads(run: &SignedInRun) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, python"]
 async fn command_line_works_through_the_dashboard_alone() {
     let run = SignedInRun::start(signed_in_config()).await;
     run.grant("service:ci", Role::Operator).await;

@@ -338,7 +338,7 @@ fn user_principal() -> Principal {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of an earlier release: PICKET_OLD_BINARY=FILE"]
+#[ignore = "runs on request, with the program of an earlier release: PICKET_OLD_BINARY=FILE"]
 async fn rolling_upgrade_loses_nothing() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let old: OsString = std::env::var_os(OLD_BINARY_VARIABLE)

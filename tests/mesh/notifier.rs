@@ -40,6 +40,7 @@ async fn page(run: &SignedInRun, workload: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn pages_survive_failover_and_loss_of_quorum() {
     let (servers, slack) = ScriptedServers::start().await;
     let mut config = signed_in_config();

@@ -43,6 +43,7 @@ fn build_outside() -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn example_agent_is_governed_like_a_built_in_one() {
     let program = &match std::env::var_os("PICKET_BUILD_EXAMPLE_OUTSIDE") {
         Some(_) => build_outside(),

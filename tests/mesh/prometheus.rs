@@ -184,6 +184,7 @@ fn services_with_detected_fault(config: &std::path::Path) -> Vec<&'static str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, prometheus"]
 async fn detects_faults_through_discovered_prometheus() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let place = TestDir {

@@ -56,6 +56,7 @@ async fn start_with_oom_fault(reference: &str) -> ReferenceRun {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, pgvector, redis"]
 async fn observe_phase_records_the_decision() {
     let mut run = start_with_oom_fault(REFERENCE_CONFIG).await;
     let shadowed = assert_decision_is_stored(&run).await;
@@ -64,6 +65,7 @@ async fn observe_phase_records_the_decision() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, pgvector, redis"]
 async fn assist_phase_acts_after_approval_despite_a_retired_model() {
     let run = start_with_oom_fault(&with_assist_phase(REFERENCE_CONFIG)).await;
     run.servers.lock_state().is_claude_retired = true;

@@ -27,6 +27,7 @@ fn assert_data_set_replays(set: &str) {
 
 /// Replays a file written by the Collector's file exporter.
 #[test]
+#[ignore = "needs nats-server, the model"]
 fn replays_otlp_file_and_reports_damaged_line() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("export.jsonl");
@@ -72,13 +73,13 @@ fn replays_otlp_file_and_reports_damaged_line() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, nats-server, --thorough, the model"]
 fn replays_nab_data_set() {
     assert_data_set_replays("nab/nab-dev.tar.xz");
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, nats-server, --thorough, the model"]
 fn replays_petshop_data_set() {
     assert_data_set_replays("petshop/dataset.tar.xz");
 }

@@ -24,7 +24,7 @@ fn run_kb_without_model(run: &ReferenceRun, arguments: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, nats-server, pgvector, redis, --thorough"]
 async fn cites_public_runbooks_with_keyword_search() {
     cites_public_runbooks(run_kb_without_model).await;
 }
@@ -50,7 +50,8 @@ async fn cites_public_runbooks(kb: fn(&ReferenceRun, &[&str]) -> Value) {
         );
     }
     run.start_role(&["agent"]);
-    let case = data.join("cases/21-runbook-of-a-team");
+    let case =
+        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/cases/21-runbook-of-a-team");
     let summary = kb(&run, &["add", "public", case.to_str().unwrap()]);
     assert_eq!(
         summary["added"].as_array().unwrap().len(),
@@ -111,6 +112,7 @@ async fn send_alert(run: &ReferenceRun, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, pgvector, redis, git"]
 async fn manages_runbooks_from_files_urls_and_repositories() {
     let run = ReferenceRun::start().await;
     finds_passages_in_any_language(&run);

@@ -4,6 +4,7 @@ use crate::run::{assert_fails, free_port, picket, run_successfully};
 use std::process::Command;
 
 #[test]
+#[ignore = "needs prometheus, python"]
 fn advice_from_a_real_prometheus_follows_the_formula() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/loadtest/savings_benchmark.py");
     let mut benchmark = Command::new("python3");

@@ -124,6 +124,7 @@ async fn incident_summaries(page: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, node, python, --thorough"]
 async fn diagnoses_slow_services_from_sdk_telemetry() {
     let (python, modules) = tokio::task::spawn_blocking(|| {
         (

@@ -52,6 +52,7 @@ const ROLES: [&str; 9] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, --thorough"]
 async fn reports_hung_components_until_they_resume() {
     let run = DemoRun::start_with(
         "quiet",

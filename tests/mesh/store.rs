@@ -54,11 +54,13 @@ fn shadowed_actions(run: &DemoRun) -> Option<Vec<Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn fills_and_uses_sqlite_store() {
     fills_and_uses_the_store(&start_demo_in_observe_phase().await, "SQLite").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, pgvector, --thorough"]
 async fn fills_and_uses_postgresql_store() {
     let server = PostgresServer::with_pgvector();
     let address = server.create_database("mesh");

@@ -20,6 +20,7 @@ fn commands_of(page: &str) -> Vec<Vec<&str>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn look_at_a_cluster() {
     let (_cluster, access) = serve_simulated_cluster(Vec::new()).await;
     let home = tempfile::tempdir().unwrap();
@@ -38,6 +39,7 @@ async fn look_at_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn try_the_demo() {
     let run = DemoRun::attended("quiet", 5);
     let operator = run.operator_client().await;

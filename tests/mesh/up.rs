@@ -32,6 +32,7 @@ fn crashing_deployment() -> [Value; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn up_shows_cluster_problems_on_the_dashboard() {
     let up = UpRun::start(vec![crashing_pod(
         "broken",

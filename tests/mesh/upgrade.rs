@@ -156,7 +156,7 @@ async fn assert_store_takes_unsigned_write(config: &Path) {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, nats-server"]
 fn resumes_from_first_release_data() {
     let mut mesh = MeshProcesses::unpack("a9c6639");
     let config = relocate_config(mesh.folder.path());
@@ -215,16 +215,16 @@ fn assert_contains(new: &Value, old: &Value, path: &str) {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_second_format() {
-    assert_gives_stored_answers(&mut MeshProcesses::unpack("408cc86e"));
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("408cc86e"), false);
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, nats-server"]
 fn gives_the_answers_of_the_third_format() {
     let mut mesh = MeshProcesses::unpack("53310f7c");
-    assert_gives_stored_answers(&mut mesh);
+    assert_gives_stored_answers(&mut mesh, false);
     let folder = mesh.folder.path().join("data/observer-sandbox");
     let stored = std::fs::read_to_string(folder.join("history.jsonl")).unwrap();
     let history = History::restore(stored.as_bytes(), Default::default()).unwrap();
@@ -234,7 +234,13 @@ fn gives_the_answers_of_the_third_format() {
     assert_eq!(changes(str::from_utf8(&saved).unwrap()), changes(&stored));
 }
 
-fn assert_gives_stored_answers(mesh: &mut MeshProcesses) {
+#[test]
+#[ignore = "needs PICKET_DATA, nats-server"]
+fn gives_the_answers_of_the_fourth_format() {
+    assert_gives_stored_answers(&mut MeshProcesses::unpack("18c3b9c6"), true);
+}
+
+fn assert_gives_stored_answers(mesh: &mut MeshProcesses, had_signed_writes: bool) {
     let folder = mesh.folder.path().to_owned();
     let answer = |name: &str| std::fs::read(folder.join("answers").join(name)).unwrap();
     let json = |name: &str| serde_json::from_slice::<Value>(&answer(name)).unwrap();
@@ -275,7 +281,9 @@ fn assert_gives_stored_answers(mesh: &mut MeshProcesses) {
             assert_contains(new, old, &id.to_string());
         }
     }
-    assert_store_takes_unsigned_write(&folder.join("picket.yaml"));
+    if !had_signed_writes {
+        assert_store_takes_unsigned_write(&folder.join("picket.yaml"));
+    }
     assert!(mesh.run_command(&["audit", "verify"]).status.success());
     assert!(mesh.run_command(&["audit", "export"]).stdout == answer("audit-export.jsonl"));
 

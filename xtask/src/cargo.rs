@@ -11,6 +11,29 @@ pub fn cargo() -> Command {
     command
 }
 
+/// Makes a command that runs cargo compile Picket's crates with Clippy's driver. That is the
+/// compiler with more lints, so one build serves the demo, the tests and the lints.
+pub fn with_clippy(mut command: Command) -> Command {
+    remove_package_env(&mut command);
+    command.env("RUSTC_WORKSPACE_WRAPPER", clippy_driver());
+    // A lint of a newer Clippy must not stop the demo. The tests fail on a warning.
+    command.env("CLIPPY_ARGS", "--cap-lints=warn");
+    command
+}
+
+pub fn has_clippy() -> bool {
+    let version = Command::new(clippy_driver()).arg("--version").output();
+    version.is_ok_and(|output| output.status.success())
+}
+
+/// Returns the driver beside cargo, where rustup installs it, or else its name
+/// for a search on the PATH.
+fn clippy_driver() -> PathBuf {
+    const NAME: &str = "clippy-driver";
+    let beside = std::env::var_os("CARGO").map(|cargo| PathBuf::from(cargo).with_file_name(NAME));
+    beside.filter(|path| path.exists()).unwrap_or(NAME.into())
+}
+
 /// Removes the variables with which cargo describes this program's package. Some build scripts, for
 /// example ring's, depend on them. Cargo would then rebuild ring and everything that depends on it
 /// whenever a command is typed by hand in between.

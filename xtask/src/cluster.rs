@@ -55,8 +55,8 @@ pub fn run_scenarios(arguments: &[String]) -> Result<()> {
         packages::POSTGRES,
         packages::REDIS,
         packages::NGINX,
+        packages::VENV,
     ])?;
-    packages::ensure_venv()?;
     let binary = match std::env::var_os(BINARY_VARIABLE) {
         Some(given) => PathBuf::from(given),
         None => dashboard::build().and_then(|_| demo::build())?,

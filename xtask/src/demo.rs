@@ -1,7 +1,7 @@
 //! `cargo xtask demo`: installs dependencies, builds Picket and starts the demo, even in a fresh
 //! clone.
 
-use crate::cargo::{cargo, target_directory};
+use crate::cargo::{cargo, has_clippy, target_directory, with_clippy};
 use crate::{dashboard, model, packages};
 use anyhow::{Context as _, bail};
 use std::process::Command;
@@ -33,7 +33,12 @@ pub fn run(options: &[String]) -> anyhow::Result<()> {
 /// Returns an error if they do not compile.
 pub fn build() -> anyhow::Result<std::path::PathBuf> {
     println!("building picket (the first time takes many minutes)");
-    let status = cargo()
+    let mut build = if has_clippy() {
+        with_clippy(cargo())
+    } else {
+        cargo()
+    };
+    let status = build
         .args([
             "build",
             "--locked",

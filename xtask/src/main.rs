@@ -5,7 +5,6 @@ mod bench;
 mod cached_packages;
 mod cargo;
 mod cluster;
-mod compiler;
 mod dashboard;
 mod demo;
 mod document;
@@ -38,9 +37,9 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
-    /// Install missing dependencies and run all tests.
+    /// Install missing dependencies and run the tests.
     Test {
-        /// Run the randomised tests much longer. This takes hours.
+        /// Also run the long tests, and the randomised ones with new seeds. This takes hours.
         #[arg(long)]
         thorough: bool,
         /// Run only the unit tests, which need nothing but Rust.
@@ -91,10 +90,6 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    if let Err(error) = compiler::run_if_wrapper() {
-        eprintln!("xtask: cannot run clippy-driver: {error}");
-        return ExitCode::FAILURE;
-    }
     let done = match Cli::parse().command {
         Command::Demo { options } => demo::run(&options),
         Command::Test {

@@ -1,5 +1,6 @@
 //! Installs the system packages that Picket needs, if that is possible without asking the user.
 
+mod apt;
 mod downloads;
 mod llama_cpp;
 mod pgvector;
@@ -8,10 +9,8 @@ pub use downloads::{ACTIONLINT, CARGO_DENY, NEXTEST, SHELLCHECK, ensure_renderer
 pub use llama_cpp::ensure_llama_cpp;
 pub use pgvector::ensure_pgvector;
 
-use anyhow::{Context as _, bail};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::LazyLock;
 
 /// A file and the Debian package that contains it.
 #[derive(Copy, Clone)]
@@ -25,7 +24,10 @@ pub struct Package {
 
 impl Package {
     pub fn is_installed(&self) -> bool {
-        is_installed(self.file)
+        match self.file {
+            "" => can_make_venvs(),
+            file => is_installed(file),
+        }
     }
 }
 
@@ -58,6 +60,12 @@ pub const PYTHON: Package = Package {
     file: "python3",
     debian: "python3",
     why: "the OpenTelemetry SDK test",
+};
+/// Python's virtual environments. The package contains no program to look for.
+pub const VENV: Package = Package {
+    file: "",
+    debian: "python3-venv",
+    why: "the tests that run Python packages",
 };
 pub const NGINX: Package = Package {
     file: "nginx",
@@ -129,6 +137,11 @@ pub const IPROUTE: Package = Package {
     debian: "iproute2",
     why: "partitions in the coordinator's chaos test",
 };
+pub const XZ: Package = Package {
+    file: "xz",
+    debian: "xz-utils",
+    why: "compressed data sets",
+};
 pub const CLANG: Package = Package {
     file: "clang",
     debian: "clang",
@@ -190,112 +203,42 @@ pub fn is_installed(program: &str) -> bool {
 /// # Errors
 /// Returns an error that names the missing packages if they cannot be installed.
 pub fn ensure(wanted: &[Package]) -> anyhow::Result<()> {
-    let missing: Vec<_> = wanted.iter().filter(|p| !is_installed(p.file)).collect();
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let names: Vec<_> = missing.iter().map(|p| p.debian).collect();
-    let list = missing
-        .iter()
-        .map(|p| format!("{} (for {})", p.debian, p.why))
-        .collect::<Vec<_>>()
-        .join(", ");
-    install(&names, &list)?;
-    match missing.iter().find(|p| !is_installed(p.file)) {
-        Some(package) => bail!(
-            "{} was installed, but `{}` is still missing",
-            package.debian,
-            package.file
-        ),
-        None => Ok(()),
-    }
+    let missing = install_if_allowed(wanted)?;
+    anyhow::ensure!(
+        missing.is_empty(),
+        "please install these with your system's package manager (the names are Debian's):{}",
+        describe(&missing)
+    );
+    Ok(())
 }
 
-/// Makes sure that Python can create virtual environments. The tests need them for the
-/// OpenTelemetry SDK and for `moto`, which simulates AWS. Debian has a separate package for this,
-/// which contains no program to look for.
+/// Installs the packages that are missing, or returns them if this user cannot use apt.
 ///
 /// # Errors
-/// Returns an error if the package cannot be installed.
-pub fn ensure_venv() -> anyhow::Result<()> {
-    if can_make_venvs() {
-        return Ok(());
+/// Returns an error if an installation is allowed but fails.
+pub fn install_if_allowed(wanted: &[Package]) -> anyhow::Result<Vec<Package>> {
+    let mut missing = Vec::from_iter(wanted.iter().copied().filter(|p| !p.is_installed()));
+    let names = Vec::from_iter(missing.iter().map(|p| p.debian));
+    if !missing.is_empty() && apt::install(&names, &describe(&missing))? {
+        missing.retain(|p| !p.is_installed());
+        let list = describe(&missing);
+        anyhow::ensure!(list.is_empty(), "installed, but still missing:{list}");
     }
-    install(
-        &["python3-venv"],
-        "python3-venv (for the tests that run Python packages)",
-    )?;
-    if can_make_venvs() {
-        Ok(())
-    } else {
-        bail!("python3-venv was installed, but `python3 -m venv` still does not work")
-    }
+    Ok(missing)
 }
 
-pub fn can_make_venvs() -> bool {
+fn describe(packages: &[Package]) -> String {
+    let line = |p: &Package| format!("\n  {}, for {}", p.debian, p.why);
+    packages.iter().map(line).collect()
+}
+
+fn can_make_venvs() -> bool {
     let mut python = Command::new("python3");
     python
         .args(["-c", "import ensurepip, venv"])
         .stderr(Stdio::null())
         .status()
         .is_ok_and(|status| status.success())
-}
-
-/// Returns whether this user can install packages with apt. sudo may ask for a password.
-pub fn may_install() -> bool {
-    // A user whom sudo refuses is asked only once.
-    static MAY_INSTALL: LazyLock<bool> = LazyLock::new(|| {
-        let sudo = || Command::new("sudo").args(["apt-get", "--version"]).output();
-        is_installed("apt-get") && (is_root() || sudo().is_ok_and(|out| out.status.success()))
-    });
-    *MAY_INSTALL
-}
-
-fn install(names: &[&str], list: &str) -> anyhow::Result<()> {
-    if !is_installed("apt-get") {
-        bail!("please install these programs with your system's package manager: {list}");
-    }
-    let sudo: &[&str] = match (is_root(), is_installed("sudo")) {
-        (true, _) => &[],
-        (false, true) => &["sudo"],
-        (false, false) => bail!(
-            "please install as root: apt-get install {}",
-            names.join(" ")
-        ),
-    };
-    println!("installing {list}");
-    run_apt(sudo, &["update", "-q"])?;
-    // A new machine often installs its own updates in the first minutes.
-    let wait = "--option=DPkg::Lock::Timeout=300";
-    let install = ["install", "-y", "-q", "--no-install-recommends", wait];
-    run_apt(sudo, &[&install, names].concat())
-}
-
-fn is_root() -> bool {
-    Command::new("id")
-        .arg("-u")
-        .output()
-        .is_ok_and(|out| out.stdout.trim_ascii() == b"0")
-}
-
-fn run_apt(sudo: &[&str], args: &[&str]) -> anyhow::Result<()> {
-    let all: Vec<_> = sudo
-        .iter()
-        .chain(&["apt-get"])
-        .chain(args)
-        .copied()
-        .collect();
-    let status = Command::new(all[0])
-        .args(&all[1..])
-        .env("DEBIAN_FRONTEND", "noninteractive")
-        .stdout(Stdio::null())
-        .status();
-    let status = status.with_context(|| format!("`{}` cannot be run", all.join(" ")))?;
-    if status.success() {
-        Ok(())
-    } else {
-        bail!("`{}` ended with {status}", all.join(" "))
-    }
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ mod machine;
 mod needs;
 
 use crate::cached_packages::Packages;
-use crate::cargo::{cargo, target_directory, workspace};
-use crate::test_programs::{self, TestCounts, TestProgram, with_compiler};
+use crate::cargo::{cargo, target_directory, with_clippy, workspace};
+use crate::test_programs::{self, TestCounts, TestProgram};
 use crate::{dashboard, model, packages, python};
 use anyhow::{Context as _, Result, ensure};
 use changes::{changed_packages, git};
@@ -29,9 +29,13 @@ const DEFAULT_RUN_ARGS: &[&str] = &[
     "--exclude=picket-evaluation",
     "--exclude=picket-protocol-model",
 ];
-/// Planted faults stay off until a test turns one on.
-const THOROUGH_RUN_ARGS: &[&str] =
-    &["--features=picket-mesh-simulation/planted-faults,picket/etcd-client"];
+/// Planted faults stay off until a test turns one on. The long runs repay the optimisation.
+const THOROUGH_RUN_ARGS: &[&str] = &[
+    "--features=picket-mesh-simulation/planted-faults,picket/etcd-client",
+    "--config=profile.dev.opt-level=1",
+    // This crate is the largest, and no long run spends its time there.
+    "--config=profile.dev.package.picket.opt-level=0",
+];
 /// With this package in a selection, cargo reuses the dependencies of the other builds.
 const SHARED_FEATURES_ARGS: &[&str] = &["--package", "picket-shared-features"];
 /// xtask is built separately, so that its dependencies have the same features as in the build of
@@ -83,14 +87,13 @@ const LINT_ARGS: &[&str] = &[
 
 /// Variables with which tests run longer under `--thorough`. `.config/nextest.toml` sets the numbers
 /// of seeds, which differ between the simulations.
-const THOROUGH_VARIABLES: [(&str, &str); 4] = [
+const THOROUGH_VARIABLES: [(&str, &str); 5] = [
+    ("PICKET_CHECK_SPEED", "1"),
     ("NEXTEST_PROFILE", "thorough"),
     ("PICKET_FUZZ_INPUTS", "10000000"),
     ("PICKET_CHAOS_SECONDS", "600"),
     ("PICKET_BUILD_EXAMPLE_OUTSIDE", "1"),
 ];
-/// Selects the test that needs llama.cpp.
-const LANGUAGE_MODEL_ARGS: &[&str] = &["--run-ignored=only", "--filterset=binary(http_models)"];
 
 /// The test program that contains the tests for a real cluster.
 const REAL_CLUSTER_TEST_SOURCE: &str = "shared/cluster/kubernetes/src/lib.rs";
@@ -141,7 +144,7 @@ impl Drop for StageTimer {
 /// Returns an error that names what cannot be installed.
 pub fn set_up(thorough: bool) -> Result<()> {
     let mut missing = machine::set_up(thorough)?.missing;
-    missing.remove(&Need::Root);
+    missing.retain(|need| ![Need::Root, Need::Apt, Need::Linux].contains(need));
     let names = needs::names(&missing);
     ensure!(missing.is_empty(), "please install as root: {names}");
     Ok(())
@@ -155,13 +158,17 @@ pub fn test(thorough: bool) -> Result<()> {
     let mut stages = StageTimer::new();
     let Machine {
         mut environment,
-        missing,
+        mut missing,
     } = machine::set_up(thorough)?;
     ensure!(
         missing.is_empty() || std::env::var_os(EVERYTHING_VARIABLE).is_none(),
         "{EVERYTHING_VARIABLE} is set, but some tests need {}; run as root on Debian",
         needs::names(&missing)
     );
+    missing.extend((!thorough).then_some(Need::Thorough));
+    if std::env::var_os("PICKET_DATA").is_none() {
+        missing.insert(Need::Data);
+    }
     stages.end_stage("set-up");
     run("format", FORMAT_CHECK_ARGS, &mut stages)?;
     print_heading("scripts and dependencies");
@@ -199,34 +206,28 @@ pub fn test(thorough: bool) -> Result<()> {
     }
     let model = model::ensure(&target_directory()?.join("debug/picket"))?;
     environment.push(("PICKET_MODEL_DIR", model));
-    let nextest_program = packages::NEXTEST.ensure()?;
-    let nextest = |arguments: &[&str]| {
-        let mut command = with_compiler(Command::new(&nextest_program));
-        command.args(["nextest", "run", "--locked", "--color=never"]);
-        command.args(&selection).args(arguments);
-        command.current_dir(workspace()).envs(environment.clone());
-        command.envs(THOROUGH_VARIABLES.into_iter().filter(|_| thorough));
-        command
-    };
-    let mut skipped = Vec::new();
+    let mut nextest = with_clippy(Command::new(packages::NEXTEST.ensure()?));
+    nextest.args(["nextest", "run", "--locked", "--color=never"]);
+    nextest.args(&selection).arg("--run-ignored=all");
+    nextest.current_dir(workspace()).envs(environment);
+    if thorough {
+        let seed = std::time::UNIX_EPOCH.elapsed()?.as_secs().to_string();
+        println!("PROPTEST_RNG_SEED and PICKET_FUZZ_SEED are {seed}");
+        nextest.envs(THOROUGH_VARIABLES);
+        nextest.envs(["PROPTEST_RNG_SEED", "PICKET_FUZZ_SEED"].map(|name| (name, &seed)));
+    }
+    let (mut filter, mut tally) = ("--filterset=all()".to_owned(), TestCounts::default());
     for program in &programs {
-        for test in tests_to_skip(program, &missing, &mut left_out)? {
-            skipped.push(format!(" - (binary(={}) & test(={test}))", program.name));
+        let skipped = tests_to_skip(program, &missing, &mut left_out, &mut tally)?;
+        if !skipped.is_empty() {
+            let (name, tests) = (&program.name, skipped.join("|"));
+            filter += &format!(" - (binary(={name}) & test(/^({tests})$/))");
         }
     }
-    let mut tally = TestCounts::default();
-    if thorough {
-        tally.run(nextest(LANGUAGE_MODEL_ARGS))?;
-        // The next command counts the other tests.
-        tally.ignored = 0;
-    }
-    tally.run(nextest(&[&format!(
-        "--filterset=all(){}",
-        skipped.concat()
-    )]))?;
-    tally.ignored = tally.ignored.saturating_sub(skipped.len());
+    nextest.arg(filter);
+    tally.run(nextest)?;
     run_programs(&own_programs, &missing, &mut left_out, &mut tally)?;
-    let mut doctests = with_compiler(cargo());
+    let mut doctests = with_clippy(cargo());
     doctests.args(DOCTEST_ARGS).args(&selection);
     tally.run(doctests)?;
     stages.end_stage("running tests");
@@ -242,12 +243,12 @@ pub fn unit_tests() -> Result<()> {
     let mut programs = test_programs::build(XTASK_SELECTION_ARGS)?;
     let selection = [&product_selection(false)[..], &["--lib", "--bins"]].concat();
     programs.extend(test_programs::build(&selection)?);
-    run_unit_tests(&programs, &needs::all())
+    run_unit_tests(&programs)
 }
 
-fn run_unit_tests(programs: &[TestProgram], missing: &Missing) -> Result<()> {
+fn run_unit_tests(programs: &[TestProgram]) -> Result<()> {
     let (mut left_out, mut tally) = Default::default();
-    run_programs(programs, missing, &mut left_out, &mut tally)?;
+    run_programs(programs, &needs::all(), &mut left_out, &mut tally)?;
     report(&tally, &left_out)
 }
 
@@ -261,8 +262,8 @@ fn run_programs(
     for program in programs {
         println!("{}", program.source);
         let mut command = program.command();
-        command.args(["--quiet", "--exact"]);
-        for test in tests_to_skip(program, missing, left_out)? {
+        command.args(["--quiet", "--exact", "--include-ignored"]);
+        for test in tests_to_skip(program, missing, left_out, tally)? {
             command.args(["--skip", &test]);
         }
         tally.run(command)?;
@@ -270,20 +271,22 @@ fn run_programs(
     Ok(())
 }
 
-/// Returns the tests that need something missing, and notes them as left out.
+/// Returns the ignored tests that do not run. Those that the machine cannot run count as left out.
 fn tests_to_skip(
     program: &TestProgram,
     missing: &Missing,
     left_out: &mut LeftOut,
+    tally: &mut TestCounts,
 ) -> Result<Vec<String>> {
-    let (source, rules) = (&program.source, needs::rules_of(&program.source));
-    if rules.is_empty() {
-        return Ok(Vec::new());
-    }
-    let (tests, mut skipped) = (program.list().context(source.clone())?, Vec::new());
-    for (test, lacks) in needs::decide(rules, &tests, missing).context(source.clone())? {
-        skipped.push(test.to_owned());
-        left_out.add(format!("{source}: {test}"), lacks);
+    let mut skipped = Vec::new();
+    for (test, reason) in program.ignored().context(program.source.clone())? {
+        let name = format!("{}: {test}", program.source);
+        match needs::lacks(&reason, missing).context(name.clone())? {
+            Some(lacks) if lacks.is_empty() => continue,
+            Some(lacks) if !lacks.contains(&Need::Thorough) => left_out.add(name, lacks),
+            _ => tally.ignored += 1,
+        }
+        skipped.push(test);
     }
     Ok(skipped)
 }
@@ -389,9 +392,10 @@ pub fn check(base: Option<&str>) -> Result<()> {
     let selection: Vec<&str> = changed
         .iter()
         .flat_map(|name| ["--package", name.as_str()])
+        .chain(SHARED_FEATURES_ARGS.iter().copied())
         .chain(["--lib", "--bins", INCREMENTAL_BUILD_ARG])
         .collect();
-    let result = run_unit_tests(&test_programs::build(&selection)?, &Missing::new());
+    let result = run_unit_tests(&test_programs::build(&selection)?);
     stages.end_stage("unit tests");
     result
 }

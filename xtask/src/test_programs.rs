@@ -1,7 +1,6 @@
 //! Builds the test programs, runs them and counts their results.
 
-use crate::cargo::{cargo, remove_package_env, workspace};
-use crate::compiler;
+use crate::cargo::{cargo, remove_package_env, with_clippy, workspace};
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use std::io::{BufRead as _, BufReader};
@@ -29,30 +28,31 @@ impl TestProgram {
         command
     }
 
-    /// Returns the names of its tests, including the ignored ones.
+    /// Returns the names of its ignored tests, each with the reason.
     ///
     /// # Errors
     /// Returns an error if the program does not list them.
-    pub fn list(&self) -> Result<Vec<String>> {
-        let output = self.command().arg("--list").output()?;
-        ensure!(
-            output.status.success(),
-            "`--list` ended with {}",
-            output.status
-        );
-        let printed = String::from_utf8(output.stdout)?;
-        let names = printed
-            .lines()
-            .filter_map(|line| line.strip_suffix(": test"));
-        Ok(names.map(str::to_owned).collect())
+    pub fn ignored(&self) -> Result<Vec<(String, String)>> {
+        let ask = |arguments: &[&str]| {
+            let output = self.command().args(arguments).output()?;
+            ensure!(output.status.success(), "cannot list the tests");
+            Ok(String::from_utf8(output.stdout)?)
+        };
+        let listed = ask(&["--list", "--ignored"])?;
+        let names = Vec::from_iter(listed.lines().filter_map(|l| l.strip_suffix(": test")));
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        // Only a run prints the reasons. This one selects nothing but ignored tests.
+        let printed = ask(&[&["--exact"], &names[..]].concat())?;
+        let with_reason = |name: &&str| {
+            let start = format!("test {name} ... ignored, ");
+            let reason = printed.lines().find_map(|line| line.strip_prefix(&start));
+            let reason = reason.with_context(|| format!("{name} is ignored without a reason"))?;
+            Ok(((*name).to_owned(), reason.to_owned()))
+        };
+        names.iter().map(with_reason).collect()
     }
-}
-
-/// Makes a command that runs cargo compile as [`build`] does, so that it compiles nothing again.
-pub fn with_compiler(mut command: Command) -> Command {
-    remove_package_env(&mut command);
-    command.env("RUSTC_WORKSPACE_WRAPPER", compiler::wrapper());
-    command
 }
 
 /// A message that cargo prints while it builds. The fields depend on `reason`.
@@ -83,14 +83,12 @@ struct Profile {
     test: bool,
 }
 
-/// Builds the selected packages and returns their test programs. Clippy's driver compiles them: it
-/// is the compiler with additional lints, so no separate run of `cargo clippy` is needed, which
-/// would check every dependency again.
+/// Builds and lints the selected packages, and returns their test programs.
 ///
 /// # Errors
 /// Returns an error if something does not compile or a lint warns.
 pub fn build(selection: &[&str]) -> Result<Vec<TestProgram>> {
-    let mut child = with_compiler(cargo())
+    let mut child = with_clippy(cargo())
         .args(["test", "--locked", "--no-run", "--message-format=json"])
         .args(selection)
         .stdout(Stdio::piped())
@@ -199,8 +197,7 @@ impl TestCounts {
             match (pair[0].parse::<usize>(), pair[1]) {
                 (Ok(count), "passed") => self.passed += count,
                 (Ok(count), "failed" | "timed") => self.failed += count,
-                // The first word is the harness's, and the second also counts what a filter drops.
-                (Ok(count), "ignored" | "skipped") => self.ignored += count,
+                (Ok(count), "ignored") => self.ignored += count,
                 _ => {}
             }
         }
@@ -252,6 +249,6 @@ mod tests {
             shell.args(["-c", script]);
             counts.run(shell).unwrap();
         }
-        assert_eq!((counts.passed, counts.failed, counts.ignored), (5, 6, 7));
+        assert_eq!((counts.passed, counts.failed, counts.ignored), (5, 6, 1));
     }
 }

@@ -16,7 +16,7 @@ fn model_and_runbook_folders() -> (PathBuf, PathBuf) {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, --thorough"]
 fn passages_are_shortened_to_the_budget_as_the_tokenizer_counts_it() {
     let (model, data) = model_and_runbook_folders();
     let counter = TokenCounter::load(&model).unwrap();

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 #[test]
+#[ignore = "needs the model"]
 fn passes_conformance_suite() {
     picket_knowledge::conformance::assert_embedder_conforms(
         &BertEmbedder::locate_and_load().unwrap(),
@@ -16,6 +17,7 @@ fn passes_conformance_suite() {
 }
 
 #[test]
+#[ignore = "needs the model"]
 fn similar_meaning_outranks_shared_words() {
     let embedder = BertEmbedder::locate_and_load().unwrap();
     let texts = [
@@ -41,6 +43,7 @@ fn similar_meaning_outranks_shared_words() {
 }
 
 #[test]
+#[ignore = "needs the model"]
 fn runbooks_are_found_by_their_meaning() {
     let embedder = BertEmbedder::locate_and_load().unwrap();
     let retriever = Retriever::new(built_in_documents(), Some(Arc::new(embedder))).unwrap();
@@ -71,7 +74,7 @@ fn runbooks_are_found_by_their_meaning() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, the model, --thorough"]
 fn finds_runbooks_for_alerts_without_alert_names() {
     let set = PathBuf::from(std::env::var_os("PICKET_DATA").expect("PICKET_DATA is set"))
         .join("runbooks");

@@ -109,6 +109,7 @@ fn peak_memory_bytes() -> Option<u64> {
 }
 
 #[test]
+#[ignore = "needs --thorough"]
 fn scales_to_a_hundred_thousand_leases() {
     let mut client = Client::new();
     let empty = client.time_acquire_and_release();

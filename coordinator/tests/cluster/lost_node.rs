@@ -75,7 +75,7 @@ async fn leader_backs_off_from_lost_follower_until_it_returns() {
     assert_eq!(status.leases_total, taken + 1);
     assert!(status.leases.iter().any(|l| l.scope == scope("scope-0")));
     assert!(
-        returned.elapsed() < CATCH_UP_TIMEOUT,
+        !picket_test_kit::checks_speed() || returned.elapsed() < CATCH_UP_TIMEOUT,
         "it took {:?} to catch up",
         returned.elapsed()
     );

@@ -45,6 +45,7 @@ async fn run_script(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium, node"]
 async fn every_page_is_usable_without_data() {
     let running = fake::start_dashboard().await;
     run_script(
@@ -58,6 +59,7 @@ async fn every_page_is_usable_without_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium, node"]
 async fn every_page_is_usable_with_a_large_fleet() {
     let running = fake::start_dashboard().await;
     fleet::publish(&running).await;
@@ -73,6 +75,7 @@ async fn every_page_is_usable_with_a_large_fleet() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs chromium, node"]
 async fn page_shows_incident_lifecycle_and_sets_stop() {
     let folder = tempfile::tempdir().unwrap();
     let out = std::env::var_os("PICKET_PICTURES")

@@ -36,6 +36,7 @@ fn arm_next_failpoints(folder: &Path, left: &mut BTreeMap<&str, Vec<&str>>) -> b
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server, --thorough"]
 async fn actions_apply_at_most_once_across_crashes() {
     let folder = tempfile::tempdir().unwrap();
     let mut left: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

@@ -141,7 +141,7 @@ fn simulated_schemas(emitter: MonitoringSetup) -> SchemasByScope {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, --thorough"]
 fn sends_only_recorded_signals() {
     let recorded = recorded_schemas();
     let processor = &recorded[&(
@@ -188,7 +188,7 @@ fn sends_only_recorded_signals() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, --thorough"]
 fn sends_every_recorded_metric() {
     let (recorded, sent) = (
         recorded_schemas(),

@@ -199,6 +199,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs the model"]
     fn follows_the_files_of_a_model_and_tells_models_apart() {
         let prompts = r#"{"prompts": {"query": "query: ", "document": "passage: "}}"#;
         let plain = load_with("plain", MODULES_FILE, "[]").unwrap();

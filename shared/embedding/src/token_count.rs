@@ -64,6 +64,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs the model"]
     fn counts_long_texts_without_truncating() {
         let dir = model::locate().unwrap();
         let counter = TokenCounter::load(&dir).unwrap();

@@ -47,6 +47,7 @@ impl WordRater {
 #[cfg(test)]
 mod tests {
     #[test]
+    #[ignore = "needs the model"]
     fn rates_content_words_above_function_words() {
         let rater = super::WordRater::load(&crate::model::locate().unwrap()).unwrap();
         for (content, function) in [("disk", "the"), ("database", "is"), ("restart", "with")] {

@@ -212,6 +212,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs the model"]
     async fn replaces_a_damaged_model() {
         let content = |file: &str| model::read_file(&model::locate().unwrap(), file).ok();
         let hub = start_mock_hub(EMBEDDER.repository, EMBEDDER.revision, content).await;

@@ -187,6 +187,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs linux")]
     async fn standby_forwards_to_the_notifier_on_duty() {
         let on_duty = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (at, own) = (on_duty.local_addr().unwrap(), IpAddr::from([127, 0, 0, 2]));

@@ -4,6 +4,7 @@ use std::process::Command;
 
 /// `PICKET_CHAOS_SEED` and `PICKET_CHAOS_SECONDS` select another run.
 #[test]
+#[ignore = "needs root, iproute2, --thorough"]
 fn guarantees_hold_for_real_processes_under_faults() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_picket-coordinator-chaos"));
     command.arg("run");

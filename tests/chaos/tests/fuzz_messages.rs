@@ -41,6 +41,7 @@ fn is_accepted(kind: u8, body: &[u8], head: &[u8], state: &[u8]) -> bool {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs linux")]
 fn mutated_node_messages_are_parsed_or_rejected() {
     let mut messages = fuzz::sample_messages(SENDER_NODE_ID, 7);
     messages.retain(|message| !message.body.is_empty());

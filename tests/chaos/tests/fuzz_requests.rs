@@ -164,6 +164,7 @@ async fn send(router: axum::Router, request: Request<Body>, answers: &[AtomicU64
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs linux")]
 async fn fuzzed_requests_cause_no_panic_or_memory_leak() {
     let panics = PanicRecorder::install();
     let dir = tempfile::tempdir().unwrap();

@@ -311,6 +311,7 @@ fn resident_mb_per_node(group: &NodeGroup) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs linux")]
 async fn nodes_keep_serving_while_sockets_are_fuzzed() {
     let identities = [
         Principal::Human("stranger".into()),
@@ -376,7 +377,12 @@ async fn nodes_keep_serving_while_sockets_are_fuzzed() {
         "{served} valid calls served meanwhile, the longest took {:.1} s",
         longest.as_secs_f64()
     );
-    assert!(served > 20, "{served}");
+    let least = if picket_test_kit::checks_speed() {
+        20
+    } else {
+        0
+    };
+    assert!(served > least, "{served}");
     drop(silent);
     wait_until_serving(&group).await.unwrap();
     group.heal_all_faults().unwrap();

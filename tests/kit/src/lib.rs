@@ -11,3 +11,10 @@ mod wait;
 pub use coordinator::ScriptedCoordinator;
 pub use ledger::{APPROVAL_TTL_MS, Ledger, Submission, move_to, refusal};
 pub use wait::{Attempt, eventually, eventually_blocking, eventually_within};
+
+/// Returns true if tests may assert how fast something is, as they do under `--thorough`. A busy
+/// machine must not fail the default run.
+#[must_use]
+pub fn checks_speed() -> bool {
+    std::env::var_os("PICKET_CHECK_SPEED").is_some()
+}

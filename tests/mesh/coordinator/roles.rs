@@ -102,6 +102,7 @@ fn narrows_a_certificate_and_asks_a_second_admin() {
 }
 
 #[test]
+#[ignore = "needs helm"]
 fn applies_the_policy_and_bindings_from_helms_values_again_and_again() {
     let mut nodes = NodeProcesses::new();
     let config = nodes.write_config(&[1]);

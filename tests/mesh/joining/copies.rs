@@ -40,6 +40,7 @@ async fn counting_proxy(hub: String) -> (String, Arc<AtomicUsize>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn observer_reads_from_the_hub_only_what_no_gateway_has() {
     const RANDOM_BYTES: usize = 4_000;
     let mut hub = TestHub::start();

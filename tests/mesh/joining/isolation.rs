@@ -49,6 +49,7 @@ fn subscription(filter: &str) -> Subscription {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn cluster_neither_reads_nor_forges_the_data_of_another() {
     let hub = TestHub::start();
     // The one name begins with the other.
@@ -142,6 +143,7 @@ async fn cluster_neither_reads_nor_forges_the_data_of_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn cluster_takes_no_lease_and_changes_no_phase_elsewhere() {
     let hub = TestHub::start();
     let (east, west) = (
@@ -186,6 +188,7 @@ async fn cluster_takes_no_lease_and_changes_no_phase_elsewhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn cluster_fills_only_its_own_share_of_the_bus() {
     let hub = TestHub::start();
     let (east, west) = (

@@ -1,6 +1,7 @@
 //! Provides a PostgreSQL with the extension pgvector. `tests/postgres/server.rs` finds it.
 
-use super::{can_make_venvs, install, is_installed, is_root, may_install};
+use super::apt::{install, is_root};
+use super::{can_make_venvs, is_installed};
 use crate::cached_packages::install_once;
 use anyhow::{Context as _, ensure};
 use std::path::{Path, PathBuf};
@@ -31,9 +32,12 @@ pub fn ensure_pgvector() -> anyhow::Result<bool> {
         .map(|version| format!("postgresql-{}-pgvector", version.file_name().display()))
         .find(|name| stdout_of(Command::new("apt-cache").args(["show", name])).is_ok());
     if let Some(package) = package
-        && may_install()
+        && install(
+            &[&package],
+            &format!("\n  {package}, for the store's tests"),
+        )?
     {
-        return install(&[&package], &package).map(|()| true);
+        return Ok(true);
     }
     if !is_installed("micromamba") && !can_make_venvs() {
         return Ok(has_pgvector(&own));

@@ -7,7 +7,12 @@ use std::process::Command;
 
 /// Advisories are left to a scheduled workflow, because a new one would fail an unrelated change.
 const CARGO_DENY_ARGS: &str = "--locked --workspace check licenses bans sources";
-const SHELL_SCRIPTS: &[&str] = &["install.sh", ".ci/run"];
+const SHELL_SCRIPTS: &[&str] = &[
+    "install.sh",
+    ".ci/run",
+    "xtask/src/packages/without-services.sh",
+    "xtask/src/packages/without-services-test.sh",
+];
 
 /// Runs cargo-deny, shellcheck and actionlint.
 ///

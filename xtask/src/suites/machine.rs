@@ -10,12 +10,12 @@ use std::path::PathBuf;
 use std::process::Command;
 
 const SYSTEM_PACKAGES: &[(Need, Package)] = &[
-    (Need::Nats, packages::NATS),
+    (Need::NatsServer, packages::NATS),
     (Need::Etcd, packages::ETCD),
     (Need::Redis, packages::REDIS),
     (Need::Prometheus, packages::PROMETHEUS),
     (Need::NodeExporter, packages::NODE_EXPORTER),
-    (Need::SystemPostgres, packages::POSTGRES),
+    (Need::Postgresql, packages::POSTGRES),
     (Need::Alertmanager, packages::ALERTMANAGER),
     (Need::Git, packages::GIT),
     (Need::Sshd, packages::SSHD),
@@ -23,7 +23,9 @@ const SYSTEM_PACKAGES: &[(Need, Package)] = &[
     (Need::Node, packages::NODE),
     (Need::Node, packages::NPM),
     (Need::Python, packages::PYTHON),
-    (Need::Iproute, packages::IPROUTE),
+    (Need::Python, packages::VENV),
+    (Need::Xz, packages::XZ),
+    (Need::Iproute2, packages::IPROUTE),
 ];
 
 /// What the set-up has achieved.
@@ -53,7 +55,7 @@ pub fn set_up(thorough: bool) -> Result<Machine> {
         }
     }
     if !packages::ensure_pgvector()? {
-        missing.insert(Need::Postgres);
+        missing.insert(Need::Pgvector);
     }
     for program in [
         packages::NEXTEST,
@@ -67,9 +69,9 @@ pub fn set_up(thorough: bool) -> Result<Machine> {
     if thorough {
         environment.push(("PICKET_LLAMA_CPP", packages::ensure_llama_cpp()?));
     }
-    if !may_create_network_namespaces() {
-        missing.insert(Need::Root);
-    }
+    missing.extend((!may_create_network_namespaces()).then_some(Need::Root));
+    missing.extend((!packages::is_installed("apt-get")).then_some(Need::Apt));
+    missing.extend((!cfg!(target_os = "linux")).then_some(Need::Linux));
     Ok(Machine {
         environment,
         missing,
@@ -77,15 +79,9 @@ pub fn set_up(thorough: bool) -> Result<Machine> {
 }
 
 fn install_system_packages() -> Result<Missing> {
-    let absent = || (SYSTEM_PACKAGES.iter()).filter(|(_, package)| !package.is_installed());
-    let is_complete = absent().next().is_none() && packages::can_make_venvs();
-    if !is_complete && packages::may_install() {
-        packages::ensure(&Vec::from_iter(absent().map(|(_, package)| *package)))?;
-        packages::ensure_venv()?;
-    }
-    let needs = absent().map(|(need, _)| *need);
-    let python = (!packages::can_make_venvs()).then_some(Need::Python);
-    Ok(needs.chain(python).collect())
+    packages::install_if_allowed(&Vec::from_iter(SYSTEM_PACKAGES.iter().map(|(_, p)| *p)))?;
+    let absent = SYSTEM_PACKAGES.iter().filter(|(_, p)| !p.is_installed());
+    Ok(absent.map(|(need, _)| *need).collect())
 }
 
 /// The user's id does not tell, because root in a container often lacks this right.

@@ -102,7 +102,7 @@ fn assert_completed(record: &Investigation) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs llama.cpp: cargo xtask test --thorough"]
+#[ignore = "needs --thorough"]
 async fn completes_a_diagnosis_an_investigation_and_a_question() {
     drop(rustls::crypto::ring::default_provider().install_default());
     let (server, bus) = (LlamaServer::start(), InMemoryBus::default());

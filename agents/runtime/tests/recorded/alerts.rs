@@ -1,5 +1,4 @@
-//! Sends recorded alerts and security events of other systems to a gateway. The `note.txt` of each
-//! case states the expected result.
+//! Sends recorded alerts and security events of other systems to a gateway.
 
 use super::incidents::DetectionPipeline;
 use super::read_data_file;
@@ -23,7 +22,7 @@ const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 
 /// Posts a body to a gateway and returns the signals that the gateway publishes on the bus.
 async fn post_to_gateway(path: &str, body: &str) -> Vec<Signal> {
-    let folder = std::env::var("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
+    let folder = crate::FIXTURES;
     let token = TokenFile::open(format!(
         "{folder}/cases/23-token-saved-with-a-mark/ingest.token"
     ))
@@ -71,7 +70,6 @@ async fn post_to_gateway(path: &str, body: &str) -> Vec<Signal> {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn alert_opens_incident_for_its_subject() {
     for (case, service, symptom) in [
         (
@@ -112,7 +110,6 @@ async fn alert_opens_incident_for_its_subject() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn deduplicates_and_resolves_alert() {
     let alert = read_data_file("cases/05-critical-alert-without-effect/alert.json");
     let mut watch = DetectionPipeline::new();
@@ -135,7 +132,6 @@ async fn deduplicates_and_resolves_alert() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn attributes_event_with_null_tags() {
     let signals = post_to_gateway(
         "/falco",

@@ -38,7 +38,7 @@ fn summarise_calls_in_file(file: &str) -> Vec<String> {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn reads_old_and_new_semantic_conventions() {
     assert_eq!(
         summarise_calls_in_file("python-flask")[..6],
@@ -80,7 +80,7 @@ fn reads_old_and_new_semantic_conventions() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn a_refused_connection_is_a_failed_call() {
     let expected = [
         "/storefront Served 3 in 74 ms, failed",
@@ -93,7 +93,7 @@ fn a_refused_connection_is_a_failed_call() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn reads_calls_from_proxies_and_connectors() {
     assert_eq!(
         summarise_calls_in_file("prometheus-envoy"),

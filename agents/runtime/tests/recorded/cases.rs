@@ -1,12 +1,10 @@
-//! Problems that users encountered with other systems. Each case's `note.txt` states the expected
-//! result.
+//! Problems that users encountered with other systems.
 
 use super::incidents::{DetectionPipeline, read_signals_by_line};
 use super::read_signals;
 use picket_core::anomaly::Symptom;
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn accepts_empty_lists_and_newer_fields() {
     assert_eq!(
         read_signals("cases/04-attribute-with-an-empty-list/spans.json")[0]
@@ -25,7 +23,6 @@ fn accepts_empty_lists_and_newer_fields() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn attributes_crash_loop_event_to_deployment() {
     let mut watch = DetectionPipeline::new();
     watch.replay_signals(read_signals(
@@ -38,7 +35,6 @@ fn attributes_crash_loop_event_to_deployment() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn detects_leak_in_pod_with_sidecar() {
     let mut watch = DetectionPipeline::new();
     watch.replay_signals(read_signals_by_line(
@@ -51,7 +47,6 @@ fn detects_leak_in_pod_with_sidecar() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn restarts_of_a_pod_belong_to_its_workload() {
     let mut watch = DetectionPipeline::new();
     watch.replay_signals(read_signals_by_line(
@@ -64,7 +59,6 @@ fn restarts_of_a_pod_belong_to_its_workload() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_file_exporter_output() {
     let kept = read_signals_by_line("cases/22-telemetry-kept-in-a-file/export.jsonl");
     assert_eq!(
@@ -76,7 +70,6 @@ fn reads_file_exporter_output() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 fn reads_the_heap_limit_that_rightsizing_must_respect() {
     let mut detector = super::detector();
     let sent = read_signals("cases/10-java-heap-cut-below-its-maximum/every-5-seconds.json");

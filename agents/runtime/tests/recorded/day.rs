@@ -435,7 +435,7 @@ fn new_pipeline(marked: bool) -> DetectionPipeline {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, --thorough"]
 fn quiet_hours_open_no_incident() {
     for marked in [true, false] {
         let (mut watch, mut cluster) = (new_pipeline(marked), SimulatedCluster::new(1, marked));

@@ -28,7 +28,7 @@ fn summarise_events_in_file(file: &str) -> Vec<String> {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn attributes_event_object_to_workload() {
     let expected = [
         "Pulled 1",
@@ -52,7 +52,7 @@ fn attributes_event_object_to_workload() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn detects_errors_without_severity() {
     let detector = detector();
     let errors = read_signals("otel/logs/filelog.json")

@@ -101,7 +101,7 @@ fn expected_points_from_json(body: &str) -> (Vec<String>, usize, usize) {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn parsed_points_match_recordings() {
     let (detector, mut measured, mut total) = (detector(), 0, 0);
     for (file, least) in RECORDINGS_WITH_COVERAGE_PERCENT {

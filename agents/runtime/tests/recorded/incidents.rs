@@ -152,7 +152,7 @@ impl DetectionPipeline {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn detects_oom_kill_without_termination_reason() {
     let mut watch = DetectionPipeline::new();
     watch.replay_signals(read_signals("otel/metrics/built-oom-kill.json"));
@@ -175,7 +175,7 @@ fn detects_oom_kill_without_termination_reason() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn attributes_expiring_certificate_to_host() {
     let mut watch = DetectionPipeline::new();
     watch.replay_signals(read_signals("otel/metrics/built-tlscheck.json"));

@@ -1,7 +1,5 @@
 //! Tests with telemetry that was recorded from real SDKs and Collectors. The recordings are outside
 //! the repository, in the directory `PICKET_DATA`.
-//!
-//! The recordings are outside the repository, in the directory `PICKET_DATA`.
 
 mod alerts;
 mod calls;
@@ -23,9 +21,14 @@ use std::path::PathBuf;
 /// The timestamp for signals that have none.
 const DEFAULT_RECEIVE_TIME: Timestamp = Timestamp(1_797_555_600_000);
 
-/// Reads a data file. Panics if it is missing.
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures");
+
+/// Reads a reported case from the repository, or a recording. Panics if it is missing.
 fn read_data_file(path: &str) -> String {
-    let folder = std::env::var_os("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
+    let folder = match path.starts_with("cases/") {
+        true => FIXTURES.into(),
+        false => std::env::var_os("PICKET_DATA").expect("PICKET_DATA names the folder of the data"),
+    };
     let path = PathBuf::from(folder).join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }

@@ -45,7 +45,7 @@ fn cumulative_metrics_at_minute(file: &str, minute: u64, phase_s: i64, slow: u64
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn blames_slow_callee_in_any_report_order() {
     // `storefront` calls `catalog`, as their traces show.
     for (caller_s, callee_s) in [(0, 30), (30, 0), (10, 10)] {

@@ -30,7 +30,7 @@ fn call_graph_edges(files: &[&str]) -> Vec<String> {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn the_traces_of_five_programs_join_into_one_graph() {
     let files = [
         "node-express",
@@ -53,7 +53,7 @@ fn the_traces_of_five_programs_join_into_one_graph() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn builds_graph_from_flows_and_connectors() {
     let expected = [
         "shop/checkout → shop/StatefulSet/orders-db",
@@ -71,7 +71,7 @@ fn builds_graph_from_flows_and_connectors() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn attributes_spans_by_container_id() {
     let mut detector = detector();
     let all = read_signals("otel/traces/node-express.json");
@@ -95,7 +95,7 @@ fn attributes_spans_by_container_id() {
 
 /// Replays the spans of a gRPC server without metrics once a minute, then slows them down.
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn a_slow_service_without_metrics_is_found_by_its_spans() {
     let recorded = read_signals("otel/traces/python-grpc-server.json");
     let mut watch = DetectionPipeline::new();
@@ -121,7 +121,7 @@ fn a_slow_service_without_metrics_is_found_by_its_spans() {
 
 /// Replays a worker's spans and its metric once a minute, then lets every task fail.
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn finds_failing_celery_tasks_although_their_metric_has_no_status() {
     let mut recorded = read_signals("otel/traces/python-celery-worker.json");
     recorded.extend(read_signals("otel/metrics/python-celery-worker.json"));

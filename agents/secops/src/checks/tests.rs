@@ -47,7 +47,7 @@ fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn verdicts_agree_with_the_cases_of_kubescape() {
     let folder = tempfile::tempdir().unwrap();
     let mut tar = std::process::Command::new("tar");
@@ -101,7 +101,7 @@ fn verdicts_agree_with_the_cases_of_kubescape() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn manual_lists_every_control_as_checked_or_not() {
     let manual = include_str!("../../../../docs/reference/controls.md");
     let (checked, unchecked) = manual

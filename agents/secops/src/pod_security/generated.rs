@@ -126,7 +126,7 @@ fn verdicts_and_reasons_equal_those_of_an_api_server() {
 
 /// Also has the server apply the patches of the findings, after which it must admit the pods.
 #[test]
-#[ignore = "needs kube-apiserver and etcd"]
+#[ignore = "runs on request, with kube-apiserver and etcd"]
 fn record_answers() {
     let pods = generate();
     let cases = pods.iter().enumerate().map(|(number, pod)| {

@@ -3,7 +3,7 @@
 //!
 //! A recording is a log of commands with digests of the answers and states, as compressed lines of
 //! JSON. The release of each level made its own recording. Before a release with a new level,
-//! create it with `cargo test --test random -- --ignored`.
+//! create it with `cargo test --test random -- --ignored recorded::record`.
 
 use crate::acts::CheckedWorld;
 use crate::autonomy_samples::*;

@@ -78,6 +78,7 @@ proptest! {
 
 /// The random tests would prove little if their sequences did not reach every state.
 #[test]
+#[ignore = "needs --thorough"]
 fn random_sequences_reach_every_state() {
     use proptest::strategy::ValueTree as _;
     let mut runner = proptest::test_runner::TestRunner::deterministic();

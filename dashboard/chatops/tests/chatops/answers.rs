@@ -99,6 +99,7 @@ fn diagnosis_requires_alert_and_verdict() {
 }
 
 #[tokio::test]
+#[ignore = "needs alertmanager"]
 async fn annotates_once_despite_failures_and_restarts() {
     let (mock, bus, folder) = (
         MockServer::start().await,
@@ -182,6 +183,7 @@ async fn annotates_once_despite_failures_and_restarts() {
 }
 
 #[tokio::test]
+#[ignore = "needs alertmanager"]
 async fn replies_in_alert_thread() {
     let mock = MockServer::start().await;
     mock.script_response(
@@ -325,6 +327,7 @@ impl Drop for AlertmanagerProcess {
 }
 
 #[tokio::test]
+#[ignore = "needs alertmanager"]
 async fn silences_only_confirmed_alerts() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let (server, mock, bus, folder) = (

@@ -69,6 +69,7 @@ async fn click_button(
 }
 
 #[tokio::test]
+#[ignore = "needs alertmanager"]
 async fn button_silences_alerts() {
     _ = rustls::crypto::ring::default_provider().install_default();
     let (server, slack, bus, folder) = (

@@ -158,6 +158,7 @@ async fn local_user_confirms_with_the_password() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
 async fn providers_user_confirms_by_signing_in_again() {
     let (mesh, _provider) = Mesh::with_provider().await;
     let mut kim = mesh.browser();

@@ -9,6 +9,7 @@ use picket_sign_in::api;
 use reqwest::Url;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
 async fn groups_from_user_info_give_the_role_across_a_new_key() {
     let (mesh, provider) = Mesh::with_provider().await;
     let target = format!("{}?next=%2Fincidents%2Finc-1", api::SIGN_IN);
@@ -34,6 +35,7 @@ fn value_of(url: &Url, name: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
 async fn code_counts_once_and_only_for_the_sign_in_that_asked_for_it() {
     let (mesh, _provider) = Mesh::with_provider().await;
     let (mut kim, mut other) = (mesh.browser(), mesh.browser());
@@ -60,6 +62,7 @@ async fn code_counts_once_and_only_for_the_sign_in_that_asked_for_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
 async fn private_ca_and_groups_from_the_id_token() {
     let mut mesh = Mesh::start().await;
     mesh.add_user("lee", Role::Viewer).await;
@@ -94,6 +97,7 @@ async fn private_ca_and_groups_from_the_id_token() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs node"]
 async fn providers_user_cannot_take_a_local_users_name() {
     let mut mesh = Mesh::start().await;
     mesh.add_user("lee", Role::Admin).await;

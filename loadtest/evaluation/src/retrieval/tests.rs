@@ -98,6 +98,7 @@ fn hard_variant_removes_alert_names() {
 }
 
 #[test]
+#[ignore = "needs xz"]
 fn detects_compression_by_magic_bytes() {
     let home = tempfile::tempdir().unwrap();
     let plain = write_file(home.path(), "plain.xz", DOCUMENTS);

@@ -9,7 +9,7 @@ use picket_evaluation::grounding::evaluate_compression;
 use picket_evaluation::retrieval::{read_documents, read_queries};
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn compression_preserves_best_passage() {
     let folder = dataset_path("runbooks");
     let retriever = Retriever::new(

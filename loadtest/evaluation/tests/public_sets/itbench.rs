@@ -7,7 +7,7 @@ use crate::dataset_path;
 use picket_evaluation::{Dataset, itbench};
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn itbench_has_no_wrong_actions() {
     let path = dataset_path("itbench");
     let report = itbench::evaluate(&Dataset::open(&path).unwrap(), |_, _| ()).unwrap();

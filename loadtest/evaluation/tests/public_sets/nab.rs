@@ -52,7 +52,7 @@ const REFERENCE_SCORES: [(&str, [f64; 3]); 3] = [
 ];
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn reproduces_published_scores() {
     let set = open_dataset();
     let corpus = LabelledCorpus::read(&set).unwrap();
@@ -79,7 +79,7 @@ fn reproduces_published_scores() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn detector_beats_published_baseline() {
     let set = open_dataset();
     let report = evaluate(&set, |_, _| ()).unwrap();
@@ -108,7 +108,7 @@ fn run_detector(corpus: &LabelledCorpus) -> NabReport {
 
 /// The scores must not depend on the unit, the zero point or the start time of a series.
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn score_is_independent_of_unit_and_time() {
     let set = open_dataset();
     let plain = LabelledCorpus::read(&set).unwrap();

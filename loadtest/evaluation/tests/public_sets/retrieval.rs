@@ -36,7 +36,7 @@ fn evaluate_keyword_search(hard: bool) -> RetrievalReport {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn keyword_search_meets_recall_with_names() {
     let report = evaluate_keyword_search(false);
     assert_eq!(report.queries_without_document, 0);
@@ -47,7 +47,7 @@ fn keyword_search_meets_recall_with_names() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn keyword_search_meets_recall_without_names() {
     let report = evaluate_keyword_search(true);
     assert!(

@@ -33,7 +33,7 @@ fn print_report(report: &RootCauseReport) {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn petshop_meets_minimum_scores() {
     let set = open_dataset("petshop");
     let report = petshop::evaluate(&set, |_, _| ()).unwrap();
@@ -46,7 +46,7 @@ fn petshop_meets_minimum_scores() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn nezha_online_boutique_meets_minimum_scores() {
     let set = open_dataset("nezha");
     let report = nezha::evaluate(&set, "2022-08-22", |_, _| ()).unwrap();
@@ -59,7 +59,7 @@ fn nezha_online_boutique_meets_minimum_scores() {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA"]
 fn nezha_train_ticket_meets_minimum_scores() {
     let set = open_dataset("nezha");
     let report = nezha::evaluate(&set, "2023-01-29", |_, _| ()).unwrap();

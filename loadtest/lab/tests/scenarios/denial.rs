@@ -22,6 +22,7 @@ fn is_denied(entry: &LedgerEntry) -> bool {
 
 /// Runs the whole pipeline with an operator who denies every action.
 #[tokio::test]
+#[ignore = "needs the model"]
 async fn denied_remedy_is_escalated_not_repeated() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await

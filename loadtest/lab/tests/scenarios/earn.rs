@@ -9,6 +9,7 @@ use picket_loadtest::scenario::Scenario;
 
 /// Runs the whole pipeline for 70 minutes of event time.
 #[tokio::test]
+#[ignore = "needs the model, --thorough"]
 async fn agents_get_promoted_and_act_only_as_their_autonomy_allows() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await

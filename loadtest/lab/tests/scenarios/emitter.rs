@@ -9,6 +9,7 @@ use picket_loadtest::truth::FaultEndedBy;
 
 /// Runs one seed with the `api-only` setup, which is the fastest: about 20 seconds on one core.
 #[tokio::test]
+#[ignore = "needs the model, --thorough"]
 async fn repairs_container_crashes_without_telemetry() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await
@@ -64,6 +65,7 @@ async fn repairs_container_crashes_without_telemetry() {
 
 /// The service's pods need half a minute to start, and its old pods go on crashing meanwhile.
 #[tokio::test]
+#[ignore = "needs the model, --thorough"]
 async fn raised_memory_limit_stays_while_slow_pods_start() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await

@@ -7,6 +7,7 @@ use picket_loadtest::scenario::Scenario;
 const SEEDS: [u64; 2] = [1, 2];
 
 #[tokio::test]
+#[ignore = "needs the model, --thorough"]
 async fn most_faults_of_the_demo_end_within_two_minutes() {
     let retriever = tokio::task::spawn_blocking(picket::roles::agent::load_shared_retriever)
         .await

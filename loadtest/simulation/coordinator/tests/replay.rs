@@ -3,6 +3,7 @@
 use picket_coordinator_simulation::{Options, run_seed};
 
 #[test]
+#[ignore = "needs --thorough"]
 fn two_runs_of_one_seed_write_the_same_trace() {
     for seed in [1, 2, 3, 4, 5] {
         let (first, second) = (

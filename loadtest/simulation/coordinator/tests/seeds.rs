@@ -40,8 +40,14 @@ fn run_and_check_seeds(seeds: &[u64]) -> CampaignSummary {
     summary
 }
 
+#[test]
+fn the_first_seeds_pass() {
+    run_and_check_seeds(&FIXED_SEEDS.take(6).collect::<Vec<_>>());
+}
+
 /// The fixed seeds also show that every kind of fault took effect.
 #[test]
+#[ignore = "needs --thorough"]
 fn fixed_seeds_pass_and_cover_every_fault() {
     let summary = run_and_check_seeds(&FIXED_SEEDS.collect::<Vec<_>>());
     let missing: Vec<_> = summary
@@ -75,6 +81,7 @@ fn summary_has_stable_json_keys() {
 /// `PICKET_SIM_FROM` and `PICKET_SIM_SEEDS` select other seeds. `PICKET_SIM_TRACE` names a file for
 /// the trace of the first one.
 #[test]
+#[ignore = "needs --thorough"]
 fn random_seeds_pass() {
     let chosen = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEED_COUNT);

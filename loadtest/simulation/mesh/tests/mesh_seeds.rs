@@ -33,9 +33,17 @@ fn run_and_check_seeds(seeds: &[u64]) -> CampaignSummary {
     summary
 }
 
+/// This seed leaves long gaps between faults, in which the coordinator permits actions.
+#[test]
+fn one_seed_with_actions_passes() {
+    let summary = run_and_check_seeds(&[6]);
+    assert!(summary.happened[&picket_coordinator_simulation::SimEvent::ActLanded] > 0);
+}
+
 /// The fixed seeds also show that actions land and are undone, and that every fault of roles,
 /// telemetry and the cluster takes effect.
 #[test]
+#[ignore = "needs --thorough"]
 fn fixed_seeds_pass_and_cover_every_mesh_fault() {
     let summary = run_and_check_seeds(&FIXED_SEEDS.collect::<Vec<_>>());
     let missing: Vec<_> = picket_coordinator_simulation::SimEvent::MESH
@@ -53,6 +61,7 @@ fn fixed_seeds_pass_and_cover_every_mesh_fault() {
 /// `PICKET_SIM_FROM` and `PICKET_SIM_SEEDS` select other seeds. `PICKET_SIM_TRACE` names a file for
 /// the trace of the first one.
 #[test]
+#[ignore = "needs --thorough"]
 fn random_seeds_pass() {
     let chosen = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let count = chosen("PICKET_SIM_SEEDS").unwrap_or(RANDOM_SEED_COUNT);
@@ -69,6 +78,7 @@ fn random_seeds_pass() {
 }
 
 #[test]
+#[ignore = "needs --thorough"]
 fn two_runs_of_one_seed_write_the_same_trace() {
     let (first, second) = (run_seed(3, true), run_seed(3, true));
     assert!(first.entries > 200, "only {} entries", first.entries);

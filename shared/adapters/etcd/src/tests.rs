@@ -418,12 +418,14 @@ macro_rules! with_each_client {
     ($($test:ident),*) => {$(
         mod $test {
             #[tokio::test(flavor = "multi_thread")]
+            #[ignore = "needs etcd"]
             async fn json() {
                 super::$test(super::EtcdClient::Json).await;
             }
 
             #[cfg(feature = "etcd-client")]
             #[tokio::test(flavor = "multi_thread")]
+            #[ignore = "needs etcd"]
             async fn grpc() {
                 super::$test(super::EtcdClient::Grpc).await;
             }

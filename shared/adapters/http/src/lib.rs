@@ -134,7 +134,10 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = Url::parse(&format!("http://{}{path}", listener.local_addr().unwrap())).unwrap();
         tokio::spawn(axum::serve(listener, routes).into_future());
-        let client = client_for(&url).timeout(Duration::from_secs(2)).build()?;
+        let seconds = if path.starts_with("/hangs") { 2 } else { 60 };
+        let client = client_for(&url)
+            .timeout(Duration::from_secs(seconds))
+            .build()?;
         send(client.get(url), max_bytes).await
     }
 

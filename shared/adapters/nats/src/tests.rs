@@ -33,18 +33,21 @@ fn dedupe_key(n: u32) -> Digest {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn passes_conformance_suite() {
     let (_dir, server) = start_server().await;
     picket_adapters::conformance::run_bus_suite(&connect(&server).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn passes_conformance_suite_with_an_index() {
     let (_dir, server) = start_server().await;
     picket_adapters::conformance::run_bus_suite(&connect(&server).await.with_index()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn redelivers_in_order_after_process_dies() {
     let (_dir, server) = start_server().await;
     let first = connect(&server).await;
@@ -82,6 +85,7 @@ async fn redelivers_in_order_after_process_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn restarts_leave_no_consumers_behind() {
     let (_dir, server) = start_server().await;
     let settings = StreamSettings {
@@ -143,6 +147,7 @@ async fn restarts_leave_no_consumers_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn resumes_after_consumer_is_deleted() {
     let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
@@ -179,6 +184,7 @@ async fn resumes_after_consumer_is_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn delivers_invalid_payload_as_error() {
     let (_dir, server) = start_server().await;
     let bus = connect(&server).await;
@@ -201,6 +207,7 @@ async fn delivers_invalid_payload_as_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn setting_keeps_the_payload_of_earlier_releases() {
     let (_dir, server) = start_server().await;
     let settings = NatsSettings {
@@ -235,6 +242,7 @@ async fn stored_batch_bytes() -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn full_stream_rejects_new_batches() {
     let (_dir, server) = start_server().await;
     let settings = StreamSettings {
@@ -281,6 +289,7 @@ async fn publish_all(bus: JetStreamBus, last: u32, progress: tokio::sync::watch:
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn server_kill_neither_loses_nor_duplicates_batches() {
     const LAST_BATCH: u32 = 600;
     let (dir, mut server) = start_server().await;
@@ -324,6 +333,7 @@ async fn server_kill_neither_loses_nor_duplicates_batches() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn reader_resumes_after_server_kill() {
     let (dir, mut server) = start_server().await;
     let bus = connect(&server).await;
@@ -368,6 +378,7 @@ async fn connect_fails_without_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn gateway_buffers_up_to_limit_during_outage() {
     use futures::FutureExt;
     use picket_core::ports::TelemetryIngestor;
@@ -404,6 +415,7 @@ async fn gateway_buffers_up_to_limit_during_outage() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn request_reaches_exactly_one_subscriber() {
     let (_dir, server) = start_server().await;
     let (asker, owner) = (connect(&server).await, connect(&server).await);

@@ -39,6 +39,7 @@ mod tests {
     use tokio::time::timeout;
 
     #[tokio::test]
+    #[ignore = "needs nats-server"]
     async fn only_a_wanted_message_ends_the_wait() {
         let dir = tempfile::tempdir().unwrap();
         let server = server::spawn(dir.path(), 0).unwrap();

@@ -87,11 +87,13 @@ impl LockFixture for RedisFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs redis"]
 async fn passes_conformance_suite() {
     run_outer_lock_suite(&mut RedisFixture(start_server().await)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs redis"]
 async fn is_exclusive_with_other_clients() {
     let server = start_server().await;
     let (lock, scope) = (
@@ -111,6 +113,7 @@ async fn is_exclusive_with_other_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs redis"]
 async fn reconnects_and_reports_dead_server() {
     let mut server = start_server().await;
     let (lock, scope) = (
@@ -139,6 +142,7 @@ async fn reconnects_and_reports_dead_server() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs redis"]
 async fn connects_with_credentials_and_tls() {
     const REDIS_WITH_TLS: ServerProgram = ServerProgram {
         arguments: |folder, ports| {

@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn counts_connections_failures_and_bytes_for_ipv4_and_ipv6() {
     let node = Node::new();
     let (a, b) = (node.pod(1), node.pod(2));
@@ -40,6 +41,7 @@ fn counts_connections_failures_and_bytes_for_ipv4_and_ipv6() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn reports_each_byte_of_a_long_connection_once() {
     let node = Node::new();
     let (a, b) = (node.pod(1), node.pod(2));
@@ -58,6 +60,7 @@ fn reports_each_byte_of_a_long_connection_once() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn counts_open_connections_in_every_report_of_a_node_that_takes_turns() {
     let node = Node::new();
     let mut pods = vec![node.pod(1), node.pod(2)];
@@ -78,6 +81,7 @@ fn counts_open_connections_in_every_report_of_a_node_that_takes_turns() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn finds_older_connections_with_their_direction_and_without_their_history() {
     let node = Node::new();
     let (a, b) = (node.pod(1), node.pod(2));
@@ -108,6 +112,7 @@ fn finds_older_connections_with_their_direction_and_without_their_history() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn ignores_the_kubelet_but_not_a_pod_that_takes_its_name() {
     let node = Node::new();
     let (a, b) = (node.pod(1), node.pod(2));
@@ -129,6 +134,7 @@ fn ignores_the_kubelet_but_not_a_pod_that_takes_its_name() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn counts_what_a_full_table_drops() {
     let node = Node::new();
     let a = node.pod(1);

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn follows_a_folder_as_pods_come_and_go() {
     let node = Node::new();
     let folder = tempfile::tempdir().unwrap();
@@ -41,6 +42,7 @@ fn follows_a_folder_as_pods_come_and_go() {
 
 /// The kernel gives a new namespace the lowest free inode.
 #[test]
+#[ignore = "needs root, iproute2"]
 fn keeps_a_namespace_and_so_its_inode_while_it_is_in_the_filter() {
     let node = Node::new();
     let pod = Host::new();
@@ -81,6 +83,7 @@ fn own_cgroup() -> PathBuf {
 }
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn sees_only_the_sockets_in_a_cgroup_and_below_it() {
     let node = Node::new();
     let pod = node.pod(1);
@@ -109,6 +112,7 @@ fn sees_only_the_sockets_in_a_cgroup_and_below_it() {
 }
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn refuses_a_filter_that_can_never_match() {
     let node = Node::new();
     let folder = tempfile::tempdir().unwrap();

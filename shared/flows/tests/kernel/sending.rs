@@ -53,6 +53,7 @@ fn describe(body: &[u8]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root, iproute2"]
 fn delivers_reports_in_order_through_overload_and_a_renewed_token() {
     let node = Node::new();
     let pod = node.pod(1);

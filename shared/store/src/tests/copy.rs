@@ -14,6 +14,7 @@ use std::sync::Arc;
 const TEXT_WITH_SPECIAL_CHARACTERS: &str = "# Tabs\tand \\N\n\n| a\t| \"b\" |\r\n\\. é\n";
 
 #[tokio::test]
+#[ignore = "needs pgvector"]
 async fn a_copy_has_every_row_and_can_be_repeated() {
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start());
     let from = SqliteStore::new(

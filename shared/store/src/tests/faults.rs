@@ -161,6 +161,7 @@ async fn sqlite_keeps_accepted_batches_after_kill() {
 }
 
 #[tokio::test]
+#[ignore = "needs pgvector"]
 async fn postgresql_keeps_accepted_batches_after_kill() {
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start());
     assert_accepted_batches_survive_kills(
@@ -196,6 +197,7 @@ async fn start_proxy(server: &PostgresServer, is_up: watch::Receiver<bool>, hang
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs pgvector"]
 async fn journals_batches_during_postgresql_outage() {
     let seconds = std::env::var(OUTAGE_SECONDS_VARIABLE).map_or(0, |text| text.parse().unwrap());
     let (folder, server) = (tempfile::tempdir().unwrap(), PostgresServer::start());

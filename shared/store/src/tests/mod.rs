@@ -67,12 +67,14 @@ async fn sqlite_conforms() {
 }
 
 #[tokio::test]
+#[ignore = "needs pgvector"]
 async fn postgresql_conforms() {
     let server = PostgresServer::start();
     conformance::run_conformance_suite(async |name| server.create_database(name)).await;
 }
 
 #[tokio::test]
+#[ignore = "needs pgvector"]
 async fn postgresql_with_pgvector_conforms() {
     let server = PostgresServer::with_pgvector();
     let fresh = async |name: &str| {
@@ -128,6 +130,7 @@ fn messages_omit_password() {
 }
 
 #[tokio::test]
+#[ignore = "needs postgresql"]
 async fn tls_verifies_host_name() {
     let certified = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let (certificate, key) = (certified.cert.pem(), certified.signing_key.serialize_pem());

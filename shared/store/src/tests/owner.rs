@@ -84,6 +84,7 @@ async fn keeps_decisions_after_ledger_compaction() {
 }
 
 #[tokio::test]
+#[ignore = "needs pgvector"]
 async fn buffers_records_during_database_outage() {
     let mut server = PostgresServer::start();
     let folder = tempfile::tempdir().unwrap();

@@ -57,6 +57,7 @@ async fn assert_database_role_privileges(server: &PostgresServer, prepare: &str)
 }
 
 #[tokio::test]
+#[ignore = "needs pgvector"]
 async fn separate_database_roles_migrate_write_and_read() {
     let server = PostgresServer::with_pgvector();
     let prepare = "CREATE EXTENSION vector; REVOKE TEMPORARY ON DATABASE shared FROM PUBLIC";
@@ -66,7 +67,7 @@ async fn separate_database_roles_migrate_write_and_read() {
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL with TimescaleDB, which Debian 13 has"]
+#[ignore = "runs on request, with PostgreSQL with TimescaleDB, which Debian 13 has"]
 async fn timescaledb_conforms() {
     const CREATE: &str = "CREATE EXTENSION timescaledb";
     let settings = [
@@ -106,7 +107,7 @@ async fn timescaledb_conforms() {
 
 /// The pooler resets each session after each transaction, so nothing may depend on one.
 #[tokio::test]
-#[ignore = "needs PgBouncer: apt-get install pgbouncer"]
+#[ignore = "runs on request, with PgBouncer: apt-get install pgbouncer"]
 async fn works_behind_pgbouncer_in_transaction_mode() {
     let server = PostgresServer::start();
     let direct = server.create_database("pooled");

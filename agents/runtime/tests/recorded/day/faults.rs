@@ -86,7 +86,7 @@ fn summarise_verdict(verdict: &Verdict) -> String {
 }
 
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, --thorough"]
 fn attributes_each_fault_to_its_workload() {
     let faults = [
         (Fault::Latency, 5, Symptom::LatencyHigh, "unknown"),
@@ -134,7 +134,7 @@ fn attributes_each_fault_to_its_workload() {
 /// Telemetry does not report releases. The detector recognizes one by new pods with another
 /// template.
 #[test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
+#[ignore = "needs PICKET_DATA, --thorough"]
 fn diagnosis_is_stable_after_release_or_load() {
     let faults = [
         (

@@ -1,5 +1,4 @@
-//! Replays problems that users reported for other systems. Each case's `note.txt` in `PICKET_DATA`
-//! states the expected result.
+//! Replays problems that users reported for other systems.
 
 use super::mesh::{TestMesh, assert_contains};
 use picket_core::action::{Action, Remediation};
@@ -13,7 +12,7 @@ use serde_json::{Deserializer, Value, json};
 const JAVA_HEAP_CASE: &str = "10-java-heap-cut-below-its-maximum";
 
 fn read_case_documents(case: &str, file: &str) -> Vec<Value> {
-    let folder = std::env::var("PICKET_DATA").expect("PICKET_DATA names the folder of the data");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures");
     let path = format!("{folder}/cases/{case}/{file}");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
     let values = Deserializer::from_str(&text).into_iter();
@@ -41,7 +40,6 @@ fn read_periodic_otlp_request(case: &str) -> Value {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn minutes_of_low_usage_are_not_waste() {
     let (mut mesh, _) = start_case(JAVA_HEAP_CASE, Phase::Autonomous).await;
     mesh.send_telemetry_for(&read_periodic_otlp_request(JAVA_HEAP_CASE), 360)
@@ -51,7 +49,6 @@ async fn minutes_of_low_usage_are_not_waste() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn rightsizing_leaves_room_for_the_java_heap_and_yields_to_an_incident() {
     let (mut mesh, deployment) = start_case(JAVA_HEAP_CASE, Phase::Assist).await;
     let mut request = read_periodic_otlp_request(JAVA_HEAP_CASE);
@@ -84,7 +81,6 @@ async fn rightsizing_leaves_room_for_the_java_heap_and_yields_to_an_incident() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn limit_of_half_a_byte_is_reported_as_a_typo() {
     let (mesh, _) = replay_oom_kills("12-limit-of-half-a-byte", Phase::Autonomous).await;
     assert_contains(&mesh.diagnosis().await.sentence, "typo: 500M or 500Mi");
@@ -105,7 +101,6 @@ async fn limit_of_half_a_byte_is_reported_as_a_typo() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn limit_that_a_webhook_rewrites_is_not_raised() {
     let (mesh, _) = replay_oom_kills("13-limit-rewritten-by-a-webhook", Phase::Autonomous).await;
     let diagnosis = mesh.diagnosis().await;
@@ -116,7 +111,6 @@ async fn limit_that_a_webhook_rewrites_is_not_raised() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn refusal_names_the_autoscaler_that_manages_the_memory_limit() {
     let case = "14-limit-that-an-autoscaler-sets";
     let (mut mesh, deployment) = replay_oom_kills(case, Phase::Assist).await;
@@ -129,7 +123,6 @@ async fn refusal_names_the_autoscaler_that_manages_the_memory_limit() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 async fn rollout_whose_pods_never_start_gets_a_rollback_with_a_warning() {
     let case = "19-rollout-that-takes-every-pod";
     let (mut mesh, _) = start_case(case, Phase::Autonomous).await;

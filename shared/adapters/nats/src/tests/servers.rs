@@ -15,6 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn signs_in_over_tls_at_one_of_several_servers() {
     let dir = tempfile::tempdir().unwrap();
     let file = |name: &str, text: &str| {
@@ -55,6 +56,7 @@ async fn signs_in_over_tls_at_one_of_several_servers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn changes_no_existing_stream_and_reading_creates_none() {
     let (_dir, server) = start_server().await;
     let context = async_nats::jetstream::new(async_nats::connect(server.url()).await.unwrap());
@@ -89,6 +91,7 @@ async fn changes_no_existing_stream_and_reading_creates_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn starts_before_the_server_and_outlives_its_storage() {
     let (dir, mut server) = start_server().await;
     server.kill();
@@ -134,6 +137,7 @@ async fn copy_with_delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
 
 /// With one round trip per value, this read would take 200 seconds and miss its deadline.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs nats-server"]
 async fn reads_2000_topics_over_100_ms_of_delay() {
     let (_dir, server) = start_server().await;
     let near = connect(&server).await;

@@ -76,13 +76,10 @@ fn service_ids(records: &[LogRecord]) -> Vec<String> {
         .collect()
 }
 
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 #[tokio::test(flavor = "multi_thread")]
 async fn parses_alerts_from_bug_reports() {
-    let cases = std::path::PathBuf::from(
-        std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled"),
-    )
-    .join("cases");
+    let cases =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/cases");
     for (case, service) in [
         ("01-alert-about-a-nodes-disk", "east//Node/10.0.0.21"),
         ("02-alert-with-exported-labels", "east/alerts-c/checkout"),

@@ -275,12 +275,9 @@ async fn extracts_events_from_collector_logs() {
     let _: ExportLogsServiceRequest = serde_json::from_str(&logs(json!({}))).unwrap();
 }
 
-#[cfg_attr(not(picket_data), ignore = "PICKET_DATA is not set")]
 #[tokio::test(flavor = "multi_thread")]
 async fn ignores_null_tags() {
-    let data = std::path::PathBuf::from(
-        std::env::var_os("PICKET_DATA").expect("PICKET_DATA was set when this was compiled"),
-    );
+    let data = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures");
     let got = published_events(
         "/falco",
         &[AUTH_HEADER],

@@ -296,6 +296,7 @@ async fn is_responding(address: String) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs prometheus, node-exporter"]
 async fn receives_node_disks_from_real_prometheus() {
     let (gateway, bus) = start_gateway_on_bus().await;
     let exporter = ServerChild::start(&NODE_EXPORTER, &[], async |ports: &[u16]| {

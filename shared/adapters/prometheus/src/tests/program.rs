@@ -381,6 +381,7 @@ pub(super) async fn start_prometheus(series: &str) -> (ServerChild, HttpTranspor
 }
 
 #[tokio::test]
+#[ignore = "needs prometheus"]
 async fn converts_exporter_series_to_detection_metrics() {
     let (_server, transport) = start_prometheus(&open_metrics_text()).await;
     let bus = InMemoryBus::default();

@@ -114,6 +114,7 @@ fn series() -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs prometheus"]
 async fn imports_a_history_and_keeps_it_current() {
     let (_server, transport) = start_prometheus(&series()).await;
     let (mut reader, bus) = (
@@ -185,6 +186,7 @@ async fn imports_a_history_and_keeps_it_current() {
 }
 
 #[tokio::test]
+#[ignore = "needs prometheus"]
 async fn reads_what_pods_requested_on_a_node_that_is_gone() {
     let mut text = String::new();
     for (series, minutes, value) in [

@@ -63,6 +63,7 @@ fn reported_outcome_matches_change_count(proof: &ActionEffectStatus, effects: u6
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn reports_correct_outcome_after_crash_at_any_call() {
     let cloud = MockAws::start().await;
     let mut outcomes = std::collections::BTreeMap::<String, usize>::new();
@@ -144,6 +145,7 @@ async fn reports_correct_outcome_after_crash_at_any_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn delayed_call_cannot_land_after_outcome_is_determined() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {
@@ -178,6 +180,7 @@ async fn delayed_call_cannot_land_after_outcome_is_determined() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn detects_delayed_call_that_landed() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {
@@ -212,6 +215,7 @@ async fn detects_delayed_call_that_landed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn reports_correct_outcome_after_lost_response_or_server_error() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {

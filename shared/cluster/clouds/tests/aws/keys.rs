@@ -18,6 +18,7 @@ fn settings(fixture: &Fixture<'_>, credentials: AwsCredentialsFrom) -> CloudSett
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn a_web_identity_is_exchanged_and_renewed() {
     let cloud = MockAws::start().await;
     let fixture = cloud.fixture(ActionKind::EcsScale).await;
@@ -90,6 +91,7 @@ async fn handle_role_request(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn fetches_instance_role_with_imdsv2() {
     let cloud = MockAws::start().await;
     let fixture = cloud.fixture(ActionKind::AsgScale).await;

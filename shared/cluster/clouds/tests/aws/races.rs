@@ -9,6 +9,7 @@ use picket_core::scope::FencingToken;
 use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn fence_blocks_stale_actuator() {
     let cloud = MockAws::start().await;
     for kind in [ActionKind::EcsScale, ActionKind::AsgScale] {
@@ -71,6 +72,7 @@ async fn fence_blocks_stale_actuator() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn delayed_fence_cannot_lower_confirmed_fence() {
     let cloud = MockAws::start().await;
     let fixture = cloud.fixture(ActionKind::EcsScale).await;
@@ -97,6 +99,7 @@ async fn delayed_fence_cannot_lower_confirmed_fence() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn undo_requires_unchanged_resource() {
     let cloud = MockAws::start().await;
     for kind in [ActionKind::EcsScale, ActionKind::AsgScale] {
@@ -141,6 +144,7 @@ async fn undo_requires_unchanged_resource() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn sender_knows_immediately_that_refused_write_did_not_land() {
     let cloud = MockAws::start().await;
     for kind in ACTION_KINDS {
@@ -203,6 +207,7 @@ async fn sender_knows_immediately_that_refused_write_did_not_land() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn intervening_action_makes_write_outcome_unknown() {
     let cloud = MockAws::start().await;
     let fixture = cloud.fixture(ActionKind::EcsScale).await;

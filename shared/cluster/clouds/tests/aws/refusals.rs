@@ -8,6 +8,7 @@ use picket_executor_conformance::{ExecutorFixture as _, NOW, signed_claim};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn prepare_rejects_impossible_actions() {
     let cloud = MockAws::start().await;
     let (ecs, group) = (
@@ -88,6 +89,7 @@ async fn prepare_rejects_impossible_actions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn rejects_busy_and_unmanaged_resources() {
     let cloud = MockAws::start().await;
     let group = cloud.fixture(ActionKind::AsgScale).await;
@@ -123,6 +125,7 @@ async fn rejects_busy_and_unmanaged_resources() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn clock_skew_prevents_writes() {
     let cloud = MockAws::start().await;
     for skew_s in [-120, 120] {
@@ -155,6 +158,7 @@ async fn clock_skew_prevents_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn maps_aws_errors() {
     let cloud = MockAws::start().await;
     let fixture = cloud.fixture(ActionKind::EcsScale).await;

@@ -4,6 +4,7 @@ use crate::moto::MotoServer;
 use picket_clouds::S3Client;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn stores_and_reads_an_object_and_names_what_is_wrong() {
     let moto = MotoServer::start().await;
     let http = reqwest::Client::builder().no_proxy().build().unwrap();

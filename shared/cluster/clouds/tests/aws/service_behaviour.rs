@@ -10,6 +10,7 @@ use serde_json::json;
 
 /// The cases share one server, because it takes seconds to start.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs python"]
 async fn handles_documented_aws_behaviour() {
     let cloud = MockAws::start().await;
     restarts_only_pinned_images(&cloud).await;

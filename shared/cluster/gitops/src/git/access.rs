@@ -99,6 +99,7 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
+    #[ignore = "needs git"]
     async fn git_reads_token_only_from_file() {
         let folder = tempfile::tempdir().unwrap();
         let token_file = folder.path().join("the token");

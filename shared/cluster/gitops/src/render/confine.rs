@@ -172,6 +172,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "needs linux"]
     async fn a_program_reaches_only_its_folder() {
         let (root, outside) = (
             tempfile::tempdir().unwrap(),

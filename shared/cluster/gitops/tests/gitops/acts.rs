@@ -40,6 +40,7 @@ async fn refusal_reason(repository: &TestRepository, work: &Work) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn commit_has_trailers_and_changes_one_line() {
     let repository = TestRepository::new();
     let head = repository.head();
@@ -94,6 +95,7 @@ async fn commit_has_trailers_and_changes_one_line() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn undo_restores_bytes_and_keeps_other_changes() {
     let limit = cart_action(Remediation::SetMemoryLimit {
         container: "proxy".into(),
@@ -126,6 +128,7 @@ async fn undo_restores_bytes_and_keeps_other_changes() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn undo_of_rollback_keeps_other_changes() {
     let (repository, rollback) = (
         TestRepository::new(),
@@ -151,6 +154,7 @@ async fn undo_of_rollback_keeps_other_changes() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn undo_requires_latest_action_commit() {
     let repository = TestRepository::new();
     let receipt = prepare_and_execute(&repository, "act-1", 7, &scale_action(5)).await;
@@ -180,6 +184,7 @@ async fn undo_requires_latest_action_commit() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn quarantine_keeps_the_expressions_of_the_selector() {
     let repository = TestRepository::new();
     let selector =
@@ -207,6 +212,7 @@ async fn quarantine_keeps_the_expressions_of_the_selector() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn hardening_adds_and_replaces_lists_and_is_undone_after_other_edits() {
     let repository = TestRepository::new();
     let context = "        securityContext:\n          capabilities:\n            drop:";
@@ -238,6 +244,7 @@ async fn hardening_adds_and_replaces_lists_and_is_undone_after_other_edits() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn quarantine_is_added_to_kustomization() {
     let (repository, quarantine) = (TestRepository::new(), cart_action(Remediation::Quarantine));
     let receipt = prepare_and_execute(&repository, "act-1", 7, &quarantine).await;
@@ -293,6 +300,7 @@ async fn quarantine_is_added_to_kustomization() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn rejects_unsupported_changes_with_reason() {
     let folder = |file: &str| format!("clusters/east/shop/{file}");
     let cases: Vec<(&str, String, String, Work)> = vec![
@@ -386,6 +394,7 @@ async fn rejects_unsupported_changes_with_reason() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn rollback_requires_earlier_version_of_manifest() {
     let repository = TestRepository::new();
     repository.commit(
@@ -426,6 +435,7 @@ async fn rollback_requires_earlier_version_of_manifest() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_namespace_without_an_entry_is_not_touched() {
     let repository = TestRepository::new();
     let service = picket_core::ids::ServiceId::new("west", "shop", "cart");
@@ -449,6 +459,7 @@ async fn a_namespace_without_an_entry_is_not_touched() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn rollback_skips_restart_commits() {
     let (repository, restart) = (
         TestRepository::new(),
@@ -470,6 +481,7 @@ async fn rollback_skips_restart_commits() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn changes_a_native_sidecar() {
     let repository = TestRepository::new();
     let with_sidecar = |limit: &str| {

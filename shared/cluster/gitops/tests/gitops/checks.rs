@@ -13,6 +13,7 @@ async fn assert_mergeable(forge: &MockForge) {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn waits_for_jobs_that_are_not_listed_yet() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     forge.pass_checks();
@@ -37,6 +38,7 @@ async fn waits_for_jobs_that_are_not_listed_yet() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn waits_for_required_checks_that_have_not_begun() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     forge.pass_checks();
@@ -53,6 +55,7 @@ async fn waits_for_required_checks_that_have_not_begun() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_fine_grained_token_uses_workflows_and_the_merge_state() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let forbidden = json!({"message": "Resource not accessible by personal access token"});
@@ -85,6 +88,7 @@ async fn a_fine_grained_token_uses_workflows_and_the_merge_state() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn waits_for_both_branch_and_merge_request_pipelines() {
     let forge = MockForge::new(ForgeKind::GitLab).await;
     let pipelines = |status: &str| {
@@ -103,6 +107,7 @@ async fn waits_for_both_branch_and_merge_request_pipelines() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn polls_running_checks_every_ten_seconds() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let now = Arc::new(Mutex::new(NOW));
@@ -120,6 +125,7 @@ async fn polls_running_checks_every_ten_seconds() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn sends_nothing_until_a_rate_limit_ends() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let used_up = vec![

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn exactly_one_concurrent_push_wins() {
     for _ in 0..5 {
         let repository = TestRepository::new();
@@ -71,6 +72,7 @@ async fn exactly_one_concurrent_push_wins() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn reports_correct_outcome_after_crash_at_any_point() {
     let (mut landed, mut lost) = (0, 0);
     for step in 0..24_u64 {
@@ -159,6 +161,7 @@ async fn reports_correct_outcome_after_crash_at_any_point() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn executes_from_fresh_mirror() {
     let repository = TestRepository::new();
     let before = repository
@@ -183,6 +186,7 @@ async fn executes_from_fresh_mirror() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn finds_action_commit_behind_later_commits() {
     let repository = TestRepository::new();
     let executor = repository.executor();
@@ -206,6 +210,7 @@ async fn finds_action_commit_behind_later_commits() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn push_outcome_is_unknown_after_history_rewrite() {
     let repository = TestRepository::new();
     let executor = repository.executor();
@@ -247,6 +252,7 @@ async fn push_outcome_is_unknown_after_history_rewrite() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn ignores_forged_action_id_and_fence_trailers() {
     let repository = TestRepository::new();
     let executor = repository.executor();
@@ -278,6 +284,7 @@ async fn ignores_forged_action_id_and_fence_trailers() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn fences_are_per_namespace_and_persistent() {
     let repository = TestRepository::new();
     let mut settings = repository.settings();
@@ -319,6 +326,7 @@ async fn fences_are_per_namespace_and_persistent() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn protected_branch_refuses_with_reason() {
     let repository = TestRepository::new();
     let before = repository
@@ -369,6 +377,7 @@ async fn protected_branch_refuses_with_reason() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn detects_push_that_landed_despite_timeout() {
     let repository = TestRepository::new();
     let before = repository
@@ -405,6 +414,7 @@ async fn detects_push_that_landed_despite_timeout() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn removes_stale_git_lock() {
     let repository = TestRepository::new();
     repository
@@ -430,6 +440,7 @@ async fn removes_stale_git_lock() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn open_rejects_locked_directory_and_bad_settings() {
     let repository = TestRepository::new();
     let _held = repository.executor();
@@ -451,6 +462,7 @@ async fn open_rejects_locked_directory_and_bad_settings() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, sshd, linux"]
 async fn ignores_unsigned_trailers_if_signers_are_configured() {
     let repository = TestRepository::new();
     let key = repository.path().join("picket.key");

@@ -93,16 +93,19 @@ async fn run_conformance_suite(remediation: Remediation) {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn restart_passes_conformance_suite() {
     run_conformance_suite(Remediation::RolloutRestart).await;
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn rollback_passes_conformance_suite() {
     run_conformance_suite(Remediation::Rollback { to_revision: 1 }).await;
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn scaling_passes_conformance_suite() {
     run_conformance_suite(Remediation::Scale {
         replicas: 5,
@@ -112,6 +115,7 @@ async fn scaling_passes_conformance_suite() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn memory_limit_change_passes_conformance_suite() {
     run_conformance_suite(Remediation::SetMemoryLimit {
         container: "cart".into(),
@@ -121,6 +125,7 @@ async fn memory_limit_change_passes_conformance_suite() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn resource_change_passes_conformance_suite() {
     run_conformance_suite(Remediation::SetResources {
         container: "cart".into(),
@@ -131,6 +136,7 @@ async fn resource_change_passes_conformance_suite() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn request_change_passes_conformance_suite() {
     let changes = vec![RequestChange {
         container: "cart".into(),
@@ -142,12 +148,14 @@ async fn request_change_passes_conformance_suite() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn hardening_passes_conformance_suite() {
     let changes = vec![HardeningChange::NoTokenMount];
     run_conformance_suite(Remediation::Harden { changes }).await;
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn volume_expansion_passes_conformance_suite() {
     run_conformance_suite(Remediation::ExpandVolume {
         claim: "data-cart".into(),
@@ -157,6 +165,7 @@ async fn volume_expansion_passes_conformance_suite() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn quarantine_passes_conformance_suite() {
     run_conformance_suite(Remediation::Quarantine).await;
 }

@@ -77,6 +77,7 @@ fn set_response(object: &SharedResponse, value: Value) {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn syncs_argo_cd_and_reads_status() {
     let repository = TestRepository::new();
     let (server, object, settings) =
@@ -161,6 +162,7 @@ async fn syncs_argo_cd_and_reads_status() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn reports_delivery_problem_once() {
     let repository = TestRepository::new();
     let (_server, object, settings) =
@@ -204,6 +206,7 @@ async fn reports_delivery_problem_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
     let repository = TestRepository::new();
     let (server, object, settings) =
@@ -255,6 +258,7 @@ async fn auto_sync_only_refreshes_and_sync_failure_keeps_merge() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn syncs_flux_and_reads_status() {
     let repository = TestRepository::new();
     let (server, object, settings) = start_mock_controller(&repository, ControllerKind::Flux).await;
@@ -322,6 +326,7 @@ async fn syncs_flux_and_reads_status() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
     let repository = TestRepository::new();
     let (_, _, mut settings) = start_mock_controller(&repository, ControllerKind::ArgoCd).await;
@@ -354,6 +359,7 @@ async fn a_slow_argo_cd_neither_delays_the_action_nor_loses_the_sync() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn commits_only_while_sync_windows_allow_it() {
     let repository = TestRepository::new();
     let (_server, object, settings) =
@@ -399,6 +405,7 @@ async fn commits_only_while_sync_windows_allow_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn commits_nothing_while_flux_is_suspended() {
     let repository = TestRepository::new();
     let (_, _, mut settings) = start_mock_controller(&repository, ControllerKind::Flux).await;
@@ -420,6 +427,7 @@ async fn commits_nothing_while_flux_is_suspended() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn notices_self_heal_between_two_polls() {
     let repository = TestRepository::new();
     let (_server, object, settings) =
@@ -451,6 +459,7 @@ async fn notices_self_heal_between_two_polls() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn syncs_no_other_application_and_no_commit_that_waits() {
     let repository = TestRepository::new();
     let (_server, object, settings) =

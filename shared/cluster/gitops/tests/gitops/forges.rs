@@ -269,6 +269,7 @@ impl MockForge {
 const FORGES: [ForgeKind; 2] = [ForgeKind::GitHub, ForgeKind::GitLab];
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn opens_pull_request_once_and_merges_after_checks() {
     for kind in FORGES {
         let forge = MockForge::new(kind).await;
@@ -341,6 +342,7 @@ async fn opens_pull_request_once_and_merges_after_checks() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn refuses_failed_checks_and_closed_pull_request() {
     for kind in FORGES {
         let forge = MockForge::new(kind).await;
@@ -369,6 +371,7 @@ async fn refuses_failed_checks_and_closed_pull_request() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn rebuilds_pull_request_after_file_change() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     forge.assert_pending(&scale_action(5), "begun").await;
@@ -429,6 +432,7 @@ async fn rebuilds_pull_request_after_file_change() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn repeated_action_opens_new_pull_request() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     forge.pass_checks();
@@ -456,6 +460,7 @@ async fn repeated_action_opens_new_pull_request() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn restart_keeps_timestamp_from_pull_request() {
     let (forge, restart) = (
         MockForge::new(ForgeKind::GitHub).await,
@@ -485,6 +490,7 @@ async fn restart_keeps_timestamp_from_pull_request() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn abandon_closes_pull_request() {
     for kind in FORGES {
         let forge = MockForge::new(kind).await;
@@ -504,6 +510,7 @@ async fn abandon_closes_pull_request() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn maps_forge_errors() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let answer = async |status: u16| {

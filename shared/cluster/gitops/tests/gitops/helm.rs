@@ -69,6 +69,7 @@ async fn prepare_and_execute(repository: &TestRepository, token: u64, work: &Wor
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn changes_values_and_undoes_the_change() {
     let repository = TestRepository::new();
     repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);
@@ -100,6 +101,7 @@ async fn changes_values_and_undoes_the_change() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn refuses_actions_without_a_configured_helm_value() {
     let repository = TestRepository::new();
     repository.commit("a release", &[(RELEASE_PATH, RELEASE_YAML)]);

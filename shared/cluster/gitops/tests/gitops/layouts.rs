@@ -123,6 +123,7 @@ async fn assert_refused(change: LocalChange, words: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_shared_base_gets_a_patch_in_the_overlay() {
     let repository = with(&[
         ("base/web.yaml", WEB),
@@ -164,6 +165,7 @@ async fn a_shared_base_gets_a_patch_in_the_overlay() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_kustomization_that_does_not_list_the_workload_is_no_obstacle() {
     let repository = with(&[
         ("apps/web/web.yaml", WEB),
@@ -179,6 +181,7 @@ async fn a_kustomization_that_does_not_list_the_workload_is_no_obstacle() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_rollback_leaves_the_other_workloads_of_its_commit_alone() {
     let overlay = |tag| {
         format!(
@@ -206,6 +209,7 @@ async fn a_rollback_leaves_the_other_workloads_of_its_commit_alone() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_chart_gets_the_key_that_reaches_only_the_field() {
     let repository = with(
         &[
@@ -263,6 +267,7 @@ fn application(source: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn values_in_an_application_are_edited_there() {
     let owner = application(
         "repoURL: https://git.test/a\npath: chart\nhelm:\n  values: |\n    tag: &tag 2",
@@ -290,6 +295,7 @@ fn chart_archive(version: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn an_older_chart_shows_its_whole_difference_and_comes_only_from_an_allowed_source() {
     let server = MockServer::start_async(async |asked| {
         let listed =
@@ -339,6 +345,7 @@ async fn an_older_chart_shows_its_whole_difference_and_comes_only_from_an_allowe
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_base_comes_from_an_allowed_repository_but_not_from_this_machine() {
     let remote = with(&[
         ("base/web.yaml", WEB),

@@ -90,11 +90,13 @@ impl ExecutorFixture for RevertFixture {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn revert_passes_conformance_suite() {
     picket_executor_conformance::run_suite(|| async { RevertFixture::of_config_map() }).await;
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn config_map_and_restart_are_one_commit() {
     let fixture = RevertFixture::of_config_map();
     let commits = fixture.0.commit_count(&[PATH, CART_MANIFEST_PATH]);
@@ -109,6 +111,7 @@ async fn config_map_and_restart_are_one_commit() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn writes_only_the_changed_values_and_only_if_git_has_the_change() {
     let port = |target: u32| json!({"port": 80, "protocol": "TCP", "targetPort": target});
     let service = |ports: &str| manifest("Service", &format!("spec:\n  ports:\n{ports}"));

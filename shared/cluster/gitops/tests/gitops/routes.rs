@@ -139,6 +139,7 @@ fn recorded_calls(routed: &RoutingExecutor<MockClusterExecutor>) -> Vec<&'static
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn git_route_only_reads_the_cluster() {
     let repository = TestRepository::new();
     let routed = routed_executor(
@@ -190,6 +191,7 @@ async fn git_route_only_reads_the_cluster() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn falls_back_to_git_if_forbidden_or_managed() {
     let free = json!({"metadata": {"labels": {"app": "shop"}}});
     let labelled = json!({"metadata": {"labels": {"app.kubernetes.io/instance": "shop"}}});
@@ -241,6 +243,7 @@ async fn falls_back_to_git_if_forbidden_or_managed() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn other_errors_do_not_fall_back() {
     let repository = TestRepository::new();
     let refusal = PortError::refused("x", "it has 7 replicas, but had 3");
@@ -273,6 +276,7 @@ async fn other_errors_do_not_fall_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn fences_every_possible_route() {
     let repository = TestRepository::new();
     let mut cluster = MockClusterExecutor::new(Err(forbidden_error()));
@@ -309,6 +313,7 @@ async fn fences_every_possible_route() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn git_route_respects_cluster_preconditions() {
     let repository = TestRepository::new();
     let prepare = async |error| {
@@ -326,6 +331,7 @@ async fn git_route_respects_cluster_preconditions() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn recognises_label_tracking_without_a_manifest() {
     let repository = TestRepository::new();
     let (_server, _, mut settings) =
@@ -358,6 +364,7 @@ async fn recognises_label_tracking_without_a_manifest() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn stateful_set_is_not_confused_with_deployment_of_same_name() {
     let repository = TestRepository::new();
     for route in [Route::Git, Route::Fallback] {
@@ -372,6 +379,7 @@ async fn stateful_set_is_not_confused_with_deployment_of_same_name() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn rolls_back_to_the_proposed_revision() {
     for (route, is_read_only) in [
         (Route::Git, false),
@@ -412,6 +420,7 @@ async fn rolls_back_to_the_proposed_revision() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
     let repository = TestRepository::new();
     let prepare = async |error| {
@@ -429,6 +438,7 @@ async fn git_route_commits_no_quarantine_that_the_cluster_refuses() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn renews_git_managed_certificate_through_kubernetes_api() {
     let repository = TestRepository::new();
     let managed = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "a"}}});
@@ -446,6 +456,7 @@ async fn renews_git_managed_certificate_through_kubernetes_api() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn refuses_if_git_has_another_value_than_the_cluster() {
     let repository = TestRepository::new();
     let live = MockClusterExecutor::new(Ok(json!({"spec": {"replicas": 2}})));
@@ -462,6 +473,7 @@ async fn refuses_if_git_has_another_value_than_the_cluster() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn a_branch_that_is_down_delays_only_the_fence_of_its_own_push() {
     let repository = TestRepository::new();
     let routed = routed_executor(
@@ -480,6 +492,7 @@ async fn a_branch_that_is_down_delays_only_the_fence_of_its_own_push() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, linux"]
 async fn commits_only_for_an_owner_that_would_deploy_the_commit() {
     let repository = TestRepository::new();
     repository.git_bare(&["tag", "v1", "main"]);

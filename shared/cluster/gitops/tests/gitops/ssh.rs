@@ -95,6 +95,7 @@ fn settings(repository: &TestRepository, port: u16, folder: &Path) -> GitOpsSett
 }
 
 #[tokio::test]
+#[ignore = "needs git, sshd, linux"]
 async fn ssh_uses_only_configured_keys() {
     let repository = TestRepository::new();
     let folder = tempfile::tempdir().unwrap();
@@ -199,6 +200,7 @@ async fn ssh_uses_only_configured_keys() {
 }
 
 #[tokio::test]
+#[ignore = "needs git, sshd, linux"]
 async fn read_only_key_error_includes_server_message() {
     let forge = MockForge::new(ForgeKind::GitHub).await;
     let folder = forge.repository.path();
@@ -244,7 +246,7 @@ async fn read_only_key_error_includes_server_message() {
 /// Starts the server, then runs this test again in a child process as the client, under a user id
 /// without a passwd entry.
 #[tokio::test]
-#[ignore = "needs user namespaces and nss_wrapper"]
+#[ignore = "runs on request, with user namespaces and nss_wrapper"]
 async fn ssh_works_under_a_random_user_id() {
     const SETTINGS_ENV_VAR: &str = "PICKET_TEST_GITOPS_SETTINGS";
     let repository = TestRepository::new();

@@ -519,7 +519,7 @@ macro_rules! scenes {
             }
 
             #[tokio::test]
-            #[ignore = "needs a cluster: cargo xtask test --real-cluster"]
+            #[ignore = "runs on request, with a cluster: cargo xtask test --real-cluster"]
             async fn in_a_real_cluster() {
                 let scene = Fixture::real(stringify!($name), Kind::$kind).await;
                 $scene(&scene).await;

@@ -198,7 +198,7 @@ macro_rules! suites {
             use super::*;
             $(
                 #[tokio::test]
-                #[ignore = "needs a cluster: cargo xtask test --real-cluster"]
+                #[ignore = "runs on request, with a cluster: cargo xtask test --real-cluster"]
                 async fn $name() {
                     run_conformance_suite(stringify!($name), Kind::$kind, $remediation).await;
                 }

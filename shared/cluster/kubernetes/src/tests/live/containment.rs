@@ -113,7 +113,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-#[ignore = "needs a cluster: cargo xtask test --real-cluster"]
+#[ignore = "runs on request, with a cluster: cargo xtask test --real-cluster"]
 async fn in_a_real_cluster() {
     let scene = Fixture::with_real_namespace("containment", Kind::Deployment).await;
     scene.apply_quarantine_manifest().await;

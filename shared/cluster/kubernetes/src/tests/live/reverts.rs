@@ -43,7 +43,7 @@ async fn in_a_simulated_cluster() {
 }
 
 #[tokio::test]
-#[ignore = "needs a cluster: cargo xtask test --real-cluster"]
+#[ignore = "runs on request, with a cluster: cargo xtask test --real-cluster"]
 async fn in_a_real_cluster() {
     let scene = Fixture::with_real_namespace("reverts", Kind::Deployment).await;
     assert_eq!(scene.apply("512Mi", false).await.0, 201);
