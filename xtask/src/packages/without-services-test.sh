@@ -3,6 +3,7 @@
 # namespaces of its own, with an empty folder as the argument. All changes go to a layer in memory.
 set -eu
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
+[ $$ = 1 ] || { echo "This script removes packages, so it runs only in namespaces of its own." >&2 && exit 1; }
 if [ "$1" != inside ]; then
     mount -t tmpfs none "$1"
     mkdir "$1/changes" "$1/work" "$1/root"
