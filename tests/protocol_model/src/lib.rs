@@ -6,7 +6,7 @@
 //! atomic action of a process, of the network or of the environment. The search covers every order
 //! of steps within the bounds of a configuration.
 //!
-//! - `cargo test` checks every configuration and every switch.
+//! - `cargo xtask test --thorough` checks every configuration and every switch.
 //! - `cargo run -p picket-protocol-model --release -- --all` prints the table and
 //!   includes wider configurations.
 //! - `-- --show M1` prints a counterexample.

@@ -6,7 +6,7 @@ use picket_protocol_model::configurations as c;
 
 macro_rules! holds {
     ($($name:ident: $setup:expr;)*) => {
-        $(#[test] fn $name() { assert_holds($setup); })*
+        $(#[test] #[ignore = "needs --thorough"] fn $name() { assert_holds($setup); })*
 
         #[test]
         fn every_configuration_is_tested() {

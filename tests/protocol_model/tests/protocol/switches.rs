@@ -61,7 +61,7 @@ fn assert_necessary(rule: Rule) {
 
 macro_rules! necessary {
     ($($name:ident: $rule:ident;)*) => {
-        $(#[test] fn $name() { assert_necessary(Rule::$rule); })*
+        $(#[test] #[ignore = "needs --thorough"] fn $name() { assert_necessary(Rule::$rule); })*
 
         #[test]
         fn every_rule_is_switched_off() {
