@@ -104,6 +104,7 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
+    #[ignore = "needs git"]
     async fn explains_a_redirect() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/team/deploy", listener.local_addr().unwrap());
