@@ -29,12 +29,10 @@ const DEFAULT_RUN_ARGS: &[&str] = &[
     "--exclude=picket-evaluation",
     "--exclude=picket-protocol-model",
 ];
-/// Planted faults stay off until a test turns one on. The long runs repay the optimisation.
+/// Planted faults stay off until a test turns one on.
 const THOROUGH_RUN_ARGS: &[&str] = &[
     "--features=picket-mesh-simulation/planted-faults,picket/etcd-client",
-    "--config=profile.dev.opt-level=1",
-    // This crate is the largest, and no long run spends its time there.
-    "--config=profile.dev.package.picket.opt-level=0",
+    "--config=.config/thorough.toml",
 ];
 /// With this package in a selection, cargo reuses the dependencies of the other builds.
 const SHARED_FEATURES_ARGS: &[&str] = &["--package", "picket-shared-features"];
@@ -229,6 +227,7 @@ pub fn test(thorough: bool) -> Result<()> {
     run_programs(&own_programs, &missing, &mut left_out, &mut tally)?;
     let mut doctests = with_clippy(cargo());
     doctests.args(DOCTEST_ARGS).args(&selection);
+    doctests.current_dir(workspace());
     tally.run(doctests)?;
     stages.end_stage("running tests");
     drop(stages);
@@ -389,13 +388,22 @@ pub fn check(base: Option<&str>) -> Result<()> {
         return Ok(());
     }
     println!("of {}", changed.join(", "));
-    let selection: Vec<&str> = changed
-        .iter()
-        .flat_map(|name| ["--package", name.as_str()])
-        .chain(SHARED_FEATURES_ARGS.iter().copied())
-        .chain(["--lib", "--bins", INCREMENTAL_BUILD_ARG])
-        .collect();
-    let result = run_unit_tests(&test_programs::build(&selection)?);
+    let (mut programs, mut selection) = (Vec::new(), Vec::new());
+    for name in &changed {
+        match name.as_str() {
+            "xtask" => programs = test_programs::build(XTASK_SELECTION_ARGS)?,
+            // These have no library.
+            "picket-agent-example" | "picket-shared-features" => {}
+            name => selection.extend(["--package", name]),
+        }
+    }
+    if !selection.is_empty() {
+        // With `--bins`, the package of the shared features would build the whole workspace.
+        selection.extend(SHARED_FEATURES_ARGS);
+        selection.extend(["--lib", INCREMENTAL_BUILD_ARG]);
+        programs.extend(test_programs::build(&selection)?);
+    }
+    let result = run_unit_tests(&programs);
     stages.end_stage("unit tests");
     result
 }

@@ -91,6 +91,7 @@ pub fn build(selection: &[&str]) -> Result<Vec<TestProgram>> {
     let mut child = with_clippy(cargo())
         .args(["test", "--locked", "--no-run", "--message-format=json"])
         .args(selection)
+        .current_dir(workspace())
         .stdout(Stdio::piped())
         .spawn()
         .context("cargo cannot be run")?;
