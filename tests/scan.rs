@@ -405,10 +405,7 @@ fn many_workloads_give_one_entry_for_each_check_in_linear_time() {
         let (minutes, rest) = times.lines().last().unwrap().split_once('m').unwrap();
         60.0 * minutes.parse::<f64>().unwrap() + rest.split_once('s').unwrap().0.parse::<f64>().unwrap()
     });
-    assert!(
-        !picket_test_kit::checks_speed() || seconds[1] < 20.0 * seconds[0],
-        "{seconds:?}"
-    );
+    assert!(seconds[1] < 20.0 * seconds[0], "{seconds:?}");
 }
 
 #[test]

@@ -210,7 +210,7 @@ async fn falls_back_at_deadline_when_servers_stall() {
         "both models should be called"
     );
     assert!(
-        took >= deadline && (!picket_test_kit::checks_speed() || took < 2 * deadline),
+        took >= deadline && took < 2 * deadline,
         "both model calls should share one deadline, but they took {took:?}"
     );
 }

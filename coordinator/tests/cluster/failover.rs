@@ -138,7 +138,7 @@ async fn without_a_quorum_reads_and_commands_fail_in_time() {
         "{submitted:?}"
     );
     assert!(
-        !picket_test_kit::checks_speed() || begun.elapsed() < Duration::from_secs(15),
+        begun.elapsed() < Duration::from_secs(15),
         "{:?}",
         begun.elapsed()
     );
