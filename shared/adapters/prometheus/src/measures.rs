@@ -68,12 +68,18 @@ pub(super) const CONTAINER_LABELS: &str =
 const APP_CONTAINER_SELECTOR: &str = r#"{container!="", container!="POD"}"#;
 
 /// Returns a query for the raw samples of a series, deduplicated across Prometheus replicas.
-pub(super) fn raw_sample_query(source: &str) -> MetricQuery {
+/// `selector` is a name, which may end with matchers in braces. Discovery goes by the name alone,
+/// because the matching series may exist only during a fault.
+pub(super) fn raw_sample_query(selector: &str) -> MetricQuery {
+    let (source, matchers) = selector
+        .trim_end_matches('}')
+        .split_once('{')
+        .unwrap_or((selector, ""));
     MetricQuery {
         source: source.to_owned(),
         kind: MetricQueryKind::Sample,
         shard_labels: Some(("namespace", "pod")),
-        query: format!("max without (prometheus_replica) ($<{source}{{}}$>)"),
+        query: format!("max without (prometheus_replica) ($<{source}{{{matchers}}}$>)"),
     }
 }
 
@@ -236,6 +242,16 @@ pub(super) fn copy_labels(query: &str, labels: &[(&str, &str)]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn raw_query_keeps_its_own_matcher() {
+        let raw = raw_sample_query(r#"redis_errors_total{err="OOM"}"#);
+        assert_eq!(raw.source, "redis_errors_total");
+        assert_eq!(
+            fill_query(&raw.query, 30_000, r#"cluster="east""#),
+            r#"max without (prometheus_replica) (redis_errors_total{cluster="east", err="OOM"})"#
+        );
+    }
 
     #[test]
     fn adds_matchers_to_every_selector() {

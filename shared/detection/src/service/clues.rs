@@ -29,6 +29,7 @@ impl ServiceState {
             cpu_cores: cores.reduce(f64::max).filter(|cores| *cores > 0.0),
             stalled_since: self.stalled_since(now, settings),
             errors: self.errors.all().cloned().collect(),
+            store: self.store_state(now),
             ..Clues::default()
         }
     }

@@ -24,6 +24,7 @@ mod requests;
 mod rollouts;
 mod security;
 mod span_series;
+mod store;
 mod tallies;
 mod undone;
 mod window;
@@ -115,6 +116,7 @@ pub(crate) struct ServiceState {
     sent: BTreeMap<String, CallAggregator>,
     traced: TracedCalls,
     tallies: tallies::Tallies,
+    store: store::StoreWatch,
     undone: undone::UndoneWork,
     errors: errors::ErrorPatterns,
     /// Shortest interval of the rates that arrived since the rate series was last updated.
@@ -178,6 +180,7 @@ impl ServiceState {
             sent: BTreeMap::new(),
             traced: TracedCalls::default(),
             tallies: tallies::Tallies::default(),
+            store: store::StoreWatch::default(),
             undone: undone::UndoneWork::default(),
             errors: errors::ErrorPatterns::default(),
             pending_rate_interval_ms: None,

@@ -67,6 +67,7 @@ impl ServiceState {
             settings,
         };
         self.observe_sign_of_life(point, resource);
+        self.observe_store(point, resource);
         match interpret_metric(point) {
             MetricMeaning::Calls(calls) => self.observe_calls(point, resource, &calls, settings),
             MetricMeaning::Reading(reading) if !reading.value.is_finite() => {}

@@ -14,6 +14,8 @@ mod objects;
 mod queue_tests;
 mod replicas;
 mod sample;
+#[cfg(test)]
+mod store_tests;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -33,7 +35,7 @@ use picket_core::time::Timestamp;
 use replicas::{ReplicaSelector, Scraper};
 use sample::Sample;
 use std::collections::hash_map::Entry;
-use table::{Conversion, rule_for_series};
+use table::{Conversion, conversion_of_series};
 
 /// Time in ms without samples after which state is removed.
 const STATE_EXPIRY_MS: i64 = 600_000;
@@ -68,7 +70,7 @@ impl KnownSeries {
     ) -> Option<Self> {
         let mut own_queues = queues.iter().flat_map(OwnQueueMetric::series_names);
         let is_own_queue = own_queues.any(|name| name == sample.name);
-        let meaning = match rule_for_series(sample.name).map(|rule| &rule.becomes) {
+        let meaning = match conversion_of_series(sample.name) {
             _ if is_own_queue => Some(SeriesMeaning::Object(ObjectSeriesKind::Queue(&[]))),
             Some(Conversion::OfContainer(kind)) => {
                 ContainerSeries::read(sample, *kind).map(SeriesMeaning::Container)

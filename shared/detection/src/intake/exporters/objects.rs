@@ -6,7 +6,7 @@ use super::sample::Sample;
 use crate::attribution::directory::OTHER_OBJECT_KIND_ATTRIBUTE;
 use crate::detector::{SECRET_ATTRIBUTE, SECRET_CHANGED_METRIC};
 use crate::intake::keys::key_of;
-use crate::intake::measure::read_queue;
+use crate::intake::measure::{read_queue, read_store};
 use picket_core::ids::ServiceId;
 use picket_core::signal::{MetricPoint, Resource};
 use picket_core::time::Timestamp;
@@ -44,6 +44,8 @@ pub(super) enum ObjectSeriesKind {
     NodeDisk(&'static str),
     /// Metric of a database. The field is the label that tells apart several on one server.
     Store(&'static str),
+    /// Metric that only tells a store's state. The field lists the labels that say nothing about it.
+    StoreState(&'static [&'static str]),
     /// Metric of a queue. The field lists the labels that say nothing about the queue.
     Queue(&'static [&'static str]),
     /// Sloth: burn rate of an error budget, as a multiple of the rate that the objective allows.
@@ -137,6 +139,14 @@ impl ObjectMetricConverter {
                         .map(|part| (label.to_owned(), part.to_owned())),
                 );
                 points.push(point);
+            }
+            ObjectSeriesKind::StoreState(ignored) => {
+                let mut point =
+                    sample.gauge(database_resource(sample), sample.name, "", sample.value);
+                point.attributes = sample.labels_except(ignored);
+                if read_store(&point).next().is_some() {
+                    points.push(point);
+                }
             }
             ObjectSeriesKind::Queue(ignored) => {
                 let mut resource = database_resource(sample);
@@ -306,8 +316,16 @@ fn database_resource(sample: &Sample<'_>) -> Resource {
             .map_or(server, |(_, server)| server)
     });
     let host = server.map(|server| server.split([':', '/']).next().unwrap_or(server));
-    match host.filter(|host| !host.is_empty() && *host != "localhost" && !host.starts_with("127."))
-    {
+    let address = sample
+        .label("instance")
+        .and_then(|one| one.split(':').next());
+    let is_own_pod = |host: &str| {
+        // "[" is what remains of "[::1]".
+        ["", "[", "localhost", "0.0.0.0"].contains(&host)
+            || host.starts_with("127.")
+            || (address == Some(host) && host.parse::<std::net::Ipv4Addr>().is_ok())
+    };
+    match host.filter(|host| !is_own_pod(host)) {
         None => sample.resource(namespace, sample.label("pod")),
         Some(host) => {
             let mut labels = host.split('.');

@@ -1,10 +1,12 @@
 //! Lists the Prometheus series that are read, apart from those of requests, and how each is
-//! converted. The remote write settings are generated from both tables.
+//! converted. The remote write settings are generated from these tables.
 
 use super::containers::ContainerSeriesKind as C;
 use super::objects::ObjectSeriesKind as O;
+use crate::intake::measure::STORE_SERIES;
 use picket_core::config::{Config, OwnQueueMetric, OwnRequestMetric};
 use picket_core::request_metrics::request_metrics;
+use std::sync::LazyLock;
 
 /// A series and the conversion of its samples.
 pub(super) struct SeriesRule {
@@ -44,7 +46,8 @@ const fn queried_object_rule(series: &'static str, what: O) -> SeriesRule {
     }
 }
 
-const QUEUE: O = O::Queue(&[
+/// The labels that Prometheus gives to a target.
+const TARGET_LABELS: &[&str] = &[
     "container",
     "endpoint",
     "instance",
@@ -53,7 +56,9 @@ const QUEUE: O = O::Queue(&[
     "pod",
     "prometheus",
     "service",
-]);
+];
+const QUEUE: O = O::Queue(TARGET_LABELS);
+static STORE_STATE: Conversion = Conversion::OfObject(O::StoreState(TARGET_LABELS));
 
 static SERIES_RULES: &[SeriesRule] = &[
     container_rule("container_memory_working_set_bytes", C::Memory),
@@ -169,7 +174,31 @@ static SERIES_RULES: &[SeriesRule] = &[
     queried_object_rule("pyrra_requests:rate5m", O::Total),
 ];
 
-pub(super) fn rule_for_series(series: &str) -> Option<&'static SeriesRule> {
+/// Selects the further series of stores. Some of their metrics have hundreds that are not read.
+static STORE_SELECTORS: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let metrics = STORE_SERIES.chunk_by(|a, b| a.0 == b.0);
+    metrics
+        .filter(|rows| rule_for_series(rows[0].0).is_none())
+        .map(|rows| match rows {
+            [(name, Some((label, text)), _)] => format!("{name}{{{label}={text:?}}}"),
+            _ => rows[0].0.to_owned(),
+        })
+        .collect()
+});
+
+pub(super) fn conversion_of_series(series: &str) -> Option<&'static Conversion> {
+    let of_store = || {
+        STORE_SERIES
+            .iter()
+            .any(|row| row.0 == series)
+            .then_some(&STORE_STATE)
+    };
+    rule_for_series(series)
+        .map(|rule| &rule.becomes)
+        .or_else(of_store)
+}
+
+fn rule_for_series(series: &str) -> Option<&'static SeriesRule> {
     SERIES_RULES.iter().find(|row| row.series == series)
 }
 
@@ -180,6 +209,7 @@ pub fn supported_series_names(own: &[OwnRequestMetric]) -> Vec<String> {
     let mut series: Vec<_> = SERIES_RULES
         .iter()
         .map(|row| row.series.to_owned())
+        .chain(STORE_SERIES.iter().map(|row| row.0.to_owned()))
         .collect();
     for metric in request_metrics(own) {
         let suffixes = metric.suffixes().iter();
@@ -191,13 +221,15 @@ pub fn supported_series_names(own: &[OwnRequestMetric]) -> Vec<String> {
     series
 }
 
-/// Returns the names of the series that are also read from the query API as raw samples.
+/// Returns the names of the series that are also read from the query API as raw samples. A name
+/// may end with a matcher in braces.
 #[must_use]
 pub fn raw_queried_series_names() -> Vec<&'static str> {
     SERIES_RULES
         .iter()
         .filter(|row| row.is_queried)
         .map(|row| row.series)
+        .chain(STORE_SELECTORS.iter().map(String::as_str))
         .collect()
 }
 

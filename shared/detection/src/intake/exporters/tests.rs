@@ -465,6 +465,7 @@ fn every_queried_series_has_a_conversion_rule() {
     assert!(
         raw_queried_series_names()
             .iter()
+            .map(|selector| selector.split('{').next().unwrap())
             .all(|series| read.iter().any(|name| name == series))
     );
     assert!(read.len() > 30 && !read.contains(&"up".to_owned()));

@@ -22,6 +22,7 @@ pub use peers::Peer;
 pub(crate) use peers::probed_host;
 pub(crate) use queues::{QueueReading, REDIS_LENGTH, REDIS_SIGN_OF_LIFE, read_queue};
 pub(crate) use spans::{SpanCall, span_call};
+pub(crate) use stores::{STORE_SERIES, StoreFact, read_store};
 
 use picket_core::signal::{MetricPoint, MetricValue, SharedAttributes};
 
