@@ -5,9 +5,11 @@ use crate::record::{
     Autoscaler, Certificate, ConfigMap, Controller, CronJob, EndpointSlice, Event, IssuanceStep,
     Job, Node, Pod, Quota, Record, ReplicaSet, Service, VolumeClaim,
 };
-use crate::{History, Kind};
+use crate::wiring::{self, Links};
+use crate::{History, Kind, ProblemSubject};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 /// Namespace and name. The namespace is empty for cluster-scoped objects.
 pub type NamespacedName = (String, String);
@@ -40,6 +42,8 @@ pub struct Inventory {
     pub events: Objects<Event>,
     pub config_maps: Objects<ConfigMap>,
     pub history: History,
+    /// Computed on demand, and dropped when an object that it depends on changes.
+    pub(crate) links: OnceLock<BTreeMap<ProblemSubject, Links>>,
     read: BTreeSet<Kind>,
 }
 
@@ -112,6 +116,9 @@ impl Inventory {
     }
 
     fn table_for_kind(&mut self, kind: Kind) -> Option<&mut dyn RecordTable> {
+        if wiring::KINDS.contains(&kind) {
+            self.links.take();
+        }
         Some(match kind {
             Kind::Pod => &mut self.pods,
             Kind::ReplicaSet => &mut self.replica_sets,

@@ -26,6 +26,7 @@ mod subject;
 pub mod suspects;
 mod switched_off;
 mod view;
+mod wiring;
 mod workload;
 
 pub use history::History;

@@ -143,6 +143,11 @@ impl SuspectedFailures {
                 let Some(best) = suspects.first() else {
                     continue;
                 };
+                // A hint must not hide the suspects of a later sign.
+                let is_hinted = suspects.iter().all(|one| one.is_hinted);
+                if is_hinted && self.found.contains_key(workload) {
+                    continue;
+                }
                 if !seen.facts.contains_key(workload) {
                     self.stand_ins
                         .insert(best.workload.clone(), workload.clone());
@@ -154,7 +159,9 @@ impl SuspectedFailures {
                     suspects,
                 };
                 self.found.insert(workload.clone(), failure);
-                break;
+                if !is_hinted {
+                    break;
+                }
             }
         }
         self.update_offers(now);

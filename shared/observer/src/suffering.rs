@@ -10,7 +10,7 @@ use picket_core::change::ObjectChange;
 use picket_core::ids::ServiceId;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The API dates a write in whole seconds, and by its own clock.
 const OWN_WRITE_MS: i64 = 2_000;
@@ -27,7 +27,30 @@ pub(super) fn signs_of_failure(active: &[Anomaly]) -> std::vec::IntoIter<&Anomal
     Vec::from_iter(all.filter(|one| failing.contains(&one.service))).into_iter()
 }
 
+/// Returns the target, its callees, and all that depend on one of them. Each hint is a caller and
+/// its callee.
+fn linked_by_hints<'a>(
+    target: &'a ServiceId,
+    hints: impl Iterator<Item = (&'a ServiceId, &'a ServiceId)>,
+) -> BTreeSet<&'a ServiceId> {
+    let (mut callers, mut next) = (BTreeMap::<_, Vec<_>>::new(), vec![target]);
+    for (caller, callee) in hints {
+        callers.entry(callee).or_default().push(caller);
+        next.extend((caller == target).then_some(callee));
+    }
+    let mut linked = BTreeSet::new();
+    while let Some(one) = next.pop() {
+        linked.insert(one);
+        next.extend(callers.remove(one).unwrap_or_default());
+    }
+    linked
+}
+
 impl<B, C, R> Observer<B, C, R> {
+    fn hinted_callees(&self, of: &ServiceId) -> Option<&BTreeSet<ServiceId>> {
+        Some(&self.published.readings(of)?.wiring.as_ref()?.hinted_callees)
+    }
+
     /// Returns true if a caller has a fault that does not come from `target`. If none of its calls
     /// is unusual, that holds only where the target's own figures can judge the repair.
     pub(super) fn has_other_fault(
@@ -80,12 +103,21 @@ impl<B, C, R> Observer<B, C, R> {
                 .into_iter()
                 .chain([target.clone()]);
             around.extend(shared.flat_map(|one| self.graph.dependants(&one)));
-            let is_around =
-                |of: &&ServiceId| of.namespace == target.namespace || around.contains_key(of);
+            let workloads = self.posted.iter().flat_map(|all| all.services.keys());
+            let hints = workloads.flat_map(|caller| {
+                let callees = self.hinted_callees(caller).into_iter().flatten();
+                callees.map(move |callee| (caller, callee))
+            });
+            let hinted = linked_by_hints(target, hints);
+            let is_linked = |of: &ServiceId| around.contains_key(of) || hinted.contains(of);
+            let is_around = |of: &&ServiceId| of.namespace == target.namespace || is_linked(of);
             let all = self.detector.services().filter(is_around);
             // A few bad requests must not pass for the fault while work nearby is left undone.
             let all = all.filter(|of| !is_placed || health(of).leaves_work_undone());
-            let more: Vec<_> = all.filter(suffers).take(CALLERS_MAX).cloned().collect();
+            let mut more: Vec<_> = all.filter(suffers).cloned().collect();
+            // Hints may be incomplete, so they put sufferers first but rule none out.
+            more.sort_by_key(|of| !is_linked(of));
+            more.truncate(CALLERS_MAX);
             are_callers &= more.is_empty();
             others.extend(more);
         }
@@ -195,4 +227,25 @@ pub(super) fn changes_by_others<'a>(
     changes.iter().filter(move |one| {
         one.at > since && Some(*one) != own && one.manager.as_deref() != Some(CONTROLLER_MANAGER)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hints_link_a_client_to_all_that_depend_on_its_database() {
+        let [reports, db, api, front, search] = ["reports", "db", "api", "front", "search"]
+            .map(|name| ServiceId::new("east", name, name));
+        let hints = [
+            (&reports, &db),
+            (&api, &db),
+            (&front, &api),
+            (&api, &front),
+            (&front, &search),
+        ];
+        let linked = |target| linked_by_hints(target, hints.into_iter());
+        assert_eq!(linked(&reports), [&reports, &db, &api, &front].into());
+        assert_eq!(linked(&search), [&search, &api, &front].into());
+    }
 }

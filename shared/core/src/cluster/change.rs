@@ -83,6 +83,9 @@ pub struct Suspect {
     /// path, the time and the symptom fit.
     #[serde(default)]
     pub is_certain: bool,
+    /// True if only a name in the failing workload's settings leads to the change, and no call.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_hinted: bool,
     pub way_back: WayBack,
     /// The controller or CronJob that made this change again after it was taken back.
     pub repeated_by: Option<String>,

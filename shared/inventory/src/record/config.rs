@@ -1,8 +1,9 @@
-//! `ConfigMap` objects, and the sources from which pods read their configuration. Only names and
-//! times are kept, never content.
+//! `ConfigMap` objects, and the sources from which pods read their configuration. Only names,
+//! times and hashes are kept, never content.
 
 use super::{Record, creation_time};
 use crate::fields::{array_at, str_at, timestamp_at};
+use crate::wiring::ConfigHosts;
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -12,6 +13,7 @@ pub struct ConfigMap {
     pub created: Timestamp,
     /// The time of the last change of the content.
     pub changed: Timestamp,
+    pub(crate) hosts: ConfigHosts,
 }
 
 impl Record for ConfigMap {
@@ -33,6 +35,7 @@ impl Record for ConfigMap {
         Self {
             created,
             changed: changed.unwrap_or(created),
+            hosts: ConfigHosts::read(object),
         }
     }
 }

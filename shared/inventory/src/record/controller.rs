@@ -3,6 +3,7 @@
 
 use super::{ConfigSources, FieldWrite, Owner, Record, creation_time, template_images};
 use crate::fields::{Condition, bool_at, status_condition, str_at, string_map_at, u32_at};
+use crate::wiring::TemplateWiring;
 use picket_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ pub struct Controller {
     pub images: Vec<String>,
     pub template_labels: BTreeMap<String, String>,
     pub config: ConfigSources,
+    pub(crate) wiring: TemplateWiring,
 }
 
 impl Record for Controller {
@@ -57,6 +59,7 @@ impl Record for Controller {
             replica_failure: status_condition(object, "ReplicaFailure"),
             images: template_images(object, "/spec/template/spec"),
             template_labels: string_map_at(object, "/spec/template/metadata/labels"),
+            wiring: TemplateWiring::read(object),
             config: ConfigSources::read(&object["spec"]["template"]["spec"]),
         }
     }

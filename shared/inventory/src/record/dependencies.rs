@@ -90,6 +90,7 @@ pub struct Service {
     pub selector: BTreeMap<String, String>,
     /// Without what only its slices show.
     pub addresses: ServiceAddresses,
+    pub(crate) has_store_port: bool,
 }
 
 impl Record for Service {
@@ -104,6 +105,7 @@ impl Record for Service {
             created: creation_time(object),
             selector,
             addresses: addresses::of_service(object),
+            has_store_port: crate::wiring::has_store_port(&object["spec"]),
         }
     }
 }

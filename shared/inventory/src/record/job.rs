@@ -4,6 +4,7 @@ use super::{FieldWrite, Owner, Record, creation_time};
 use crate::Kind;
 use crate::fields::{Condition, bool_at, status_condition, str_at, timestamp_at, u32_at};
 use crate::schedule::longest_pause_ms;
+use crate::wiring::TemplateWiring;
 use picket_core::time::Timestamp;
 use serde_json::Value;
 
@@ -11,6 +12,7 @@ use serde_json::Value;
 pub struct Job {
     pub owner: Option<Owner>,
     pub created: Timestamp,
+    pub started: Option<Timestamp>,
     pub active: u32,
     pub succeeded: u32,
     /// Number of failed pods. The Job may still retry.
@@ -22,6 +24,7 @@ pub struct Job {
     pub suspended: bool,
     /// Whether the Job is a Helm or Argo CD hook, or is named like a migration.
     pub is_release_step: bool,
+    pub(crate) wiring: TemplateWiring,
 }
 
 impl Job {
@@ -40,6 +43,7 @@ impl Record for Job {
         Self {
             owner: Owner::read(object),
             created: creation_time(object),
+            started: timestamp_at(object, "/status/startTime"),
             active: u32_at(object, "/status/active").unwrap_or(0),
             succeeded: u32_at(object, "/status/succeeded").unwrap_or(0),
             failed: u32_at(object, "/status/failed").unwrap_or(0),
@@ -48,6 +52,7 @@ impl Record for Job {
             completed: complete.and_then(|condition| condition.since),
             suspended: bool_at(object, "/spec/suspend"),
             is_release_step: is_release_step(object),
+            wiring: TemplateWiring::read(object),
         }
     }
 }

@@ -259,6 +259,7 @@ impl Candidate<'_> {
                 fit.why
             },
             is_certain: fit.support == Support::Certain,
+            is_hinted: false,
         }
     }
 }
@@ -289,6 +290,34 @@ pub fn find_suspects(inventory: &Inventory, failing: &FailingWorkload) -> Vec<Su
     found.retain(|one| !one.is_over);
     let best = found.into_iter().take(SUSPECTS_MAX);
     best.map(|one| bounded(one.into_suspect(&past))).collect()
+}
+
+/// Like [`find_suspects`]. If none of the workload's calls is known, it also follows the Services
+/// that the workload names. Those may never be called, so they prove nothing and clear no suspect.
+#[must_use]
+pub fn find_suspects_with_hints(inventory: &Inventory, failing: &FailingWorkload) -> Vec<Suspect> {
+    let mut found = find_suspects(inventory, failing);
+    let has_calls = !failing.callees.is_empty() || !failing.hosts.is_empty();
+    if has_calls || found.iter().any(|one| one.is_certain) {
+        return found;
+    }
+    let hosts = inventory.hinted_hosts(&failing.workload);
+    if hosts.is_empty() {
+        return found;
+    }
+    let hinted = FailingWorkload {
+        hosts,
+        ..failing.clone()
+    };
+    for (rank, mut suspect) in find_suspects(inventory, &hinted).into_iter().enumerate() {
+        let ObjectChange { object, at, .. } = &suspect.change;
+        let is_same = |one: &Suspect| one.change.object == *object && one.change.at == *at;
+        if found.len() < SUSPECTS_MAX && !found.iter().any(is_same) {
+            (suspect.is_certain, suspect.is_hinted) = (false, true);
+            found.insert(rank.min(found.len()), suspect);
+        }
+    }
+    found
 }
 
 /// Leaves out what makes a suspect too large: long values, then further fields, and a long command

@@ -36,6 +36,7 @@ pub fn edited_service(workload: &str) -> Suspect {
         workload: id(workload),
         why: String::new(),
         is_certain: true,
+        is_hinted: false,
         repeated_by: None,
     }
 }

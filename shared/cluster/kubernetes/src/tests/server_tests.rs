@@ -204,6 +204,9 @@ async fn watches_and_lists_agree() {
             .await
             .unwrap();
     }
+    let (reserved, targets) = (BTreeMap::new(), BTreeSet::new());
+    let all = followed.read(&reserved, &targets).await.unwrap();
+    assert!(all.iter().all(|(.., readings)| readings.wiring.is_some()));
 }
 
 async fn read(
@@ -213,7 +216,11 @@ async fn read(
     let services = reader.read(&BTreeMap::new(), targets).await.unwrap();
     services
         .into_iter()
-        .map(|(service, facts, readings)| (service, (facts, readings)))
+        .map(|(service, facts, mut readings)| {
+            // It comes from the inventory, which the plain reader does not have.
+            readings.wiring = None;
+            (service, (facts, readings))
+        })
         .collect()
 }
 

@@ -12,7 +12,7 @@ use picket_core::change::Suspect;
 use picket_core::ids::{ClusterName, EntryId};
 use picket_core::time::{Clock, Timestamp};
 use picket_core::workload_names::WorkloadNames;
-use picket_inventory::suspects::{FailingWorkload, find_suspects};
+use picket_inventory::suspects::{FailingWorkload, find_suspects_with_hints};
 use picket_inventory::{
     FindProblems, History, Inventory, InventoryUpdate, KindAccess, LiveInventory, NamespacedName,
     Problem,
@@ -263,7 +263,7 @@ impl ClusterMirror {
     }
 
     pub fn blind_spots(&self) -> Vec<BlindSpot> {
-        let mut spots = Vec::new();
+        let mut spots = Vec::from_iter(self.view.inventory.wiring_blind_spot());
         if let Some(why) = self.view.connection_error() {
             spots.push(BlindSpot::new(
                 "cluster_api",
@@ -295,7 +295,7 @@ impl ClusterMirror {
     }
 
     pub fn suspects(&self, failing: &FailingWorkload) -> Vec<Suspect> {
-        find_suspects(&self.view.inventory, failing)
+        find_suspects_with_hints(&self.view.inventory, failing)
     }
 
     /// Returns the names of the workloads, Services and nodes, or `None` until the cluster was read
@@ -382,11 +382,15 @@ impl ClusterMirror {
         for (service, _, readings) in &mut found {
             readings.circumstances.drain = drains.remove(service);
         }
-        self.add_release_jobs(&mut found);
+        self.add_jobs_and_wiring(&mut found);
         found
     }
 
-    pub fn add_release_jobs(&self, services: &mut [ServiceState]) {
+    pub fn add_jobs_and_wiring(&self, services: &mut [ServiceState]) {
+        let all = services
+            .iter_mut()
+            .map(|(id, _, readings)| (&*id, readings));
+        self.view.inventory.add_wiring(all);
         let jobs = self.view.inventory.release_jobs();
         for (service, _, readings) in services {
             let job = jobs.get(service.namespace.as_str());
