@@ -8,6 +8,8 @@ permit (principal == Picket::Agent::"sre", action, resource);
 forbid (principal, action == Picket::Action::"rollout_restart", resource)
 when { resource.foreign_rollout };
 
+// A mitigation is never certain, and a person always decides on it.
 @id("what-cannot-be-taken-back-needs-certainty")
 forbid (principal, action, resource)
-when { !context.reversible && resource.tier == 1 && context.confidence < 90 };
+when { !context.reversible && resource.tier == 1 && context.confidence < 90 }
+unless { context.cause == "mitigation" };

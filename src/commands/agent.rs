@@ -122,9 +122,16 @@ fn phase_of(status: &CoordinatorStatus, agent: AgentKind) -> Phase {
 fn describe_remedies(manifest: &AgentManifest) -> String {
     let kinds: BTreeSet<_> = manifest.causes.values().flatten().collect();
     let names: Vec<_> = kinds.iter().map(|kind| kind.as_str()).collect();
-    match names.as_slice() {
-        [] => "nothing".to_owned(),
-        names => names.join(", "),
+    let mitigations: Vec<_> = manifest
+        .mitigations
+        .iter()
+        .map(|kind| kind.as_str())
+        .collect();
+    match (names.join(", ").as_str(), mitigations.join(", ").as_str()) {
+        ("", "") => "nothing".to_owned(),
+        (names, "") => names.to_owned(),
+        ("", mitigations) => format!("as mitigations: {mitigations}"),
+        (names, mitigations) => format!("{names}; as mitigations: {mitigations}"),
     }
 }
 

@@ -157,6 +157,9 @@ pub async fn run(wiring: &Wiring, command: &PhaseCommand) -> anyhow::Result<()> 
                 if let Some(record) = view.state.models {
                     println!("{agent}'s proposals by models: {record}");
                 }
+                if let Some(record) = view.state.mitigations {
+                    println!("{agent}'s mitigations: {record}");
+                }
                 for (cluster, grant) in &view.state.assist_in {
                     let why = super::role::on_one_line(&grant.why);
                     println!(

@@ -3,6 +3,7 @@
 
 use picket_core::facts::ClusterFacts;
 use picket_core::limits::{self, LimitRules, ReservedBudget, RolloutCost, Violation, Wording};
+use picket_core::mitigation::MITIGATION;
 use picket_core::ports::SafetyPolicyEngine;
 use picket_core::proposal::Proposal;
 use picket_core::time::Timestamp;
@@ -40,9 +41,12 @@ impl SafetyPolicyEngine for AgentPolicyCheck {
             let none = ReservedBudget::default();
             broken.extend(limits::check_share(&self.rules, facts, action, cost, &none));
         }
+        let is_mitigation = proposal.cause == MITIGATION;
         broken
             .into_iter()
-            .filter(|violation| !limits::is_left_to_approver(violation.rule, proposal, known))
+            .filter(|violation| {
+                !limits::is_left_to_approver(violation.rule, proposal, is_mitigation, known)
+            })
             .map(|violation| violation.with_setting_name(action.kind(), Wording::Current))
             .collect()
     }
@@ -116,6 +120,15 @@ mod tests {
             violated_rules(|_, known| known.protected = true),
             [LimitRule::Protected]
         );
+    }
+
+    #[test]
+    fn leaves_low_confidence_of_a_mitigation_to_the_approver() {
+        let rules = violated_rules(|proposal, known| {
+            (proposal.cause, proposal.confidence) = (MITIGATION, 0.3);
+            known.protected = true;
+        });
+        assert_eq!(rules, [LimitRule::Protected]);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use crate::causes::CauseProfile;
 use crate::knowledge::Runbook;
 use crate::{Check, UsageCheck};
-use picket_core::action::Action;
+use picket_core::action::{Action, RemediationKind};
 use picket_core::finding::Weights;
 use picket_core::finding_record::{FindingAcceptance, FindingRecord};
 use picket_core::ids::{AgentKind, ClusterName};
@@ -52,6 +52,9 @@ pub struct AgentProfile {
     pub priority: PriorityClass,
     /// The causes that the agent handles.
     pub causes: &'static [CauseProfile],
+    /// The actions that the agent may offer for harm without a known cause, out of
+    /// [`picket_core::manifest::MITIGATION_KINDS`]. They always need approval.
+    pub mitigations: &'static [RemediationKind],
     /// The agent proposes only remedies that a runbook supports.
     pub runbooks: &'static [Runbook],
     /// Cedar rules for the agent, as a starting point for the user's own.
@@ -79,6 +82,7 @@ impl AgentProfile {
             patient: matches!(priority, PriorityClass::Savings),
             priority,
             causes: &[],
+            mitigations: &[],
             runbooks: &[],
             rules: "",
             settings: &[],

@@ -8,7 +8,7 @@ mod releases;
 
 use picket_agent_runtime::AgentProfile;
 use picket_core::ids::AgentKind;
-use picket_core::manifest::PriorityClass;
+use picket_core::manifest::{MITIGATION_KINDS, PriorityClass};
 
 #[must_use]
 pub fn profile() -> AgentProfile {
@@ -16,6 +16,7 @@ pub fn profile() -> AgentProfile {
         checks: checks::ALL,
         problems: &[problem::find_all_problems],
         causes: causes::ALL,
+        mitigations: MITIGATION_KINDS,
         runbooks: RUNBOOKS,
         rules: include_str!("../rules.cedar"),
         ..AgentProfile::new(AgentKind::Sre, PriorityClass::Repair)

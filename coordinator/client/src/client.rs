@@ -16,6 +16,7 @@ use picket_core::coordination::{
 use picket_core::ids::{EntryId, Principal, RequestId};
 use picket_core::limits::{LimitRule, Violation};
 use picket_core::membership::MemberRequest;
+use picket_core::mitigation::MITIGATION;
 use picket_core::permit::Permit;
 use picket_core::policy::Policy;
 use picket_core::ports::{Coordinator, PortError, PortResult};
@@ -514,6 +515,9 @@ impl CoordinatorClient {
 impl Coordinator for CoordinatorClient {
     async fn submit(&self, request_id: RequestId, command: Command) -> PortResult<Answer> {
         let command = match command {
+            Command::Propose { proposal } if proposal.cause == MITIGATION => {
+                Command::ProposeMitigation { proposal }
+            }
             Command::Propose { proposal } if proposal.model.is_some() => {
                 Command::ProposeForModel { proposal }
             }
@@ -537,9 +541,12 @@ impl Coordinator for CoordinatorClient {
             text: text.into(),
         };
         match (self.call(&call).await, &request.command) {
-            // A group below rule level 13 rejects the request. The agent must then turn to a
+            // A group below the command's rule level rejects it. The agent must then turn to a
             // person, as after any refusal, and not try again.
-            (Err(PortError::Refused { why, .. }), Command::ProposeForModel { .. }) => {
+            (
+                Err(PortError::Refused { why, .. }),
+                Command::ProposeForModel { .. } | Command::ProposeMitigation { .. },
+            ) => {
                 let violations = vec![Violation::new(LimitRule::NotAllowed, None, why)];
                 Ok(Answer::Refused { violations })
             }

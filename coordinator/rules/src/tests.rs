@@ -230,6 +230,15 @@ fn default_rules_forbid_expected_actions() {
         ["what-cannot-be-taken-back-needs-certainty"]
     );
     assert_eq!(
+        by(AgentKind::Sre, |q| RuleQuestion {
+            kind: K::RolloutRestart,
+            cause: picket_core::mitigation::MITIGATION,
+            confidence: 0.3,
+            ..q
+        }),
+        ["sre-may-act"]
+    );
+    assert_eq!(
         by(AgentKind::FinOps, |q| RuleQuestion {
             kind: K::Scale,
             at: q.at.plus_ms(8 * 3_600_000),

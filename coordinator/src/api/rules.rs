@@ -56,7 +56,9 @@ impl RuleCache {
             Command::RegisterAgent { manifest } => RuleSet::parse(&manifest.rules, 0)
                 .map(|_| encoded.clone())
                 .map_err(|e| Problem::bad_request("manifest", format!("`rules`: {e}"))),
-            Command::Propose { proposal } | Command::ProposeForModel { proposal } => {
+            Command::Propose { proposal }
+            | Command::ProposeForModel { proposal }
+            | Command::ProposeMitigation { proposal } => {
                 let command = Command::ProposeRuled {
                     proposal: proposal.clone(),
                     ruled: Box::new(self.evaluate_proposal(machine, proposal)),

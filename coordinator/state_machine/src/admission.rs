@@ -7,13 +7,13 @@ use crate::planted::{Fault, is_planted};
 use crate::state::State;
 use crate::{
     agent_limits, budget, confinement, containment, cooldown, facts, first_cluster, guard,
-    history_limits, phase, restore_gate,
+    history_limits, mitigation, phase, restore_gate,
 };
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
 use picket_core::limits::{
-    LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown, check_target,
-    cost_pods, is_left_to_approver,
+    LimitRule, RolloutCost, Violation, check_age, check_confidence, check_cooldown,
+    check_mitigation, check_target, cost_pods, is_left_to_approver,
 };
 use picket_core::phase::Phase;
 use picket_core::severity::{Severity, assess_severity};
@@ -120,7 +120,9 @@ pub(crate) fn waived_violations(state: &State, entry: &Entry) -> Vec<Violation> 
 fn is_waived_by_approval(state: &State, entry: &Entry, violation: &Violation) -> bool {
     let proposal = &entry.view.proposal;
     let known = facts::of_service(state, &proposal.action.service);
-    state.rule_level() >= RuleLevel::SIXTH && is_left_to_approver(violation.rule, proposal, known)
+    let is_mitigation = mitigation::is_mitigation(state, proposal);
+    state.rule_level() >= RuleLevel::SIXTH
+        && is_left_to_approver(violation.rule, proposal, is_mitigation, known)
 }
 
 fn named_violations(state: &State, entry: &Entry) -> Vec<Violation> {
@@ -188,6 +190,9 @@ fn check_limits(state: &State, entry: &Entry) -> Vec<Violation> {
             Some(Invariant::I12),
             why,
         ));
+    } else if mitigation::is_mitigation(state, proposal) {
+        let known = facts::of_service(state, &action.service);
+        broken.extend(check_mitigation(action, known));
     }
     broken.extend(check_confidence(
         rules,

@@ -130,6 +130,7 @@ const fn needs_fencing_token(command: &Command) -> bool {
         command,
         Command::Propose { .. }
             | Command::ProposeForModel { .. }
+            | Command::ProposeMitigation { .. }
             | Command::ProposeRuled { .. }
             | Command::Register
             | Command::ShareClusters { .. }
@@ -141,9 +142,9 @@ const fn needs_fencing_token(command: &Command) -> bool {
 pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Reply {
     let who = &attributed.principal;
     match &attributed.request.command {
-        Command::Propose { proposal } | Command::ProposeForModel { proposal } => {
-            propose::propose(state, proposal, None)
-        }
+        Command::Propose { proposal }
+        | Command::ProposeForModel { proposal }
+        | Command::ProposeMitigation { proposal } => propose::propose(state, proposal, None),
         Command::ProposeRuled { proposal, ruled } => propose::propose(state, proposal, Some(ruled)),
         Command::Refresh {
             entry,
@@ -270,6 +271,7 @@ pub(crate) fn dispatch(state: &mut State, attributed: &AttributedRequest) -> Rep
 /// Switches to a newer version of the state machine's logic, starting with the next command. The
 /// level never decreases.
 pub(crate) fn raise_rule_level(state: &mut State, level: u16) -> Reply {
+    registry::upgrade_manifests(state, RuleLevel(level));
     state.rule_level = state.rule_level.max(RuleLevel(level));
     Reply::Done
 }

@@ -27,6 +27,7 @@ pub(crate) fn authorize(
     match command {
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeMitigation { proposal }
         | Command::ProposeRuled { proposal, .. } => match who {
             Principal::Agent(kind) if *kind == proposal.agent => Ok(()),
             _ => refuse(Principal::Agent(proposal.agent).into()),

@@ -6,7 +6,8 @@ use crate::planted::{Fault, is_planted};
 use crate::reply::Reply;
 use crate::state::State;
 use crate::{
-    admission, authority, budget, containment, facts, fences, guard, history_limits, ledger, phase,
+    admission, authority, budget, containment, facts, fences, guard, history_limits, ledger,
+    mitigation, phase,
 };
 use picket_core::action::Digest;
 use picket_core::claim::{ClaimBody, ClaimRequest};
@@ -85,6 +86,7 @@ pub(crate) fn claim_permit(state: &mut State, claim: &ClaimRequest) -> Reply {
         Ok(_) => {
             history_limits::record_claim(state, &claim.entry);
             guard::count_unapproved_protected_claim(state, &claim.entry);
+            mitigation::count_unapproved_claim(state, &claim.entry);
             budget::record_reservation(state, &claim.entry);
             let (entry, digest, actuator_epoch) = (
                 claim.entry.clone(),

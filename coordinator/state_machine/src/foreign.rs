@@ -4,6 +4,7 @@
 use crate::phase::{self, DiagnosisVerdict, IncidentCountResult};
 use crate::reply::Reply;
 use crate::state::State;
+use crate::track_record::TrackRecord;
 use crate::{authority, bounds, confinement, grade, lasting, ledger, sample};
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::EntryId;
@@ -50,7 +51,7 @@ pub(crate) fn record_manual_change_evidence(
         diagnosed: true,
         stated: None,
         correct: evidence.agrees,
-        by_model: proposal.model.is_some(),
+        record: TrackRecord::of_proposal(state, proposal),
     };
     if !confinement::is_confined(state, entry.cluster()) {
         if matches!(

@@ -5,6 +5,7 @@
 use crate::data::phases::WatchedSaving;
 use crate::phase::{self, DiagnosisVerdict};
 use crate::state::State;
+use crate::track_record::TrackRecord;
 use crate::{confinement, facts};
 use picket_core::cause::Cause;
 use picket_core::ids::EntryId;
@@ -78,7 +79,7 @@ pub(crate) fn count_due(state: &mut State) {
                 diagnosed: true,
                 stated: None,
                 correct: !due.has_failed,
-                by_model: false,
+                record: TrackRecord::Diagnoses,
             };
             let _ = phase::count_judged_incident(state, judged);
         }

@@ -76,14 +76,18 @@ impl RuleLevel {
     pub const SEVENTEENTH: Self = Self(17);
     /// The replicas of an agent share the clusters, and one that has lost its lease is fenced.
     pub const EIGHTEENTH: Self = Self(18);
+    /// A proposal can be a mitigation, which needs approval and counts in a record of its own.
+    /// Manifests list the permitted ones, and the built-in SRE agent has all.
+    pub const MITIGATIONS: Self = Self(19);
     /// The newest level that this program knows.
-    pub const NEWEST: Self = Self::EIGHTEENTH;
+    pub const NEWEST: Self = Self::MITIGATIONS;
 
     /// Returns the lowest level at which every node can parse this command and its sender. Below
     /// that level, the command must not enter the log.
     #[must_use]
     pub fn required_for(sender: &Principal, command: &Command) -> Self {
         match command {
+            _ if names_mitigation(command) => Self::MITIGATIONS,
             Command::ShareClusters { .. } => Self::EIGHTEENTH,
             _ if names_own_gate_or_restoring(command) => Self::SEVENTEENTH,
             Command::Note { .. } => Self::SIXTEENTH,
@@ -175,10 +179,21 @@ pub(crate) fn names_own_gate_or_restoring(command: &Command) -> bool {
     }
 }
 
+/// Returns true if a node without mitigations could not parse the command, or would ignore a part.
+/// In other commands, such a node takes `mitigation` for a cause, which a manifest must list.
+pub(crate) fn names_mitigation(command: &Command) -> bool {
+    match command {
+        Command::ProposeMitigation { .. } => true,
+        Command::RegisterAgent { manifest } => !manifest.mitigations.is_empty(),
+        _ => false,
+    }
+}
+
 fn names_remedy(command: &Command, kind: RemediationKind) -> bool {
     match command {
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeMitigation { proposal }
         | Command::ProposeRuled { proposal, .. } => proposal.action.kind() == kind,
         Command::UploadJournal { acts, .. } => acts
             .iter()

@@ -42,6 +42,7 @@ mod lease;
 mod ledger;
 mod level;
 mod members;
+mod mitigation;
 mod model_proposal;
 mod obstacles;
 mod permission;
@@ -69,6 +70,7 @@ mod taken;
 #[cfg(test)]
 mod tests;
 mod token;
+mod track_record;
 mod undo;
 mod undo_budget;
 mod validation;

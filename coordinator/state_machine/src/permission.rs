@@ -86,6 +86,7 @@ pub(crate) fn needed_for(state: &State, command: &Command) -> Option<Need> {
         Command::ForgetAnswers { .. }
         | Command::Propose { .. }
         | Command::ProposeForModel { .. }
+        | Command::ProposeMitigation { .. }
         | Command::ProposeRuled { .. }
         | Command::Refresh { .. }
         | Command::Withdraw { .. }

@@ -7,7 +7,8 @@ use crate::entry::Entry;
 use crate::level::RuleLevel;
 use crate::reply::Reply;
 use crate::state::State;
-use crate::{authority, bounds, cluster_cap, confinement, ledger, model_proposal, sample, taken};
+use crate::track_record::TrackRecord;
+use crate::{authority, bounds, cluster_cap, confinement, ledger, sample, taken};
 use picket_core::ids::{AgentKind, EntryId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::LedgerEvent;
@@ -195,8 +196,7 @@ pub(crate) struct DiagnosisVerdict<'a> {
     pub diagnosed: bool,
     pub stated: Option<f64>,
     pub correct: bool,
-    /// True if a language model named the cause.
-    pub by_model: bool,
+    pub record: TrackRecord,
 }
 
 pub(crate) enum IncidentCountResult {
@@ -219,10 +219,10 @@ pub(crate) fn count_judged_incident(
         diagnosed,
         stated,
         correct,
-        by_model,
+        record,
     } = judgement;
     let now = state.now();
-    let prefix = if by_model { "model:" } else { "" };
+    let prefix = record.key_prefix();
     let key = format!("{prefix}{agent}/{episode}");
     let episode_ms = state.settings.episode_ms;
     if state
@@ -241,13 +241,15 @@ pub(crate) fn count_judged_incident(
     }
     state.phases.episodes.insert(key, now);
     let known = state.phases.by_agent.entry(agent).or_default();
-    known.first_at.get_or_insert(now);
-    known.last_at = Some(now);
-    if by_model {
-        let record = known.models.get_or_insert_default();
-        record.episodes += 1;
-        record.correct += u32::from(correct);
-        // The agent abstained, so its own record is what it would be without a model.
+    // A promotion requires days of evidence, and mitigations must not supply them.
+    if record != TrackRecord::Mitigations {
+        known.first_at.get_or_insert(now);
+        known.last_at = Some(now);
+    }
+    if let Some(counts) = record.separate_counts(known) {
+        counts.episodes += 1;
+        counts.correct += u32::from(correct);
+        // The agent named no cause, so its coverage is what it would be without this proposal.
         known.abstained += 1;
     } else if diagnosed {
         known.episodes += 1;
@@ -297,7 +299,7 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
         diagnosed: judgement.diagnosed,
         stated: judgement.stated,
         correct: judgement.correct,
-        by_model: model_proposal::is_judged_by(state, judgement),
+        record: TrackRecord::of_verdict(state, judgement),
     };
     match count_judged_incident(state, judged) {
         IncidentCountResult::Yes | IncidentCountResult::Already => {
@@ -321,15 +323,17 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
         return;
     };
     let (agent, cluster) = (entry.agent(), entry.cluster().clone());
-    let by_model = entry.view.proposal.model.is_some();
+    let record = TrackRecord::of_proposal(state, &entry.view.proposal);
     if confinement::is_confined(state, &cluster) {
         let why = format!("{id} made {} worse", entry.view.work.action().service);
         cluster_cap::lower_after_regression(state, &cluster, why);
         return;
     }
-    if by_model {
-        let known = state.phases.by_agent.entry(agent).or_default();
-        known.models.get_or_insert_default().regressed += 1;
+    if record != TrackRecord::Diagnoses
+        && let Some(counts) =
+            record.separate_counts(state.phases.by_agent.entry(agent).or_default())
+    {
+        counts.regressed += 1;
     }
     // If the table of judged incidents is full, the regression is not counted here. The action
     // pages an operator, who judges it.
@@ -343,7 +347,7 @@ pub(crate) fn count_regression(state: &mut State, id: &EntryId) {
             diagnosed: true,
             stated: None,
             correct: false,
-            by_model: false,
+            record: TrackRecord::Diagnoses,
         },
     );
 }
@@ -403,7 +407,7 @@ pub(crate) fn expire_unjudged_diagnoses(state: &mut State) {
             diagnosed: true,
             stated: None,
             correct: false,
-            by_model: false,
+            record: TrackRecord::Diagnoses,
         };
         let _ = count_judged_incident(state, judged);
     }

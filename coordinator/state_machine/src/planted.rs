@@ -96,11 +96,13 @@ pub enum Fault {
     OfferOnlyAtProposal,
     /// A model's proposal needs no more approval than the agent's own.
     ModelTrusted,
+    /// A mitigation needs no more approval than the remedy for a known cause.
+    MitigationTrusted,
 }
 
 #[cfg(feature = "planted-faults")]
 impl Fault {
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::TokenOfThisNode,
         Self::ClockOfThisNode,
         Self::AnswersNotInSnapshot,
@@ -134,6 +136,7 @@ impl Fault {
         Self::HoldOnlyAtProposal,
         Self::OfferOnlyAtProposal,
         Self::ModelTrusted,
+        Self::MitigationTrusted,
     ];
 }
 

@@ -35,6 +35,11 @@ static BUILT_IN_FROM_TWELFTH: LazyLock<[Option<AgentManifest>; 3]> = LazyLock::n
         .clone()
         .map(|one| one.map(with_revert_change))
 });
+static BUILT_IN_WITH_MITIGATIONS: LazyLock<[Option<AgentManifest>; 3]> = LazyLock::new(|| {
+    BUILT_IN_FROM_TWELFTH
+        .clone()
+        .map(|one| one.map(AgentManifest::with_built_in_mitigations))
+});
 
 impl State {
     /// Returns the manifests in force, those of the built-in agents first.
@@ -53,8 +58,10 @@ impl State {
             &BUILT_IN_FROM_TENTH
         } else if self.rule_level() < RuleLevel::TWELFTH {
             &BUILT_IN_FROM_ELEVENTH
-        } else {
+        } else if self.rule_level() < RuleLevel::MITIGATIONS {
             &BUILT_IN_FROM_TWELFTH
+        } else {
+            &BUILT_IN_WITH_MITIGATIONS
         };
         let built_in = || all.iter().flatten().find(|one| one.name == agent);
         self.registered.get(&agent).or_else(built_in)
@@ -70,6 +77,17 @@ impl State {
     pub(crate) fn is_for_incident(&self, entry: &Entry, agent: AgentKind, id: &IncidentId) -> bool {
         entry.view.proposal.incident == *id
             && (entry.agent() == agent || self.rule_level() < RuleLevel::SEVENTH)
+    }
+}
+
+/// Adds the mitigations to a stored manifest of the SRE agent when the group reaches their level,
+/// because they replace offers that it made under its causes. A later manifest can leave them out.
+pub(crate) fn upgrade_manifests(state: &mut State, to: RuleLevel) {
+    if state.rule_level() < RuleLevel::MITIGATIONS
+        && to >= RuleLevel::MITIGATIONS
+        && let Some(stored) = state.registered.get_mut(&AgentKind::Sre)
+    {
+        *stored = stored.clone().with_built_in_mitigations();
     }
 }
 
@@ -102,6 +120,7 @@ pub(crate) fn is_needed_for(sender: &Principal, command: &Command) -> bool {
         Command::RegisterAgent { .. } => true,
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeMitigation { proposal }
         | Command::ProposeRuled { proposal, .. } => is_new(proposal),
         Command::UploadJournal { acts, .. } => acts.iter().any(|act| is_new(&act.proposal)),
         Command::ReportViolation { agent, .. } => agent.is_some_and(|agent| !agent.is_built_in()),

@@ -3,6 +3,7 @@
 
 use crate::data::phases::PendingJudgement;
 use crate::state::State;
+use crate::track_record::TrackRecord;
 use picket_core::action::Digest;
 use picket_core::ids::{AgentKind, IncidentId};
 use picket_core::phase::JudgementDue;
@@ -26,10 +27,9 @@ fn is_sampled(incident: &IncidentId, one_in: u32) -> bool {
 /// Queues a proposal's diagnosis for judgement, if its incident is in the sample.
 pub(crate) fn queue_if_sampled(state: &mut State, proposal: &Proposal) {
     let incident = &proposal.incident;
-    // Neither a replayed incident nor a model's cause counts towards the agent's accuracy, so they
-    // need no verdict.
+    // What does not count towards the agent's accuracy needs no verdict.
     if proposal.replay
-        || proposal.model.is_some()
+        || TrackRecord::of_proposal(state, proposal) != TrackRecord::Diagnoses
         || !is_sampled(incident, state.settings.judge_one_in)
         || state.phases.sample.0.len() >= PENDING_JUDGEMENTS_MAX
     {

@@ -26,6 +26,7 @@ mod lease_queue;
 mod leases;
 mod lowered_gate;
 mod members;
+mod mitigations;
 mod model_proposals;
 mod offers;
 mod oversight;

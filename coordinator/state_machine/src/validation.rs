@@ -1,8 +1,8 @@
 //! Checks the sizes and numbers in a command before any other code uses it.
 
 use crate::level::{
-    RuleLevel, names_hold_or_containment, names_model, names_own_gate_or_restoring, names_revert,
-    names_set_requests,
+    RuleLevel, names_hold_or_containment, names_mitigation, names_model,
+    names_own_gate_or_restoring, names_revert, names_set_requests,
 };
 use crate::{bounds, claim};
 use picket_core::access::{AccessChange, check_name};
@@ -15,6 +15,7 @@ use picket_core::hold::HOLD_DAYS_MAX;
 use picket_core::ids::{ClusterName, RequestId, ServiceId};
 use picket_core::limits::{LimitRule, Message, Violation, Wording};
 use picket_core::membership::MemberChange;
+use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::{Receipt, Report};
 use picket_core::policy::POLICY_BYTES_MAX;
 use picket_core::proposal::{Proposal, Work};
@@ -85,6 +86,13 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
             let why = Wording::Current.autonomy_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
         }
+        _ if level < RuleLevel::MITIGATIONS && names_mitigation(command) => {
+            let why = Wording::Current.mitigations_not_in_force();
+            Err(Violation::new(LimitRule::NotAllowed, None, why))
+        }
+        Command::ProposeMitigation { proposal } if proposal.cause != MITIGATION => Err(
+            malformed_request(wording.mitigation_with_cause(proposal.cause)),
+        ),
         Command::ShareClusters { .. } if level < RuleLevel::EIGHTEENTH => {
             let why = Wording::Current.sharing_not_in_force();
             Err(Violation::new(LimitRule::NotAllowed, None, why))
@@ -130,6 +138,7 @@ pub(crate) fn check_command(command: &Command, level: RuleLevel) -> Result<(), V
         }
         Command::Propose { proposal }
         | Command::ProposeForModel { proposal }
+        | Command::ProposeMitigation { proposal }
         | Command::ProposeRuled { proposal, .. } => check_proposal(proposal, level),
         Command::PostFacts { facts } => check_facts(facts, wording),
         Command::PostChanges { gone, .. } if gone.len() > SERVICES_MAX => Err(

@@ -1,4 +1,4 @@
-//! The invariants: I1-I11 and I13 with the numbers of `picket_core::invariants`,
+//! The invariants: I1-I13 with the numbers of `picket_core::invariants`,
 //! and four without a number.
 
 /// An invariant of the protocol.
@@ -16,6 +16,7 @@ pub enum Invariant {
     I9,
     I10,
     I11,
+    I12,
     I13,
     Stop,
     Undo,
@@ -24,9 +25,7 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// All invariants in the model. I12 (output of a language model is validated before use) is
-    /// missing, because it is about content, not about the order of steps.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::I1,
         Self::I2,
         Self::I3,
@@ -38,6 +37,7 @@ impl Invariant {
         Self::I9,
         Self::I10,
         Self::I11,
+        Self::I12,
         Self::I13,
         Self::Stop,
         Self::Undo,
@@ -60,6 +60,7 @@ impl Invariant {
             "I9",
             "I10",
             "I11",
+            "I12",
             "I13",
             "STOP",
             "UNDO",
@@ -110,6 +111,7 @@ impl Invariant {
             Self::I11 => {
                 "no claim on evidence or facts that were read longer ago than their time to live"
             }
+            Self::I12 => "no claim of a mitigation without a valid approval",
             Self::I13 => "no claim on a protected workload without a valid approval",
             Self::Stop => {
                 "only a release meant for this STOP lifts it; earlier approvals start nothing; no \
@@ -130,20 +132,20 @@ impl Invariant {
 
 /// The invariants violated on the path to a state.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Violations(u16);
+pub struct Violations(u32);
 
 impl Violations {
     /// Records a violation if `broken` is true.
     pub const fn record_if(&mut self, invariant: Invariant, broken: bool) {
         if broken {
-            self.0 |= 1 << invariant as u16;
+            self.0 |= 1 << invariant as u32;
         }
     }
 
     /// Returns true if the invariant was violated.
     #[must_use]
     pub const fn has(self, invariant: Invariant) -> bool {
-        self.0 & (1 << invariant as u16) != 0
+        self.0 & (1 << invariant as u32) != 0
     }
 
     /// Returns true if no invariant was violated.

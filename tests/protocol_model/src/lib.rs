@@ -43,10 +43,10 @@
 //!
 //! # Invariants
 //!
-//! I1-I11 and I13 have the numbers of `picket_core::invariants`; STOP, UNDO, WITHDRAWN and REVERT
+//! I1-I13 have the numbers of `picket_core::invariants`; STOP, UNDO, WITHDRAWN and REVERT
 //! have none. [`invariant::Invariant::description`] describes what is checked for each. They are checked
-//! against the ground truth ([`truth`]), not against what a process believes. I12 (LLM output is
-//! validated before use) is left out, because it is about content, not about the order of steps. Of
+//! against the ground truth ([`truth`]), not against what a process believes. Of I12, the approval
+//! of mitigations is modelled, but not the validation of a model's output, which is about content. Of
 //! I8, the order "record, then claim" is modelled, but not the hash chain.
 //!
 //! # Left out
@@ -127,6 +127,7 @@
 //! | RetryUnchanged | - | retry | I6 | 9 |
 //! | RetryCurrentEpoch | - | retry | I6 | 14 |
 //! | RevertUnchanged | - | revert | REVERT | 6 |
+//! | MitigationAsks | - | mitigation | I12 | 3 |
 //!
 //! Why some rules are masked:
 //! - *M3* by the target's own token check, which refuses the writes that reading again would allow.

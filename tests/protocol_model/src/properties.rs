@@ -19,7 +19,7 @@ macro_rules! holds {
 #[must_use]
 pub fn all_properties(setup: &Setup) -> Vec<Property<Setup>> {
     let mut properties = holds!(
-        I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I13, Stop, Undo, Withdrawn, Revert
+        I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12, I13, Stop, Undo, Withdrawn, Revert
     );
     properties.extend(setup.witnesses.iter().map(|w| w.property()));
     properties

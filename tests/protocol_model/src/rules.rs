@@ -112,10 +112,12 @@ pub enum Rule {
     /// A revert requires that its target is as the change left it. The read that checks this also
     /// supplies the version for the write.
     RevertUnchanged,
+    /// A mitigation needs approval in every phase and at every severity (I12).
+    MitigationAsks,
 }
 
 impl Rule {
-    pub const ALL: [Self; 44] = [
+    pub const ALL: [Self; 45] = [
         Self::M1,
         Self::M2,
         Self::M3,
@@ -160,6 +162,7 @@ impl Rule {
         Self::ReturnWhenRolledOut,
         Self::UndoWaitsForShare,
         Self::RevertUnchanged,
+        Self::MitigationAsks,
     ];
 }
 

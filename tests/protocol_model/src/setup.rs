@@ -53,6 +53,8 @@ pub struct ActionSpec {
     pub saving: bool,
     /// True if the action takes back the change that left the target's initial content.
     pub reverts: bool,
+    /// True if the action is for harm whose cause is not known.
+    pub mitigates: bool,
     /// The restore epochs in which it can be proposed, as bits.
     pub restore_epochs: u8,
 }
@@ -71,6 +73,7 @@ impl ActionSpec {
         reversible: true,
         saving: false,
         reverts: false,
+        mitigates: false,
         restore_epochs: 3,
     };
 }

@@ -195,6 +195,7 @@ pub const ALL: &[RuleOffCase] = &[
         22,
     ),
     rule_off_case(Rule::RevertUnchanged, &[], c::REVERT, Invariant::Revert, 6),
+    rule_off_case(Rule::MitigationAsks, &[], c::MITIGATION, Invariant::I12, 3),
 ];
 
 impl RuleOffCase {

@@ -19,7 +19,7 @@ fn more_memory(n: usize) -> Proposal {
     memory_limit_proposal(service("shop", n))
 }
 
-fn judge(w: &mut World, id: &EntryId, cause: &str, correct: bool) {
+pub(super) fn judge(w: &mut World, id: &EntryId, cause: &str, correct: bool) {
     let proposal = w.entry(id).proposal;
     let adjudication = Adjudication {
         incident: proposal.incident,

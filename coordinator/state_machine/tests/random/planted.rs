@@ -39,7 +39,7 @@ const NOT_FOUND_BY_RANDOM_RUNS: [Fault; 3] = [
 ];
 
 /// Faults that only the steps for roles, holds and reverts find.
-const FAULTS_OF_ROLES: [Fault; 8] = [
+const FAULTS_OF_ROLES: [Fault; 9] = [
     Fault::RoleScopeIgnored,
     Fault::SecondPersonUnconfirmed,
     Fault::BothApproversInChat,
@@ -48,6 +48,7 @@ const FAULTS_OF_ROLES: [Fault; 8] = [
     Fault::HoldOnlyAtProposal,
     Fault::OfferOnlyAtProposal,
     Fault::ModelTrusted,
+    Fault::MitigationTrusted,
 ];
 
 /// Number of failed actions that opens the circuit breaker, in runs that do not test the breaker.

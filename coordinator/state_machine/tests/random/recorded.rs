@@ -18,6 +18,7 @@ use picket_core::fleet::FleetChange;
 use picket_core::foreign::ForeignEvidence;
 use picket_core::ids::{AgentKind, ClusterName, Principal, ServiceId};
 use picket_core::membership::MemberChange;
+use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Adjudication;
 use picket_core::phase::Phase;
 use picket_core::preview::{Preview, PreviewUpdate};
@@ -157,6 +158,16 @@ fn send_commands_missing_from_random_steps(world: &mut World) {
                     id: "by-model".into(),
                     ..memory_limit_proposal(service("shop", 7))
                 })),
+            },
+        ),
+        (
+            &agent,
+            Command::ProposeMitigation {
+                proposal: Box::new(Proposal {
+                    id: "mitigation".into(),
+                    cause: MITIGATION,
+                    ..restart_proposal(service("shop", 8))
+                }),
             },
         ),
         (&human(), Command::Adjudicate { adjudication }),
@@ -444,6 +455,7 @@ fn recorded_logs_replay_identically_at_every_released_level() {
         (RuleLevel::SIXTEENTH, 43),
         (RuleLevel::SEVENTEENTH, 43),
         (RuleLevel::EIGHTEENTH, 44),
+        (RuleLevel::MITIGATIONS, 45),
     ] {
         let path = recordings_dir().join(format!("level-{}.jsonl.gz", level.0));
         let (reached, said) = replay_recording(&path);

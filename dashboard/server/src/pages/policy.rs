@@ -27,7 +27,6 @@ use picket_dashboard_api::policy::{
 };
 use picket_store::{Decision, PageQuery};
 use serde::Deserialize;
-use std::collections::BTreeSet;
 
 const PREVIEW_DAYS: u32 = 14;
 const LISTED_CHANGES_MAX: usize = 200;
@@ -55,7 +54,7 @@ async fn read_policy(caller: &Caller, name: &str) -> Result<(Policy, AgentManife
 /// Returns the limits that apply to an agent without its own.
 fn defaults(caller: &Caller, policy: &Policy, manifest: &AgentManifest) -> Limits {
     let (limits, gate) = (&policy.limits, &caller.server.settings.gate);
-    let kinds: BTreeSet<_> = manifest.causes.values().flatten().collect();
+    let kinds = manifest.remedies();
     Limits {
         min_confidence: Some(limits.min_confidence),
         min_confidence_irreversible: Some(limits.min_confidence_irreversible),
@@ -71,7 +70,7 @@ fn defaults(caller: &Caller, policy: &Policy, manifest: &AgentManifest) -> Limit
 pub async fn show(caller: Caller, Path(name): Path<String>) -> Reply<PolicyPage> {
     let (policy, manifest) = read_policy(&caller, &name).await?;
     let agent = manifest.name;
-    let kinds: BTreeSet<RemediationKind> = manifest.causes.values().flatten().copied().collect();
+    let kinds = manifest.remedies();
     let remedy = |kind: &RemediationKind| Choice {
         id: kind.to_string(),
         words: kind.as_str().replace('_', " "),

@@ -16,11 +16,12 @@ const SEEDS_MAX: u64 = 150;
 
 /// The state machine's faults that this simulation finds quickly. The state machine's
 /// own tests find all of them.
-const STATE_MACHINE_FAULTS: [rule::Fault; 4] = [
+const STATE_MACHINE_FAULTS: [rule::Fault; 5] = [
     rule::Fault::ConsentWithoutStopEpoch,
     rule::Fault::FenceNotAwaited,
     rule::Fault::GuardIgnored,
     rule::Fault::HoldOnlyAtProposal,
+    rule::Fault::MitigationTrusted,
 ];
 
 /// A deliberately inserted bug, grouped by the crate that contains it.

@@ -13,6 +13,7 @@ use picket_core::coordination::Command;
 use picket_core::hardening::MISSING_HARDENING;
 use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::ledger::EntryState;
+use picket_core::mitigation::MITIGATION;
 use picket_core::proposal::Proposal;
 use picket_core::quarantine::pod_policy_name;
 use picket_core::severity::Severity;
@@ -175,6 +176,7 @@ fn random_proposal(
         .collect();
     let cause = match action.remediation {
         Remediation::Harden { .. } => MISSING_HARDENING,
+        _ if number % 8 == 7 => MITIGATION,
         _ => causes[rng.random_range(0..causes.len())],
     };
     Proposal {

@@ -4,6 +4,7 @@
 use crate::action::{Action, Digest};
 use crate::cause::Cause;
 use crate::ids::{AgentKind, IncidentId, ProposalId};
+use crate::mitigation::MITIGATION;
 use crate::outcome::Receipt;
 use crate::scope::Scope;
 use crate::severity::Severity;
@@ -19,6 +20,7 @@ pub struct Proposal {
     /// Must match the identity in the certificate.
     pub agent: AgentKind,
     pub incident: IncidentId,
+    /// `mitigation` if the cause is not known. Such a proposal always needs approval.
     pub cause: Cause,
     /// The agent's assessment. The coordinator uses its own if that is more severe.
     pub severity: Severity,
@@ -44,6 +46,18 @@ pub struct Proposal {
     /// proposal always needs approval, and has an accuracy record of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
+}
+
+impl Proposal {
+    /// Returns what an approver reads under the heading "Cause".
+    #[must_use]
+    pub fn describe_cause(&self) -> String {
+        if self.cause == MITIGATION {
+            "not known (mitigation)".to_owned()
+        } else {
+            self.cause.as_str().replace('_', " ")
+        }
+    }
 }
 
 /// What a ledger entry executes: an action or its undo.

@@ -5,6 +5,7 @@ use crate::action::{Action, Remediation, RemediationKind, Reversibility};
 use crate::facts::{ClusterFacts, ServiceFacts};
 use crate::ids::ServiceId;
 use crate::invariants::Invariant;
+use crate::manifest::MITIGATION_KINDS;
 use crate::time::Timestamp;
 use crate::workload::{self, WorkloadKind};
 use schemars::JsonSchema;
@@ -460,6 +461,23 @@ fn blast_radius_violation(
             .collect(),
     };
     (!outside.is_empty()).then(|| wording.blast_radius(service, outside.join(", ")))
+}
+
+/// I12: checks that the action can be a mitigation. One that scales must add capacity.
+#[must_use]
+pub fn check_mitigation(action: &Action, known: Option<&ServiceFacts>) -> Option<Violation> {
+    let desired = known.map_or(0, |known| known.desired);
+    let is_allowed = match action.remediation {
+        Remediation::Scale { replicas, from } => replicas > from.max(desired),
+        Remediation::SetReplicaBounds {
+            min, max, from_max, ..
+        } => max >= from_max.max(desired) && (max > from_max || min > desired),
+        _ => MITIGATION_KINDS.contains(&action.kind()),
+    };
+    (!is_allowed).then(|| {
+        let why = Wording::Current.not_a_mitigation(action.kind());
+        Violation::new(LimitRule::NotAllowed, Some(Invariant::I12), why)
+    })
 }
 
 /// Checks the confidence. Actions that cannot be undone need a higher one. A value that is not

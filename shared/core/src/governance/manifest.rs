@@ -5,6 +5,7 @@ use crate::cause::Cause;
 pub use crate::coordination::LeasePriority as PriorityClass;
 use crate::ids::AgentKind;
 use crate::limits::{Message, Wording};
+use crate::mitigation::MITIGATION;
 use crate::policy::{
     CPU_PERCENTILE, DETECTION_SENSITIVITY, HARDENING_LEVEL, HEADROOM_FACTOR, HISTORY_DAYS_MIN,
     MEMORY_MARGIN_PERCENT, SETTINGS_MAX, SettingSpec,
@@ -21,6 +22,15 @@ pub const AGENTS_MAX: usize = 32;
 pub const MANIFEST_ITEMS_MAX: usize = 256;
 /// Maximum length of the name of an input, a check or a runbook, in bytes.
 pub const ITEM_BYTES_MAX: usize = 128;
+/// The kinds of action that can be mitigations. Old logs are applied with this list, so another
+/// kind needs a new rule level.
+pub const MITIGATION_KINDS: &[RemediationKind] = &[
+    RemediationKind::RolloutRestart,
+    RemediationKind::Rollback,
+    RemediationKind::RevertChange,
+    RemediationKind::Scale,
+    RemediationKind::SetReplicaBounds,
+];
 
 /// Describes an agent to the coordinator, which refuses every proposal that it does not list.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -35,6 +45,9 @@ pub struct AgentManifest {
     /// The agent's causes, each with the remedies that it may propose, preferred ones first.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub causes: BTreeMap<Cause, Vec<RemediationKind>>,
+    /// The actions that the agent may offer without knowing the cause. They always need approval.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub mitigations: BTreeSet<RemediationKind>,
     /// The names of the agent's checks.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub checks: BTreeSet<String>,
@@ -58,6 +71,7 @@ impl AgentManifest {
             priority,
             inputs: BTreeSet::new(),
             causes: BTreeMap::new(),
+            mitigations: BTreeSet::new(),
             checks: BTreeSet::new(),
             runbooks: BTreeSet::new(),
             rules: String::new(),
@@ -106,9 +120,37 @@ impl AgentManifest {
             .collect()
     }
 
-    /// Returns true if the agent may propose this remedy for this cause.
+    /// Gives the built-in SRE agent its mitigations. Other agents gain none.
+    #[must_use]
+    pub fn with_built_in_mitigations(mut self) -> Self {
+        if self.name == AgentKind::Sre {
+            self.mitigations.extend(MITIGATION_KINDS);
+        }
+        self
+    }
+
+    /// Returns true if `mitigation` is the name of an ordinary cause of this agent. It never is for
+    /// the SRE agent, whose mitigations would then run without approval.
+    #[must_use]
+    pub fn has_cause_named_mitigation(&self) -> bool {
+        self.name != AgentKind::Sre && self.causes.contains_key(&MITIGATION)
+    }
+
+    /// Returns every kind of action that the agent may propose, for a cause or as a mitigation.
+    #[must_use]
+    pub fn remedies(&self) -> BTreeSet<RemediationKind> {
+        let of_causes = self.causes.values().flatten();
+        of_causes.chain(&self.mitigations).copied().collect()
+    }
+
+    /// Returns true if the agent may propose this remedy for this cause, which may be [`MITIGATION`].
     #[must_use]
     pub fn allows(&self, cause: Cause, remedy: RemediationKind) -> bool {
+        self.lists_for_cause(cause, remedy)
+            || (cause == MITIGATION && self.mitigations.contains(&remedy))
+    }
+
+    fn lists_for_cause(&self, cause: Cause, remedy: RemediationKind) -> bool {
         self.causes
             .get(&cause)
             .is_some_and(|remedies| remedies.contains(&remedy))
@@ -119,10 +161,12 @@ impl AgentManifest {
     #[must_use]
     pub fn is_wider_than(&self, earlier: &Self) -> bool {
         self.priority < earlier.priority
-            || self
-                .causes
-                .iter()
-                .any(|(cause, remedies)| remedies.iter().any(|kind| !earlier.allows(*cause, *kind)))
+            || !self.mitigations.is_subset(&earlier.mitigations)
+            || self.causes.iter().any(|(cause, remedies)| {
+                remedies
+                    .iter()
+                    .any(|kind| !earlier.lists_for_cause(*cause, *kind))
+            })
     }
 
     /// Checks the manifest's sizes, and that it claims no cause of a built-in agent. Some limits
@@ -159,6 +203,16 @@ impl AgentManifest {
             if !names.iter().all(is_valid) {
                 return Err(ManifestError(wording.invalid_item(key, ITEM_BYTES_MAX)));
             }
+        }
+        if let Some(kind) = self
+            .mitigations
+            .iter()
+            .find(|kind| !MITIGATION_KINDS.contains(kind))
+        {
+            return Err(ManifestError(wording.not_a_mitigation(*kind)));
+        }
+        if self.has_cause_named_mitigation() && !self.mitigations.is_empty() {
+            return Err(ManifestError(wording.cause_named_mitigation()));
         }
         for (&cause, remedies) in &self.causes {
             if cause.is_built_in() && cause.agent() != self.name {

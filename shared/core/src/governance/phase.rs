@@ -99,18 +99,21 @@ pub struct PhaseState {
     /// The record of the agent's models, once they have one. It decides nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub models: Option<ModelRecord>,
+    /// The record of the agent's mitigations, once they have one. It decides nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mitigations: Option<ModelRecord>,
     /// The lowered requirements of the last promotion, if the agent did not meet the mesh's. They
     /// hold until its next promotion, whatever the policy says by then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promoted_under: Option<GateRule>,
 }
 
-/// The accuracy record of the proposals whose cause a language model named.
+/// The accuracy record of the proposals whose cause a language model named, or of mitigations.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ModelRecord {
     /// Number of reviewed incidents.
     pub episodes: u32,
-    /// Number of those in which the model was right.
+    /// Number of those in which the proposal was right.
     pub correct: u32,
     /// Number of actions that were graded as regressed.
     pub regressed: u32,

@@ -85,7 +85,10 @@ impl Invariant {
                  any other pages"
             }
             Self::I11 => "stale evidence or facts lead to no claim",
-            Self::I12 => "no model's value is used unvalidated; an unknown cause means abstain",
+            Self::I12 => {
+                "no model's value is used unvalidated; an action for an unknown cause is a \
+                 mitigation that the manifest lists and a person approved"
+            }
             Self::I13 => {
                 "without a person's approval no action leaves a workload without a ready pod, and \
                  none changes a protected one"

@@ -7,6 +7,7 @@ use crate::ids::EntryId;
 use crate::invariants::Invariant;
 use crate::ledger::EntryState;
 use crate::limits::{LimitRule, Message, Violation, Wording};
+use crate::mitigation::MITIGATION;
 use crate::outcome::{Outcome, Report};
 use crate::preview::{Preview, PullRequestPreview};
 use crate::proposal::{Proposal, Work};
@@ -140,6 +141,20 @@ impl LedgerEntry {
             && !matches!(self.state, EntryState::RolledBack | EntryState::Failed)
             // A user who resolves a failed undo ends its page, and has cleaned up by hand.
             && undo.is_none_or(|undo| !undo.was_applied() && (self.paging || !undo.is_over()))
+    }
+
+    /// Returns the severity with which the entry alerts. A mitigation that asks for approval is
+    /// urgent at any severity, because its request stands in for the incident's page.
+    #[must_use]
+    pub fn alert_severity(&self) -> Severity {
+        let mut states = self.history.iter().map(|(_, state)| *state);
+        if self.proposal.cause == MITIGATION
+            && states.any(|state| state == EntryState::AwaitingApproval)
+        {
+            self.severity.more_severe(Severity::Two)
+        } else {
+            self.severity
+        }
     }
 
     /// Returns the reason for an approval that lies in the workload or in the kind of remedy.

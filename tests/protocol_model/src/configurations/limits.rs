@@ -40,6 +40,24 @@ pub const PROTECTED_WORKLOADS: Setup = Setup {
     ..Setup::DEFAULTS
 };
 
+/// An Autonomous agent's mitigation competes with another agent's repair, and may do harm.
+pub const MITIGATION: Setup = Setup {
+    name: "mitigation",
+    acts: &[
+        ActionSpec {
+            mitigates: true,
+            ..ActionSpec::SINGLE_WRITE
+        },
+        ACTIONS_ON_SAME_TARGET[1],
+    ],
+    bounds: Bounds {
+        guards: false,
+        ..PROTECTED_WORKLOADS.bounds
+    },
+    states_min: 100,
+    ..PROTECTED_WORKLOADS
+};
+
 /// Agents' evidence and observer reports expire, a second observer takes over, and other causes
 /// take pods down.
 pub const STALE_OBSERVER_REPORTS: Setup = Setup {

@@ -128,6 +128,10 @@ fn check_invariants(setup: &Setup, s: &mut State, entry: &Entry, id: Id) {
             || s.truth.consent[agent] != stop_epoch,
     );
     s.broken.record_if(
+        Invariant::I12,
+        setup.action_spec(slot).mitigates && !approved,
+    );
+    s.broken.record_if(
         Invariant::I13,
         s.truth.guarded & (1 << slot) != 0 && !approved,
     );

@@ -38,6 +38,7 @@ holds! {
     stop_and_late_writes: c::STOP_WITH_LATE_WRITES;
     severity: c::SEVERITY;
     guards: c::PROTECTED_WORKLOADS;
+    mitigation: c::MITIGATION;
     facts: c::STALE_OBSERVER_REPORTS;
     budget: c::BUDGET;
     budget_with_unknown_ends: c::BUDGET_WITH_UNKNOWN_OUTCOMES;

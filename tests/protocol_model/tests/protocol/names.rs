@@ -13,7 +13,7 @@ fn invariant_numbers_match_the_code() {
         .map(|i| i.as_str())
         .filter(|name| name.starts_with('I'))
         .collect();
-    assert_eq!(numbered.len(), 12, "only I12 is not modelled");
+    assert_eq!(numbered.len(), 13);
     for name in numbered {
         assert!(
             code.contains(&format!("Self::{name} =>")),

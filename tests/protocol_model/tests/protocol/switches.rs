@@ -109,6 +109,7 @@ necessary! {
     own_pods_only_while_reserved: OwnWhileReserved;
     claim_rechecks_guard: GuardAtClaim;
     unknown_guard_needs_approval: UnknownIsGuarded;
+    mitigation_needs_approval: MitigationAsks;
     claims_are_not_withdrawn: WithdrawUnclaimed;
     old_actuators_withdraw_nothing: WithdrawInOffice;
     late_harm_undoes_only_savings: LateHarmOfSavings;

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::revert_samples::{CONFIG, FEWER_REPLICAS, NODE_PORT, SELECTOR};
+use picket_core::mitigation::MITIGATION;
 
 impl CheckedWorld {
     pub(super) fn run_revert_step(&mut self, act: &Move) {
@@ -17,8 +18,11 @@ impl CheckedWorld {
         let target = service("shop", usize::from(n));
         self.w.trust_reverts(is_trusted);
         let sample = [SELECTOR, NODE_PORT, CONFIG, FEWER_REPLICAS][sample];
-        let proposal = self.w.offer(target.clone(), sample);
-        let is_by_model = n.is_multiple_of(4);
+        let mut proposal = self.w.offer(target.clone(), sample);
+        if n == 4 {
+            (proposal.cause, proposal.confidence) = (MITIGATION, 0.3);
+        }
+        let is_by_model = n == 0;
         self.w.propose(if is_by_model {
             by_model(proposal)
         } else {
@@ -30,13 +34,18 @@ impl CheckedWorld {
     }
 
     /// A revert is claimed only while it is on offer. Without approval, the policy must allow that,
-    /// and it must open no node port. A model's proposal gets no permit without approval.
+    /// and it must open no node port. Mitigations and models' proposals get no permit without it.
     pub(super) fn check_reverts(&self, before: &BTreeMap<EntryId, LedgerEntry>) {
         for was in before.values().filter(|was| was.parent.is_none()) {
             let is_unapproved = was.state == EntryState::Permitted && was.approved_by.is_none();
             assert!(
                 !(is_unapproved && was.proposal.model.is_some()),
                 "{} is a model's, and has a permit without approval",
+                was.id
+            );
+            assert!(
+                !(is_unapproved && was.proposal.cause == MITIGATION),
+                "{} is a mitigation, and has a permit without approval (I12)",
                 was.id
             );
             let is = self.w.state.entry(&was.id);

@@ -2,6 +2,7 @@
 
 use super::*;
 use picket_core::access::UserKind;
+use picket_core::mitigation::MITIGATION;
 
 fn test_scope() -> Scope {
     Scope::External("git".into(), "repo".into())
@@ -488,6 +489,11 @@ fn fault_occurs(fault: Fault) -> bool {
             let id = w.expect_permitted(proposal);
             w.end_offer(&service("shop", 1));
             w.try_claim(w.claim_request(&id)).is_ok()
+        }
+        Fault::MitigationTrusted => {
+            let mut proposal = restart_proposal(service("shop", 1));
+            proposal.cause = MITIGATION;
+            w.propose(proposal).1 == UnsignedDecision::Permitted
         }
         Fault::ModelTrusted => {
             let (id, _) = w.propose(by_model(memory_limit_proposal(service("shop", 1))));

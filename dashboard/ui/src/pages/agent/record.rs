@@ -70,6 +70,7 @@ fn record(detail: AgentDetail) -> AnyView {
         ),
         ("Violations", gate.violations.to_string()),
         ("Proposals by models", gate.models.clone()),
+        ("Mitigations", gate.mitigations.clone()),
     ]);
     let accuracy = panel(
         "Accuracy",

@@ -10,6 +10,7 @@ use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::guard::Guard;
 use picket_core::hardening::{HardeningChange, MISSING_HARDENING};
 use picket_core::ids::{AgentKind, ClusterName, EntryId, ServiceId};
+use picket_core::mitigation::MITIGATION;
 use picket_core::proposal::Proposal;
 use picket_core::revert::{BAD_CHANGE, Revert};
 use picket_core::scope::FencingToken;
@@ -160,6 +161,7 @@ pub fn build_proposal(
                 limit_bytes: (1 << 30) + number,
             },
         ),
+        (AgentKind::Sre, false) if number % 3 == 2 => (MITIGATION, Remediation::RolloutRestart),
         (AgentKind::Sre, false) => (Cause::StuckProcess, Remediation::RolloutRestart),
         (AgentKind::FinOps, false) => (
             Cause::IdleService,
@@ -207,7 +209,7 @@ pub fn build_proposal(
         } else {
             Severity::Three
         },
-        confidence: 0.95,
+        confidence: if cause == MITIGATION { 0.3 } else { 0.95 },
         services_degraded: 1,
         symptoms: if agent == AgentKind::Sre {
             vec![Symptom::OomKilled]

@@ -65,15 +65,17 @@ pub fn is_further_step(later: &Remediation, earlier: &Remediation) -> bool {
 /// Returns true if a violation of `rule` is shown to the approver and does not deny the proposal.
 /// This holds for cheap remedies with severity 1 or 2, which never run without approval (I7). A
 /// model's proposal never does either, and exists only because the agent's confidence was low.
+/// The same goes for a mitigation at any severity (I12), also if it cannot be undone.
 #[must_use]
 pub fn is_left_to_approver(
     rule: LimitRule,
     proposal: &Proposal,
+    is_mitigation: bool,
     known: Option<&ServiceFacts>,
 ) -> bool {
-    if proposal.model.is_some()
-        && rule == LimitRule::Confidence
-        && proposal.action.kind().reversibility() != Reversibility::None
+    let is_reversible = proposal.action.kind().reversibility() != Reversibility::None;
+    if rule == LimitRule::Confidence
+        && (is_mitigation || (proposal.model.is_some() && is_reversible))
     {
         return true;
     }
@@ -88,9 +90,10 @@ pub fn is_left_to_approver(
         LimitRule::Confidence | LimitRule::ColdStart | LimitRule::BlastRadius => true,
         // No multiple of zero says how many replicas the workload had.
         LimitRule::ReplicaCeiling => {
-            proposal.cause == Cause::ScaledToZero && known.is_some_and(|known| known.desired == 0)
+            (is_mitigation || proposal.cause == Cause::ScaledToZero)
+                && known.is_some_and(|known| known.desired == 0)
         }
         _ => false,
     };
-    proposal.severity.number() <= 2 && is_cheap && is_waived
+    (is_mitigation || proposal.severity.number() <= 2) && is_cheap && is_waived
 }

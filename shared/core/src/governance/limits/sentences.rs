@@ -108,6 +108,22 @@ messages! {
     model_proposal_not_in_force() {
         current: "a model's proposal is accepted once all coordinator nodes are upgraded",
     }
+    mitigation_needs_person() {
+        current: "it is a mitigation: Picket does not know the cause, so this may not help",
+    }
+    mitigations_not_in_force() {
+        current: "mitigations are accepted once all coordinator nodes are upgraded",
+    }
+    not_a_mitigation(kind) {
+        current: "{kind} is no mitigation here: one can only restart, roll back, revert a change, \
+            or allow more replicas than the workload has now",
+    }
+    cause_named_mitigation() {
+        current: "a manifest with `mitigations` cannot have a cause named `mitigation`: rename the cause",
+    }
+    mitigation_with_cause(cause) {
+        current: "a mitigation cannot have the cause {cause}: send `propose` instead",
+    }
     preview_not_in_force() {
         current: "a preview is accepted once all coordinator nodes are upgraded",
     }

@@ -311,7 +311,7 @@ fn check_against_manifest(
 ) -> Vec<PolicyProblem> {
     let mut found = Vec::new();
     for kind in section.limits.remedies.iter().flatten() {
-        if !manifest.causes.values().any(|kinds| kinds.contains(kind)) {
+        if !manifest.remedies().contains(kind) {
             let why = format!("lists {kind}, which the manifest of {agent} does not allow");
             found.push(PolicyProblem::about(
                 format!("agents.{agent}.limits.remedies"),

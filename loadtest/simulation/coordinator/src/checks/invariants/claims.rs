@@ -5,6 +5,7 @@ use picket_core::action::{Digest, Remediation};
 use picket_core::coordination::LedgerEntry;
 use picket_core::invariants::Invariant;
 use picket_core::ledger::EntryState;
+use picket_core::mitigation::MITIGATION;
 use picket_core::phase::Phase;
 use picket_state_machine::{RuleLevel, State};
 
@@ -114,6 +115,10 @@ impl InvariantChecker<'_> {
             .number();
         let approved =
             self.approved.get(&entry.id) == Some(&(entry.digest.clone(), self.stop_epoch));
+        if entry.proposal.cause == MITIGATION && !approved {
+            let why = format!("the mitigation {} is claimed without approval", entry.id);
+            broken.push((Invariant::I12, why));
+        }
         let held = self.is_held(state, entry);
         if phase == Phase::Observe
             || ((phase == Phase::Assist || severity <= 2 || held) && !approved)

@@ -10,6 +10,7 @@ use crate::limits::{
     LimitRule, STEPS_PER_HOUR_MAX, Violation, Wording, check_confidence, check_cooldown,
     is_further_step, is_left_to_approver,
 };
+use crate::mitigation::MITIGATION;
 use crate::phase::Phase;
 use crate::policy::{OwnActions, Policy};
 use crate::proposal::Proposal;
@@ -200,7 +201,10 @@ impl<'a> Replay<'a> {
             desired: asked.desired,
             ..ServiceFacts::default()
         };
-        broken.retain(|violation| !is_left_to_approver(violation.rule, proposal, Some(&known)));
+        let is_mitigation = proposal.cause == MITIGATION;
+        broken.retain(|violation| {
+            !is_left_to_approver(violation.rule, proposal, is_mitigation, Some(&known))
+        });
         broken
     }
 
@@ -224,6 +228,10 @@ impl<'a> Replay<'a> {
             })
             .map(|one| one.reason.clone())
             .collect();
+        let unknown_cause = String::from(Wording::Current.mitigation_needs_person());
+        if past.proposal.cause == MITIGATION && !why.contains(&unknown_cause) {
+            why.push(unknown_cause);
+        }
         if severity <= 2
             || policy.approval_severities.contains(&severity)
             || own.contains(&severity)
