@@ -1,11 +1,13 @@
 //! Describes an action as a change from the present value to the new one.
 
+use crate::entry_view::receipt_of_report;
 use crate::wire::Change;
 use picket_core::action::Remediation;
 use picket_core::change::{FieldChange, FieldValue};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
 use picket_core::ports::Readings;
+use picket_core::proposal::Work;
 use picket_core::quantity::{format_bytes, format_millicores};
 
 /// The ends of the JSON pointers in a receipt, and their names.
@@ -57,13 +59,24 @@ pub fn describe_change(
     );
     let (unknown, is_undo) = (Readings::default(), entry.parent.is_some());
     let present = present.filter(|_| is_ahead && !is_undo).unwrap_or(&unknown);
-    let mut changes = plan(remediation, present);
+    let mut changes = replaced_template(entry).unwrap_or_else(|| plan(remediation, present));
     if is_undo {
         for change in &mut changes {
             std::mem::swap(&mut change.before, &mut change.after);
         }
     }
     changes
+}
+
+/// Describes what a rollback has changed. For an undo, that is its parent's change.
+fn replaced_template(entry: &LedgerEntry) -> Option<Vec<Change>> {
+    let receipt = match &entry.work {
+        Work::Undo { receipt, .. } => receipt,
+        Work::Do { .. } => receipt_of_report(entry.report.as_ref()?)?,
+    };
+    let [old, new] = [&receipt.before, &receipt.after].map(|all| all.get("/spec/template"));
+    let fields = picket_inventory::template_changes(old?, new?);
+    (!fields.is_empty()).then(|| fields.iter().map(describe_field).collect())
 }
 
 /// Describes a recorded change of a field. An absent value is empty.
@@ -103,8 +116,12 @@ fn plan(remediation: &Remediation, now: &Readings) -> Vec<Change> {
     match remediation {
         Remediation::RolloutRestart => state("pods", "running", "replaced, a few at a time"),
         Remediation::Rollback { to_revision } => {
-            let current = now.revision.map(|(current, _)| current.to_string());
-            vec![change("revision", current, to_revision.to_string())]
+            if let Some(fields) = now.circumstances.history.rollback_changes(*to_revision) {
+                return fields.iter().map(describe_field).collect();
+            }
+            let current = now.revision.map(|(number, _)| format!("revision {number}"));
+            let current = current.as_deref().unwrap_or("a later revision");
+            state("pod template", current, &format!("revision {to_revision}"))
         }
         Remediation::Scale { replicas, from } => {
             let current = now.replicas_desired.unwrap_or(*from);

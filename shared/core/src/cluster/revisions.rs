@@ -1,6 +1,7 @@
 //! Records which revisions of a workload were healthy, and chooses the target of a rollback.
 
 use crate::action::{Action, Remediation};
+use crate::change::FieldChange;
 use crate::owner::ManagingTool;
 use crate::ports::Readings;
 use crate::severity::Severity;
@@ -15,6 +16,8 @@ pub const REVISIONS_MAX: usize = 32;
 const HEALTHY_AFTER_MS: i64 = 10 * 60_000;
 /// A Job that was created up to this long before a revision may belong to the same release.
 const RELEASE_JOB_LEAD_MAX_MS: i64 = 30 * 60_000;
+/// The coordinator refuses a proposal with a longer sentence.
+const SENTENCE_BYTES_MAX: usize = 4096;
 
 /// Identifies a pod template. A revision's number cannot do that, because rollbacks and restarts
 /// change it.
@@ -65,6 +68,10 @@ pub struct RevisionHistory {
     pub is_from_chart: bool,
     /// The newest hook or migration Job in the workload's namespace.
     pub release_job: Option<ReleaseJob>,
+    /// After a recent release: earlier revisions, each with what a rollback to it changes in the pod
+    /// template.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rollbacks: Vec<(i64, Vec<FieldChange>)>,
 }
 
 impl RevisionHistory {
@@ -112,6 +119,13 @@ impl RevisionHistory {
         self.restorable()
             .find(|one| self.healthy.contains(&one.template))
             .map(|one| one.number)
+    }
+
+    /// Returns the fields that a rollback changes, if they are known.
+    #[must_use]
+    pub fn rollback_changes(&self, to_revision: i64) -> Option<&[FieldChange]> {
+        let (_, fields) = self.rollbacks.iter().find(|(to, _)| *to == to_revision)?;
+        (!fields.is_empty()).then_some(fields.as_slice())
     }
 
     /// Returns true if the current revision is the result of a rollback. Such a revision has the
@@ -212,6 +226,25 @@ pub fn proposal_severity(
     } else {
         incident.more_severe(Severity::Two)
     }
+}
+
+/// Adds what a rollback changes to a proposal's sentence, for approvers who see only the ledger.
+#[must_use]
+pub fn with_rollback_changes(
+    sentence: String,
+    action: &Action,
+    readings: Option<&Readings>,
+) -> String {
+    if let (Remediation::Rollback { to_revision }, Some(known)) = (&action.remediation, readings)
+        && let Some(fields) = known.circumstances.history.rollback_changes(*to_revision)
+    {
+        let changes = FieldChange::summary(fields);
+        let longer = format!("{sentence} The rollback changes: {changes}.");
+        if longer.len() <= SENTENCE_BYTES_MAX {
+            return longer;
+        }
+    }
+    sentence
 }
 
 #[cfg(test)]

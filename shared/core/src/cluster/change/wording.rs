@@ -34,15 +34,23 @@ impl fmt::Display for ObjectChange {
         let who = self.manager.as_deref().unwrap_or("someone");
         let mut line = format!("{who} {verb} {} {}", self.object.kind, self.object.name);
         if self.change_type == ChangeType::Edited && !self.fields.is_empty() {
-            let mut all: Vec<_> = self.fields.iter().flat_map(differences).collect();
-            if all.len() > DIFFERENCES_SHOWN {
-                let more = all.split_off(DIFFERENCES_SHOWN).len();
-                all.push(format!("and {more} more"));
-            }
-            line = format!("{line}: {}", all.join(", "));
+            line = format!("{line}: {}", FieldChange::summary(&self.fields));
         }
         // Anyone who may write the object chooses these texts, and terminals print them.
         f.write_str(&line.replace(char::is_control, " "))
+    }
+}
+
+impl FieldChange {
+    /// Writes, for example, `image api:2 → api:1, and 3 more`.
+    #[must_use]
+    pub fn summary(fields: &[Self]) -> String {
+        let mut all: Vec<_> = fields.iter().flat_map(differences).collect();
+        if all.len() > DIFFERENCES_SHOWN {
+            let more = all.split_off(DIFFERENCES_SHOWN).len();
+            all.push(format!("and {more} more"));
+        }
+        all.join(", ").replace(char::is_control, " ")
     }
 }
 
@@ -91,6 +99,20 @@ fn describe(name: &str, before: Option<&Value>, after: Option<&Value>, found: &m
         {
             let lines = |text: &str| Some(text.lines().collect::<Value>());
             describe(name, lines(old).as_ref(), lines(new).as_ref(), found);
+        }
+        // Cutting off the end of a long image would hide its tag.
+        (Some(Value::String(old)), Some(Value::String(new)))
+            if old.len() > VALUE_CHARS_MAX
+                && name == "image"
+                && let Some((start, old)) = old.split_once('/')
+                && let Some(new) = new.strip_prefix(&format!("{start}/")) =>
+        {
+            describe(
+                name,
+                Some(&Value::from(old)),
+                Some(&Value::from(new)),
+                found,
+            );
         }
         _ => found.push(format!("{name} {} → {}", shown(before), shown(after))),
     }
