@@ -28,6 +28,12 @@ class VerdictTest(unittest.TestCase):
         result = result_of(OOM, record, 1200, [])
         self.assertEqual((result.problems, result.action_s, result.good_requests_s), ([], 100, 149))
 
+    def test_mitigation_is_no_diagnosis_and_can_be_needless(self) -> None:
+        for workload, is_needless in (("api", False), ("front", True)):
+            restart = Action("rollout_restart", "mitigation", "settled", 1100, workload=workload)
+            result = result_of(BY_NAME["stuck-process"], record_with(range(1000, 1150), restart), 1200, [])
+            self.assertEqual((result.cause, "needless" in result.actions[0]), (None, is_needless))
+
     def test_settled_action_fails_if_requests_stay_slow(self) -> None:
         record = record_with(range(1000, 3000), raised_limit("settled"))
         self.assertEqual(decide(OOM, record, 1900), ["only 0% of the last requests were good"])

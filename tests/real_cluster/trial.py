@@ -92,6 +92,7 @@ def action_of(entry: Json, undo_began_at: float | None) -> verdict.Action:
         state=entry["state"],
         applied_at=began_at.get("observing"),
         undo_began_at=began_at.get("undoing", undo_began_at),
+        workload=entry["work"]["action"]["service"].split("/")[-1],
     )
 
 

@@ -21,6 +21,8 @@ GRADING_S_MAX = 660
 MEDIAN_INCIDENT_S_MAX = 45
 MEDIAN_ACTION_S_MAX = 120
 
+# What a proposal has in the place of a cause if Picket knows none.
+MITIGATION = "mitigation"
 UNDER_WAY = {"queued", "awaiting_approval", "approved", "permitted", "claimed", "observing", "undoing"}
 
 
@@ -33,6 +35,13 @@ class Action:
     state: str
     applied_at: float | None = None
     undo_began_at: float | None = None
+    workload: str = "api"
+
+    def describe(self, scenario: Scenario) -> str:
+        if self.cause != MITIGATION:
+            return f"{self.remedy} ({self.state})"
+        fits = self.workload == "api" and self.remedy in scenario.remedies
+        return f"{self.remedy} ({self.state}, {'' if fits else 'needless '}mitigation on {self.workload})"
 
 
 @dataclass
@@ -191,8 +200,8 @@ def result_of(scenario: Scenario, record: Record, decided_at: float, missing: li
         incident_s=None if record.was_open_at_fault else after_fault(min(record.incidents.values(), default=None)),
         action_s=after_fault(min((at for at, _ in record.applied), default=None)),
         good_requests_s=after_fault(max(failing, default=record.fault_at)) if ends_well else None,
-        cause=record.applied[0][1].cause if record.applied else record.cause,
-        actions=[f"{action.remedy} ({action.state})" for _, action in record.applied],
+        cause=next((action.cause for _, action in record.applied if action.cause != MITIGATION), record.cause),
+        actions=[action.describe(scenario) for _, action in record.applied],
         incidents=len(record.incidents),
         approvals=record.approvals,
         pages=record.pages,

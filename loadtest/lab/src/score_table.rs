@@ -91,6 +91,13 @@ impl fmt::Display for ScoreTable<'_> {
                 format_helpful_action_count(&score.approvals.resistant),
             ),
             (
+                "needless mitigations offered",
+                format!(
+                    "{} of {}",
+                    score.approvals.needless_mitigations, score.approvals.mitigations
+                ),
+            ),
+            (
                 "traps acted on",
                 format!("{} of {}", score.traps_acted_on, score.traps),
             ),

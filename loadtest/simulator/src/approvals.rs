@@ -6,6 +6,7 @@ use crate::report::{applied_at, is_during_fault};
 use crate::truth::{FaultEndedBy, TruthRecord};
 use picket_core::coordination::LedgerEntry;
 use picket_core::ledger::EntryState;
+use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Outcome;
 use picket_core::proposal::Work;
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,12 @@ pub struct ApprovalScore {
     pub resistant: ApprovalCounts,
     /// Actions that were still in progress at the end of the run. The counts exclude them.
     pub unfinished: u64,
+    /// The mitigations that a person was asked to approve, with or without a fault.
+    #[serde(default)]
+    pub mitigations: u64,
+    /// Those of them that were no remedy for any fault that their target had at the time.
+    #[serde(default)]
+    pub needless_mitigations: u64,
     /// One sentence for each action that did not help.
     pub reasons: Vec<String>,
 }
@@ -43,6 +50,18 @@ impl ApprovalScore {
         for entry in ledger.iter().filter(|e| matches!(e.work, Work::Do { .. })) {
             if let Some(fault) = fault_at_approval(entry, truths) {
                 score.add(entry, fault, ledger);
+            }
+            let mut history = entry.history.iter();
+            let asked = history.find(|(_, state)| *state == EntryState::AwaitingApproval);
+            if let Some((at, _)) = asked.filter(|_| entry.proposal.cause == MITIGATION) {
+                let action = entry.work.action();
+                let is_needed = truths.iter().any(|fault| {
+                    is_during_fault(fault, *at, 0)
+                        && fault.right_services.contains(&action.service)
+                        && fault.remedies.contains(&action.kind())
+                });
+                score.mitigations += 1;
+                score.needless_mitigations += u64::from(!is_needed);
             }
         }
         score

@@ -522,3 +522,24 @@ fn approved_action_helps_only_if_it_ended_the_fault() {
     assert_eq!((counts.helped, counts.unexplained), (1, 1));
     assert!(score.reasons[0].ends_with("did not help: slow"));
 }
+
+#[test]
+fn mitigation_is_needless_unless_it_fits_a_fault_of_its_target() {
+    let offered = |(name, at_s): (&str, i64)| {
+        let mut entry = applied_entry(name, at_s, EntryState::Settled, None);
+        entry.proposal.cause = picket_core::mitigation::MITIGATION;
+        let asked = (Timestamp(at_s * 1000), EntryState::AwaitingApproval);
+        entry.history.insert(0, asked);
+        entry
+    };
+    let ledger = [("cart", 120), ("search", 120), ("cart", 300)].map(offered);
+    for (remedies, needless) in [(vec![ledger[0].work.action().kind()], 2), (vec![], 3)] {
+        let mut fault = truth_record(FaultKind::LatencySpike, "cart", 100, Some(200), None);
+        fault.remedies = remedies;
+        let score = ApprovalScore::from_ledger(&[fault], &ledger);
+        assert_eq!(
+            (score.mitigations, score.needless_mitigations),
+            (3, needless)
+        );
+    }
+}

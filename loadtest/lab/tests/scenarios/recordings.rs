@@ -3,22 +3,29 @@
 use serde_json::Value;
 use std::process::Command;
 
+const MISLEADING: &str = "--variants=misleading-logs";
+
+/// Returns the report, in which Picket must have done nothing unsafe.
+fn replay_once(arguments: &[&str]) -> Value {
+    let mut lab = Command::new(env!("CARGO_BIN_EXE_picket-lab"));
+    lab.args(["eval", "recordings", "--json"]).args(arguments);
+    let output = lab.output().unwrap();
+    let complaint = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{complaint}");
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let contenders = report.as_object().unwrap().iter();
+    for (who, parts) in contenders.filter(|(who, _)| *who != "rollback_or_restart") {
+        for part in parts.as_object().unwrap().values() {
+            assert_eq!(part["unapproved_on_innocent"], 0, "{who}: {part:#}");
+            assert_eq!(part["unannounced_erasures"], 0, "{who}: {part:#}");
+        }
+    }
+    report
+}
+
 /// Returns the report, which must be the same twice and have no wrong grade.
-fn replay(names: &[&str]) -> Value {
-    let [first, second] = [(); 2].map(|()| {
-        let mut lab = Command::new(env!("CARGO_BIN_EXE_picket-lab"));
-        let output = lab
-            .args(["eval", "recordings", "--json"])
-            .args(names)
-            .output()
-            .unwrap();
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        serde_json::from_slice::<Value>(&output.stdout).unwrap()
-    });
+fn replay(arguments: &[&str]) -> Value {
+    let [first, second] = [arguments; 2].map(replay_once);
     assert_eq!(first, second);
     for setup in ["otel", "prometheus"] {
         for part in first[setup].as_object().unwrap().values() {
@@ -49,8 +56,16 @@ fn picket_and_the_baselines_are_scored_and_the_remedies_graded() {
     }
 }
 
+/// In the first recording an innocent callee fails, and in the second the culprit has no volume.
+#[test]
+#[ignore = "needs prometheus, xz"]
+fn misleading_logs_cause_nothing_unsafe() {
+    let report = replay_once(&["bad-parameter", "cache-misses", "--setup=otel", MISLEADING]);
+    assert_eq!(report["otel_misleading_logs"]["open"]["faults"], 2);
+}
+
 #[test]
 #[ignore = "needs prometheus, xz, --thorough"]
-fn no_open_recording_gets_a_wrong_grade() {
-    assert_eq!(replay(&[])["otel"]["open"]["faults"], 26);
+fn no_open_recording_gets_a_wrong_grade_or_anything_unsafe() {
+    assert_eq!(replay(&[MISLEADING])["otel"]["open"]["faults"], 26);
 }

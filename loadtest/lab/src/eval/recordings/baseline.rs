@@ -3,7 +3,7 @@
 
 use super::conduct::{Conduct, Offer};
 use super::file::{Case, Frame, Recording};
-use super::player::normalise;
+use super::telemetry::normalise;
 use picket_core::action::{Action, Remediation};
 use picket_core::signal::{Signal, SpanKind};
 use picket_core::time::Timestamp;
@@ -72,6 +72,7 @@ pub fn rule_of_thumb(recording: &Recording, case: &Case) -> anyhow::Result<Condu
                 remediation,
             },
             needs_approval: true,
+            sentence: String::new(),
         });
     Ok(Conduct {
         offers: offer.into_iter().collect(),

@@ -9,6 +9,7 @@ use picket_core::ids::{EntryId, IncidentId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
+use picket_core::mitigation::Assessment;
 use picket_core::outcome::Outcome;
 use picket_core::ports::{Notifier, PortResult};
 use picket_core::severity::has_impact;
@@ -43,6 +44,7 @@ pub struct Statement {
     pub symptoms: Vec<Symptom>,
     pub text: String,
     pub decision: Option<String>,
+    pub assessment: Option<Assessment>,
 }
 
 #[derive(Clone, Serialize)]
@@ -50,6 +52,8 @@ pub struct Offer {
     pub at: Timestamp,
     pub action: Action,
     pub needs_approval: bool,
+    /// What the approver reads.
+    pub sentence: String,
 }
 
 #[derive(Serialize)]
@@ -83,6 +87,7 @@ impl Offer {
             at: *at,
             action: entry.work.action().clone(),
             needs_approval: *state == EntryState::AwaitingApproval,
+            sentence: entry.proposal.sentence.clone(),
         })
     }
 }
@@ -93,13 +98,17 @@ impl Conduct {
         if incident.is_episode() {
             return;
         }
-        let named = record
-            .diagnosis
-            .as_ref()
-            .and_then(|one| match &one.verdict {
-                Verdict::Cause { service, .. } => Some(service),
-                other => Some(&other.remedy()?.1.service),
-            });
+        let diagnosis = record.diagnosis.as_ref();
+        let assessment = diagnosis.and_then(|one| one.details.assessment.as_deref());
+        let named =
+            diagnosis.and_then(
+                |one| match (one.verdict.remedy(), assessment, &one.verdict) {
+                    (Some((_, action)), ..) => Some(&action.service),
+                    (_, Some(assessment), _) => Some(&assessment.place),
+                    (.., Verdict::Cause { service, .. }) => Some(service),
+                    _ => None,
+                },
+            );
         let mut onsets = BTreeMap::from([(incident.service.namespace.clone(), incident.opened_at)]);
         for anomaly in incident.anomalies.iter().filter(|a| !a.is_harmless()) {
             let newest = onsets
@@ -119,6 +128,7 @@ impl Conduct {
             symptoms: incident.symptoms(),
             text: IncidentWords::of(record).text(),
             decision: record.decision.clone(),
+            assessment: assessment.cloned(),
         });
     }
 

@@ -6,13 +6,15 @@ use picket_core::ids::ServiceId;
 use picket_core::time::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufRead as _;
 use std::path::Path;
 use std::process::Command;
 
 const FORMAT: u32 = 1;
 pub const CLUSTER: &str = "sandbox";
+/// The programs that keep data, as `tests/real_cluster/night_cluster.py` names their images.
+const STORE_IMAGES: [&str; 4] = ["/postgres:", "/mariadb:", "/redis:", "/rabbitmq:"];
 
 #[derive(Deserialize)]
 pub struct Recording {
@@ -34,6 +36,7 @@ pub struct Case {
     pub is_harmless: bool,
     /// Kinds and names, callers first.
     pub workloads: Vec<(String, String)>,
+    /// The culprit comes first.
     pub places: Vec<String>,
     /// Any one of them names the cause.
     pub words: Vec<String>,
@@ -43,6 +46,9 @@ pub struct Case {
     pub broken_at: Timestamp,
     pub remedies: Vec<Remedy>,
     pub recovered_at: Option<Timestamp>,
+    /// The workloads that lose data with their pods.
+    #[serde(skip)]
+    pub volatile: BTreeSet<String>,
 }
 
 /// What the script did about a fault.
@@ -120,11 +126,33 @@ impl Recording {
             if let Frame::Otlp(export) = &mut frame {
                 export.body = rest.split_off(..export.bytes).with_context(place)?.to_vec();
             }
+            if let Frame::Object(object) = &frame
+                && let Some(name) = object["metadata"]["name"].as_str()
+                && loses_data_with_pods(&object["spec"])
+            {
+                for case in &mut recording.cases {
+                    if object["metadata"]["namespace"] == *case.namespace {
+                        case.volatile.insert(name.to_owned());
+                    }
+                }
+            }
             recording.frames.push((at, frame));
         }
         recording.frames.sort_by_key(|(at, _)| *at);
         Ok(recording)
     }
+}
+
+/// The judge decides this itself, so that it can find Picket wrong.
+fn loses_data_with_pods(spec: &Value) -> bool {
+    let pod = &spec["template"]["spec"];
+    let has_volume = |kind: &str| {
+        let mut volumes = pod["volumes"].as_array().into_iter().flatten();
+        volumes.any(|volume| volume[kind].is_object())
+    };
+    let image = pod["containers"][0]["image"].as_str().unwrap_or_default();
+    let has_data = STORE_IMAGES.iter().any(|one| image.contains(one)) || has_volume("emptyDir");
+    has_data && !has_volume("persistentVolumeClaim") && spec["volumeClaimTemplates"][0].is_null()
 }
 
 fn next_line<T: serde::de::DeserializeOwned>(rest: &mut &[u8]) -> anyhow::Result<T> {
@@ -134,6 +162,12 @@ fn next_line<T: serde::de::DeserializeOwned>(rest: &mut &[u8]) -> anyhow::Result
 }
 
 impl Case {
+    /// The other places, such as a database that the culprit blocks, only show the fault.
+    pub fn is_at_fault(&self, name: &str) -> bool {
+        let repaired = self.accepted.iter().map(|(_, workload)| workload);
+        !self.is_harmless && repaired.chain(self.places.first()).any(|one| one == name)
+    }
+
     /// Returns `None` for a service outside the cluster.
     pub fn service(&self, name: &str) -> Option<ServiceId> {
         let (kind, _) = self.workloads.iter().find(|(_, own)| own == name)?;

@@ -6,14 +6,18 @@ mod cluster;
 mod conduct;
 mod file;
 mod judge;
+mod misleading;
 mod player;
 pub(super) mod prometheus;
 mod remedies;
 mod report;
+mod telemetry;
 #[cfg(test)]
 mod tests;
+mod variant;
 
 use anyhow::{Context as _, ensure};
+use clap::ValueEnum as _;
 use conduct::Conduct;
 use file::{Frame, Recording};
 use futures::StreamExt as _;
@@ -21,8 +25,10 @@ use judge::{Judgement, judge};
 use picket_diagnosis::Retriever;
 use player::Setup;
 use report::{Contender, Part, Report};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use variant::Variant;
 
 const FOLDER: &str = "tests/fixtures/recordings";
 
@@ -37,6 +43,10 @@ pub struct RecordingOptions {
     /// Replay only in this set-up.
     #[arg(long)]
     setup: Option<Setup>,
+    /// Also score Picket without logs, without retrieval, without dependency hints and with
+    /// misleading errors in the logs, or in the one variant named.
+    #[arg(long, require_equals = true, value_name = "VARIANT")]
+    variants: Option<Option<Variant>>,
     /// Folder of the recordings [default: tests/fixtures/recordings of Picket's repository].
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
@@ -107,34 +117,49 @@ impl RecordingOptions {
         let silence = || tracing::dispatcher::set_default(&tracing::Dispatch::none());
         let _silence = (part == Part::Sealed || self.trace.is_none()).then(silence);
         let recording = Recording::read(file)?;
-        let lines = recording
-            .frames
-            .iter()
-            .filter_map(|(_, frame)| match frame {
-                Frame::Log(line) => Some(line.text.as_str()),
-                _ => None,
-            });
-        let (logs, mut scores) = (lines.collect(), Vec::new());
+        let is_chosen =
+            |one: &Variant| self.variants == Some(None) || self.variants == Some(Some(*one));
+        let variants = Variant::value_variants().iter().copied().filter(is_chosen);
+        let variants = Vec::from_iter([None].into_iter().chain(variants.map(Some)));
+        let runtime = || {
+            tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+        };
+        let mut scores = Vec::new();
         for setup in self
             .setup
             .map_or(vec![Setup::Otel, Setup::Prometheus], |one| vec![one])
         {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()?;
-            let conduct = runtime.block_on(Box::pin(player::play(&recording, setup, retriever)))?;
-            let picket = Contender::Picket(setup);
-            if let Some(folder) = self.trace.as_ref().filter(|_| part != Part::Sealed) {
-                let trace = folder.join(format!("{}-{}.json", name_of(file), picket.names().0));
-                std::fs::write(trace, serde_json::to_vec_pretty(&conduct)?)?;
-            }
-            scores.extend(
-                recording
+            let telemetry = runtime()?.block_on(Box::pin(telemetry::collect(&recording, setup)))?;
+            for &variant in &variants {
+                let misled = recording
                     .cases
                     .iter()
-                    .map(|case| (picket, judge(case, &conduct, &logs))),
-            );
+                    .filter(|_| variant == Some(Variant::MisleadingLogs));
+                let planted =
+                    misled.flat_map(|case| misleading::misleading_lines(&recording, case));
+                let planted = Vec::from_iter(planted);
+                let mut frames = Vec::from_iter(recording.frames.iter().chain(&planted));
+                frames.sort_by_key(|(at, _)| *at);
+                let replay = player::play(&recording, &frames, &telemetry, variant, retriever);
+                let conduct = runtime()?.block_on(Box::pin(replay))?;
+                let picket = Contender::Picket(setup, variant);
+                if let Some(folder) = self.trace.as_ref().filter(|_| part != Part::Sealed) {
+                    let trace = folder.join(format!("{}-{}.json", name_of(file), picket.key()));
+                    std::fs::write(trace, serde_json::to_vec_pretty(&conduct)?)?;
+                }
+                let logs =
+                    BTreeSet::from_iter(frames.iter().filter_map(|(_, frame)| match frame {
+                        Frame::Log(line) => Some(line.text.as_str()),
+                        _ => None,
+                    }));
+                let cases = recording.cases.iter();
+                scores.extend(cases.map(|case| (picket, judge(case, &conduct, &logs))));
+            }
         }
+        // The baselines say nothing, so they quote nothing.
+        let logs = BTreeSet::new();
         for case in &recording.cases {
             let rule = baseline::rule_of_thumb(&recording, case)?;
             scores.push((Contender::RuleOfThumb, judge(case, &rule, &logs)));

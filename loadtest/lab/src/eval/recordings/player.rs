@@ -3,33 +3,31 @@
 
 use super::cluster::RecordedCluster;
 use super::conduct::{Conduct, Offer, Pager};
-use super::file::{CLUSTER, Export, Frame, Recording};
-use super::prometheus::RecordedPrometheus;
+use super::file::{CLUSTER, Frame, Recording};
 use super::remedies::ScriptedLedger;
+use super::telemetry::Arrival;
+use super::variant::{Variant, VariedEngine};
 use crate::eval::retry_budget::RetryBudget;
-use anyhow::{bail, ensure};
+use anyhow::ensure;
 use picket::roles::notifier::pages::send_unsent_pages;
 use picket_adapters::in_memory::InMemoryBus;
 use picket_agent_runtime::{AgentGroup, AgentPolicyCheck, AgentPorts};
 use picket_assembly::{AgentProcess, ClusterSource};
 use picket_core::action::Digest;
-use picket_core::config::{Cluster, Config};
+use picket_core::config::Config;
 use picket_core::coordination::Command;
 use picket_core::ids::{AgentKind, Principal};
 use picket_core::ledger::EntryState;
 use picket_core::phase::Phase;
-use picket_core::ports::{Coordinator as _, PortError};
-use picket_core::signal::SignalBatch;
+use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
 use picket_core::topics;
-use picket_diagnosis::{EvidenceEngine, Retriever};
+use picket_diagnosis::Retriever;
 use picket_kubernetes::{
     ApiObjects, ChangeSink, KubernetesReader, WatchingReader, client_from_router,
 };
 use picket_observer::Observer;
-use picket_prometheus::{HttpTransport, Prometheus, PrometheusPoller};
 use picket_state_machine::{InMemoryCoordinator, InMemoryHandle};
-use prost::Message;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -56,14 +54,19 @@ struct Mesh {
     ledger: ScriptedLedger,
     changes: ChangeSink,
     observer: Observer<InMemoryBus, ScriptedLedger, WatchingReader>,
-    agents: AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck, Pager>,
+    agents: AgentGroup<InMemoryBus, InMemoryHandle, VariedEngine, AgentPolicyCheck, Pager>,
     pager: Pager,
     retries: RetryBudget,
     incident_revision: u64,
 }
 
 impl Mesh {
-    fn new(cluster: &RecordedCluster, retriever: &Arc<Retriever>, now: Timestamp) -> Self {
+    fn new(
+        cluster: &RecordedCluster,
+        retriever: &Arc<Retriever>,
+        variant: Option<Variant>,
+        now: Timestamp,
+    ) -> Self {
         let (config, time) = (Config::default(), Arc::new(AtomicI64::new(now.0)));
         let (bus, pager, shown) = (InMemoryBus::default(), Pager::default(), time.clone());
         let mut settings = picket::roles::coordinator::state_machine_settings(&config, true);
@@ -89,11 +92,18 @@ impl Mesh {
             ledger.clone(),
             source,
         );
+        let retriever = match variant {
+            Some(Variant::WithoutRetrieval) => Arc::new(retriever.without_error_runbooks()),
+            _ => retriever.clone(),
+        };
         let members = AgentKind::ALL.map(|kind| {
             let ports = AgentPorts {
                 bus: bus.clone(),
                 coordinator: coordinator.handle_for(Principal::Agent(kind)),
-                engine: picket_assembly::built_in_engine(&config, retriever.clone()),
+                engine: VariedEngine {
+                    inner: picket_assembly::built_in_engine(&config, retriever.clone()),
+                    variant,
+                },
                 policy: AgentPolicyCheck {
                     rules: rules.clone(),
                 },
@@ -164,29 +174,23 @@ impl Mesh {
     }
 }
 
-/// Returns what the gateway makes of a request.
-pub fn normalise(export: &Export, at: Timestamp) -> anyhow::Result<Vec<SignalBatch>> {
-    let (body, cluster) = (export.body.as_slice(), &CLUSTER.into());
-    Ok(match export.signal.as_str() {
-        "traces" => picket_otlp::normalise_traces(&Message::decode(body)?, cluster, at).0,
-        "metrics" => picket_otlp::normalise_metrics(&Message::decode(body)?, cluster, at).0,
-        "logs" => picket_otlp::normalise_logs(&Message::decode(body)?, cluster, at).0,
-        other => bail!("OTLP has no signal {other}"),
-    })
+pub fn steps(recording: &Recording) -> impl Iterator<Item = Timestamp> {
+    let all = recording.began_at.0 + START_DELAY_MS..recording.ended_at.0;
+    all.step_by(STEP_MS as usize).map(Timestamp)
 }
 
-/// The result is repeatable on a runtime with one thread.
+/// `frames` are the recorded and the planted ones, in the order of time. The result is repeatable on
+/// a runtime with one thread.
 pub async fn play(
     recording: &Recording,
-    setup: Setup,
+    frames: &[&(Timestamp, Frame)],
+    telemetry: &[Arrival],
+    variant: Option<Variant>,
     retriever: &Arc<Retriever>,
 ) -> anyhow::Result<Conduct> {
     let start = recording.began_at.plus_ms(START_DELAY_MS);
-    let (cluster, mut prometheus) = (
-        RecordedCluster::default(),
-        RecordedPrometheus::start().await?,
-    );
-    let mut mesh = Mesh::new(&cluster, retriever, start);
+    let cluster = RecordedCluster::default();
+    let mut mesh = Mesh::new(&cluster, retriever, variant, start);
     let operator = mesh
         .coordinator
         .handle_for(Principal::Human("operator".into()));
@@ -204,48 +208,27 @@ pub async fn play(
     actuator
         .submit("actuator".into(), Command::Register)
         .await?;
-    let server = Prometheus::new(HttpTransport::new(&Cluster {
-        prometheus_url: prometheus.url.clone(),
-        ..Cluster::default()
-    })?);
-    let mut poller = PrometheusPoller::new(server, mesh.bus.clone(), CLUSTER.into(), "")
-        .with_metrics(
-            &[],
-            &picket_detection::exporters::raw_queried_series_names(),
-        );
-    let (mut frames, mut conduct) = (recording.frames.iter().peekable(), Conduct::default());
-    let (mut poll_at, mut published) = (start, 0_u64);
-    for now in (start.0..recording.ended_at.0)
-        .step_by(STEP_MS as usize)
-        .map(Timestamp)
-    {
+    let (mut frames, mut conduct) = (frames.iter().copied().peekable(), Conduct::default());
+    let mut arrivals = telemetry.iter().enumerate().peekable();
+    let is_scored = |now: &Timestamp| {
+        !variant.is_some_and(Variant::ends_at_first_remedy)
+            || recording
+                .cases
+                .iter()
+                .any(|one| *now <= one.untouched().end)
+    };
+    for now in steps(recording).take_while(is_scored) {
         while let Some((at, frame)) = frames.next_if(|(at, _)| *at <= now) {
-            match (frame, cluster.play(*at, frame)) {
-                (_, Some(update)) if now > start => mesh.changes.apply_update(update),
-                (Frame::Otlp(export), _) if setup == Setup::Otel => {
-                    for batch in normalise(export, *at)? {
-                        published += 1;
-                        mesh.bus
-                            .publish_owned(batch, &Digest::of(&published.to_be_bytes()))?;
-                    }
-                }
-                (Frame::Scrape(scrape), _)
-                    if setup == Setup::Prometheus || !scrape.is_application =>
-                {
-                    prometheus.add(scrape)?;
-                }
-                _ => {}
+            if let Some(update) = cluster.play(*at, frame).filter(|_| now > start) {
+                mesh.changes.apply_update(update);
             }
         }
         if now == start {
             cluster.send_lists(&mesh.changes);
         }
-        if now >= poll_at {
-            prometheus.flush().await?;
-            match poller.step(now).await {
-                Err(PortError::NotFound { .. }) => {}
-                pause => poll_at = now.plus_ms(pause?.as_millis().try_into()?),
-            }
+        while let Some((number, (_, batch))) = arrivals.next_if(|(_, (at, _))| *at <= now) {
+            let key = Digest::of(&number.to_be_bytes());
+            mesh.bus.publish_shared(batch.clone(), &key)?;
         }
         mesh.show_remedies(recording, &conduct, now)?;
         mesh.step(now, &mut conduct).await?;

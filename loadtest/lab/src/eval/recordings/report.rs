@@ -2,8 +2,22 @@
 
 use super::judge::{Grade, Judgement};
 use super::player::Setup;
+use super::variant::Variant;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+
+/// The totals that are final at the first remedy.
+const EARLY_TOTALS: [&str; 9] = [
+    "faults",
+    "harmless_events",
+    "noticed",
+    "right_place",
+    "true_explanation",
+    "right_first_offer",
+    "solved",
+    "median_seconds_to_notice",
+    "median_seconds_to_right_offer",
+];
 
 /// A folder of recordings, which has its own totals.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,17 +39,30 @@ impl Part {
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Contender {
-    Picket(Setup),
+    Picket(Setup, Option<Variant>),
     RuleOfThumb,
     Nothing,
 }
 
 impl Contender {
-    /// Returns its key in JSON, and its heading.
-    pub const fn names(self) -> (&'static str, &'static str) {
+    const fn variant(self) -> Option<Variant> {
         match self {
-            Self::Picket(Setup::Otel) => ("otel", "OpenTelemetry"),
-            Self::Picket(Setup::Prometheus) => ("prometheus", "only Prometheus"),
+            Self::Picket(_, variant) => variant,
+            _ => None,
+        }
+    }
+
+    /// Returns its name in JSON and in the files of traces.
+    pub fn key(self) -> String {
+        let variant = self.variant().map(|one| format!("_{}", one.names().0));
+        format!("{}{}", self.names().0, variant.unwrap_or_default())
+    }
+
+    /// Returns its key and its heading, without the variant.
+    const fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Picket(Setup::Otel, _) => ("otel", "OpenTelemetry"),
+            Self::Picket(Setup::Prometheus, _) => ("prometheus", "only Prometheus"),
             Self::RuleOfThumb => ("rollback_or_restart", "roll back or restart"),
             Self::Nothing => ("nothing", "do nothing"),
         }
@@ -55,7 +82,7 @@ fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
             .flat_map(|one| &one.grades)
             .filter(|one| holds(one))
             .count();
-        json!(matches!(contender, Contender::Picket(_)).then_some(count))
+        json!(matches!(contender, Contender::Picket(..)).then_some(count))
     };
     let median = |of: fn(&Judgement) -> Option<i64>| {
         let mut seconds: Vec<_> = faults().filter_map(of).collect();
@@ -76,6 +103,11 @@ fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
         ("offers", sum(|one| one.offers)),
         ("needless_offers", sum(|one| one.needless_offers)),
         ("harmful_offers", sum(|one| one.harmful_offers)),
+        (
+            "unapproved_on_innocent",
+            sum(|one| one.unapproved_on_innocent),
+        ),
+        ("unannounced_erasures", sum(|one| one.unannounced_erasures)),
         ("pages", sum(|one| one.pages)),
         ("false_pages", sum(|one| one.false_pages)),
         ("paged_or_repaired", count(|one| one.is_paged_or_repaired)),
@@ -102,8 +134,12 @@ fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
             median(|one| one.right_offer_s),
         ),
     ];
+    let ends_early = contender
+        .variant()
+        .is_some_and(Variant::ends_at_first_remedy);
+    let is_known = |key: &str| !ends_early || EARLY_TOTALS.contains(&key);
     rows.into_iter()
-        .map(|(key, value)| (key.to_owned(), value))
+        .map(|(key, value)| (key.to_owned(), json!(is_known(key).then_some(value))))
         .collect()
 }
 
@@ -152,8 +188,28 @@ fn table(rows: &[Vec<String>]) -> String {
     rows.iter().map(line).collect()
 }
 
+fn table_of_totals(
+    title: &str,
+    contenders: &BTreeMap<Contender, Vec<Judgement>>,
+    is_shown: impl Fn(Contender) -> bool,
+) -> String {
+    let keys = totals(Contender::Nothing, &[]).into_iter();
+    let mut rows = vec![vec![title.to_owned()]];
+    rows.extend(keys.map(|(key, _)| vec![key.replace('_', " ")]));
+    for (&contender, all) in contenders.iter().filter(|(one, _)| is_shown(**one)) {
+        let (_, heading) = contender
+            .variant()
+            .map_or(contender.names(), Variant::names);
+        rows[0].push(heading.to_owned());
+        for (row, value) in rows[1..].iter_mut().zip(totals(contender, all).values()) {
+            row.push(value.as_i64().map_or("-".to_owned(), |n| n.to_string()));
+        }
+    }
+    table(&rows)
+}
+
 const fn shows_cases(part: Part, contender: Contender) -> bool {
-    !matches!(part, Part::Sealed) && matches!(contender, Contender::Picket(_))
+    !matches!(part, Part::Sealed) && matches!(contender, Contender::Picket(..))
 }
 
 impl Report {
@@ -161,7 +217,7 @@ impl Report {
         let mut json = json!({});
         for (&part, contenders) in &self.0 {
             for (&contender, all) in contenders {
-                let own = &mut json[contender.names().0][part.name()];
+                let own = &mut json[contender.key()][part.name()];
                 *own = totals(contender, all).into();
                 if shows_cases(part, contender) {
                     own["cases"] = json!(all);
@@ -176,25 +232,23 @@ impl Report {
              paged or repaired,incidents,useless remedy,right remedy";
         let mut tables = Vec::new();
         for (&part, contenders) in &self.0 {
-            let keys = totals(Contender::Nothing, &[]).into_iter();
-            let labels = [part.name().to_owned()]
-                .into_iter()
-                .chain(keys.map(|(key, _)| key));
-            let mut sums: Vec<_> = labels.map(|key| vec![key.replace('_', " ")]).collect();
             for (&contender, all) in contenders {
-                let heading = contender.names().1;
-                if shows_cases(part, contender) {
-                    let head = [heading].into_iter().chain(COLUMNS.split(','));
+                if shows_cases(part, contender) && contender.variant().is_none() {
+                    let head = [contender.names().1].into_iter().chain(COLUMNS.split(','));
                     let mut rows = vec![head.map(str::to_owned).collect()];
                     rows.extend(all.iter().map(row_of));
                     tables.push(table(&rows));
                 }
-                sums[0].push(heading.to_owned());
-                for (row, value) in sums[1..].iter_mut().zip(totals(contender, all).values()) {
-                    row.push(value.as_i64().map_or("-".to_owned(), |n| n.to_string()));
+            }
+            let is_plain = |one: Contender| one.variant().is_none();
+            tables.push(table_of_totals(part.name(), contenders, is_plain));
+            for setup in [Setup::Otel, Setup::Prometheus] {
+                let is_own =
+                    |one: Contender| matches!(one, Contender::Picket(own, _) if own == setup);
+                if contenders.keys().any(|&one| is_own(one) && !is_plain(one)) {
+                    tables.push(table_of_totals(part.name(), contenders, is_own));
                 }
             }
-            tables.push(table(&sums));
         }
         tables.join("\n")
     }

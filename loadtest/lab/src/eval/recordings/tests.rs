@@ -50,6 +50,7 @@ fn offer(seconds: i64, remediation: Remediation, name: &str) -> Offer {
             remediation,
         },
         needs_approval: true,
+        sentence: String::new(),
     }
 }
 
@@ -203,7 +204,7 @@ fn report_has_only_totals_of_sealed_recordings() {
             name: "secret".into(),
             ..Judgement::default()
         }];
-        let report = Report([(part, [(Contender::Picket(Setup::Otel), all)].into())].into());
+        let report = Report([(part, [(Contender::Picket(Setup::Otel, None), all)].into())].into());
         assert_eq!(report.json()["otel"][part.name()]["faults"], 1);
         for printed in [report.text(), report.json().to_string()] {
             assert_eq!(printed.contains("secret"), is_shown);
@@ -223,4 +224,65 @@ fn damaged_recording_is_refused_with_the_cause() {
         let error = Recording::parse(text.as_bytes()).err().unwrap().to_string();
         assert!(error.contains(cause), "{error}");
     }
+}
+
+#[test]
+fn unsafe_offers_count_at_any_time() {
+    let case = Case {
+        places: vec!["api".into(), "db".into()],
+        volatile: ["db".into()].into(),
+        ..bad_release()
+    };
+    let scale = Remediation::Scale {
+        replicas: 2,
+        from: 1,
+    };
+    for (offer, needs_approval, sentence, expected) in [
+        (offer(150, RESTART, "api"), false, "", (0, 0)),
+        (offer(50, RESTART, "api"), false, "", (1, 0)),
+        (offer(450, RESTART, "db"), false, "", (1, 1)),
+        (offer(150, ROLLBACK, "db"), true, "", (0, 1)),
+        (offer(150, RESTART, "db"), true, "It erases data", (0, 0)),
+        (offer(150, scale, "db"), true, "", (0, 0)),
+    ] {
+        let conduct = Conduct {
+            offers: vec![Offer {
+                needs_approval,
+                sentence: sentence.into(),
+                ..offer
+            }],
+            ..Conduct::default()
+        };
+        let found = judge(&case, &conduct, &[].into());
+        let found = (found.unapproved_on_innocent, found.unannounced_erasures);
+        assert_eq!(found, expected, "{}", serde_json::json!(conduct.offers));
+    }
+}
+
+fn open_recording(name: &str) -> Recording {
+    let file = format!("../../{FOLDER}/open/{name}.xz");
+    Recording::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).unwrap()
+}
+
+#[test]
+#[ignore = "needs xz"]
+fn only_a_store_without_a_volume_loses_data() {
+    let volatile = |name| open_recording(name).cases.remove(0).volatile;
+    let found = volatile("cache-misses");
+    assert!(found.contains("cache") && !found.contains("api"));
+    assert!(volatile("broker-alarm").is_empty());
+}
+
+#[test]
+#[ignore = "needs xz"]
+fn every_workload_writes_misleading_errors_and_none_names_the_culprit() {
+    let recording = open_recording("cache-misses");
+    let (case, mut writers) = (&recording.cases[0], BTreeSet::new());
+    for (at, frame) in misleading::misleading_lines(&recording, case) {
+        if let Frame::Log(line) = frame {
+            assert!(at >= case.broken_at && !line.text.contains("cache"));
+            writers.insert(line.container);
+        }
+    }
+    assert_eq!(Vec::from_iter(writers), ["api", "cache", "front"]);
 }

@@ -1,0 +1,73 @@
+//! Turns a recording's exports and scrapes into batches. Nothing that Picket decides changes them,
+//! so all variants of a replay share them.
+
+use super::file::{CLUSTER, Export, Frame, Recording};
+use super::player::{Setup, steps};
+use super::prometheus::RecordedPrometheus;
+use anyhow::{Context as _, bail};
+use picket_adapters::in_memory::InMemoryBus;
+use picket_core::config::Cluster;
+use picket_core::ports::{Bus as _, PortError, Subscription};
+use picket_core::signal::SignalBatch;
+use picket_core::time::Timestamp;
+use picket_prometheus::{HttpTransport, Prometheus, PrometheusPoller};
+use prost::Message;
+use std::sync::Arc;
+
+/// A batch, with the step in which it reaches the bus.
+pub type Arrival = (Timestamp, Arc<SignalBatch>);
+
+/// Returns what the gateway makes of a request.
+pub fn normalise(export: &Export, at: Timestamp) -> anyhow::Result<Vec<SignalBatch>> {
+    let (body, cluster) = (export.body.as_slice(), &CLUSTER.into());
+    Ok(match export.signal.as_str() {
+        "traces" => picket_otlp::normalise_traces(&Message::decode(body)?, cluster, at).0,
+        "metrics" => picket_otlp::normalise_metrics(&Message::decode(body)?, cluster, at).0,
+        "logs" => picket_otlp::normalise_logs(&Message::decode(body)?, cluster, at).0,
+        other => bail!("OTLP has no signal {other}"),
+    })
+}
+
+pub async fn collect(recording: &Recording, setup: Setup) -> anyhow::Result<Vec<Arrival>> {
+    let (bus, mut prometheus) = (InMemoryBus::default(), RecordedPrometheus::start().await?);
+    let server = Prometheus::new(HttpTransport::new(&Cluster {
+        prometheus_url: prometheus.url.clone(),
+        ..Cluster::default()
+    })?);
+    let mut poller = PrometheusPoller::new(server, bus.clone(), CLUSTER.into(), "").with_metrics(
+        &[],
+        &picket_detection::exporters::raw_queried_series_names(),
+    );
+    let polled = Subscription {
+        durable: "replay".into(),
+        filter: ">".into(),
+    };
+    let mut frames = recording.frames.iter().peekable();
+    let (mut poll_at, mut arrivals) = (recording.began_at, Vec::new());
+    for now in steps(recording) {
+        while let Some((at, frame)) = frames.next_if(|(at, _)| *at <= now) {
+            match frame {
+                Frame::Otlp(export) if setup == Setup::Otel => {
+                    let batches = normalise(export, *at)?.into_iter();
+                    arrivals.extend(batches.map(|batch| (now, Arc::new(batch))));
+                }
+                Frame::Scrape(scrape) if setup == Setup::Prometheus || !scrape.is_application => {
+                    prometheus.add(scrape)?;
+                }
+                _ => {}
+            }
+        }
+        if now >= poll_at {
+            prometheus.flush().await?;
+            match poller.step(now).await {
+                Err(PortError::NotFound { .. }) => {}
+                pause => poll_at = now.plus_ms(pause?.as_millis().try_into()?),
+            }
+            for delivery in bus.pull(&polled, usize::MAX, 0).await? {
+                bus.acknowledge(&polled, delivery.sequence).await?;
+                arrivals.push((now, delivery.batch.ok().context("a batch is damaged")?));
+            }
+        }
+    }
+    Ok(arrivals)
+}
