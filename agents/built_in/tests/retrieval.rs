@@ -5,6 +5,7 @@ use picket_core::ports::Embedder as _;
 use picket_diagnosis::Retriever;
 use picket_embedding::BertEmbedder;
 use picket_evaluation::retrieval::{evaluate, read_documents, read_queries, strip_alert_name};
+use picket_knowledge::embed_hash::HashEmbedder;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -94,5 +95,75 @@ fn finds_runbooks_for_alerts_without_alert_names() {
     assert!(
         report.recall_at_1 >= 0.82 && report.recall_at_5 >= 0.96,
         "{report:?}"
+    );
+}
+
+#[derive(Debug, Default)]
+struct Explained {
+    right: usize,
+    wrong: Vec<&'static str>,
+    missed: Vec<&'static str>,
+    /// Harmless or unrelated lines that got a runbook.
+    needless: Vec<&'static str>,
+}
+
+fn explain_messages(retriever: &Retriever, part: &str) -> Explained {
+    let mut result = Explained::default();
+    let lines = include_str!("error_messages.tsv").lines();
+    for line in lines.filter_map(|line| line.strip_prefix(part)) {
+        let (label, message) = line.trim_start().split_once('\t').unwrap();
+        match (label, retriever.explain_error(message).unwrap()) {
+            ("none", None) => {}
+            ("none", Some(_)) => result.needless.push(message),
+            (_, None) => result.missed.push(message),
+            (_, Some(found)) if found.id.0 == format!("error-{label}") => result.right += 1,
+            (_, Some(_)) => result.wrong.push(message),
+        }
+    }
+    let counts = [&result.wrong, &result.missed, &result.needless].map(Vec::len);
+    eprintln!(
+        "{part}: {} right; wrong, missed, needless: {counts:?}",
+        result.right
+    );
+    result
+}
+
+fn assert_explains_common_errors(retriever: &Retriever) {
+    let common = explain_messages(retriever, "always");
+    let mistakes = [common.wrong, common.missed, common.needless].concat();
+    assert!(common.right > 0 && mistakes.is_empty(), "{mistakes:#?}");
+}
+
+#[test]
+fn explains_common_errors_without_a_model() {
+    assert_explains_common_errors(
+        &Retriever::new(Vec::new(), Some(Arc::new(HashEmbedder))).unwrap(),
+    );
+}
+
+#[test]
+fn explains_errors_of_other_programs_by_keywords() {
+    let report = explain_messages(&Retriever::new(Vec::new(), None).unwrap(), "report");
+    assert!(
+        report.right >= 34 && report.wrong.len() <= 6 && report.needless.is_empty(),
+        "{report:#?}"
+    );
+}
+
+#[test]
+#[ignore = "needs the model"]
+fn explains_errors_of_other_programs_by_meaning() {
+    let embedder = BertEmbedder::locate_and_load().unwrap();
+    let retriever = Retriever::new(Vec::new(), Some(Arc::new(embedder))).unwrap();
+    assert_explains_common_errors(&retriever);
+    let tune = explain_messages(&retriever, "tune");
+    assert!(
+        tune.right >= 51 && tune.wrong.len() + tune.needless.len() <= 3,
+        "{tune:#?}"
+    );
+    let report = explain_messages(&retriever, "report");
+    assert!(
+        report.right >= 43 && report.wrong.len() + report.needless.len() <= 13,
+        "{report:#?}"
     );
 }

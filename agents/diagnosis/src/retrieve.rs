@@ -3,9 +3,11 @@
 //! the best passages again.
 
 use crate::bm25::Bm25;
+use crate::error_kinds::ErrorKinds;
 use crate::passages::{DocumentChunk, split_into_passages};
 use crate::semantic_index::{PassageToDocumentMap, SemanticIndex, z_scores_with_missing_lowest};
 use crate::team::{FoundPassage, QuantisedVector, TeamLibrary};
+use picket_core::error_runbook::ErrorRunbook;
 use picket_core::ids::DocumentId;
 use picket_core::knowledge::{Document, Passage};
 use picket_core::ports::{Embedder, PassageReranker, PortError, PortResult};
@@ -21,14 +23,16 @@ const PASSAGES_PER_DOCUMENT_MAX: usize = 2;
 pub const RERANKED_PASSAGES_MAX: usize = 10;
 
 /// Compares the query with single passages.
+#[derive(Clone)]
 enum PassageIndex {
     /// Compares by keywords (BM25). Used if there is no embedder.
     Words(Bm25),
     /// Compares by the embeddings of the passages and of their tokens.
-    Semantic(SemanticIndex),
+    Semantic(Arc<SemanticIndex>),
 }
 
 /// The documents of the knowledge base with their search index.
+#[derive(Clone)]
 pub struct Retriever {
     documents: Vec<Document>,
     by_id: BTreeMap<DocumentId, usize>,
@@ -41,6 +45,7 @@ pub struct Retriever {
     passage_index: PassageIndex,
     scorer: Option<Arc<dyn PassageReranker>>,
     team: Option<Arc<dyn TeamLibrary>>,
+    error_kinds: Option<Arc<ErrorKinds>>,
 }
 
 impl std::fmt::Debug for Retriever {
@@ -86,9 +91,12 @@ impl Retriever {
             .map(|document| format!("{}\n{}", document.title, document.text))
             .collect();
         let words = Bm25::new(whole.iter().map(String::as_str));
+        let error_kinds = Some(Arc::new(ErrorKinds::new(embedder.clone())));
         let passage_index = match embedder {
             None => PassageIndex::Words(Bm25::new(texts.iter().map(String::as_str))),
-            Some(embedder) => PassageIndex::Semantic(SemanticIndex::new(embedder, &texts)?),
+            Some(embedder) => {
+                PassageIndex::Semantic(Arc::new(SemanticIndex::new(embedder, &texts)?))
+            }
         };
         let owners = chunks.iter().map(|chunk| chunk.document).collect();
         Ok(Self {
@@ -100,6 +108,7 @@ impl Retriever {
             passage_index,
             scorer: None,
             team: None,
+            error_kinds,
         })
     }
 
@@ -119,6 +128,27 @@ impl Retriever {
             team: Some(team),
             ..self
         }
+    }
+
+    /// Returns a copy that explains no error, to measure what the runbooks of errors contribute.
+    #[must_use]
+    pub fn without_error_runbooks(&self) -> Self {
+        Self {
+            error_kinds: None,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the runbook for the kind of error in one line of text, or `None` if none matches
+    /// well. [`Self::search`] never returns these runbooks.
+    ///
+    /// # Errors
+    /// Returns an error if the embedder fails.
+    pub fn explain_error(&self, text: &str) -> PortResult<Option<Arc<ErrorRunbook>>> {
+        let Some(kinds) = &self.error_kinds else {
+            return Ok(None);
+        };
+        kinds.explain(&text.chars().take(QUERY_MAX_CHARS).collect::<String>())
     }
 
     /// Returns true if searches include the user's own runbooks.
