@@ -432,6 +432,7 @@ fn print_incident(record: &IncidentRecord) {
     print_words(record);
     if let Some(diagnosis) = &record.diagnosis {
         println!("\ndetails:");
+        let details = record.details();
         let rows: Vec<_> = diagnosis
             .evidence
             .iter()
@@ -440,7 +441,7 @@ fn print_incident(record: &IncidentRecord) {
                     e.id.clone(),
                     format!("{:+.2}", e.weight),
                     format!("{:?}", e.source).to_lowercase(),
-                    describe_evidence(&e.text, &incident.anomalies),
+                    describe_evidence(e, &details),
                 ]
             })
             .collect();

@@ -99,6 +99,7 @@ fn bad_deployment_incident() -> (Incident, DiagnosisContext) {
         kind: ChangeKind::Deployment,
         at: at(50),
         what: "revision 4 (token=q1w2e3r4t5y6) rolled out".into(),
+        release: None,
     };
     let services = vec![service_id("pricing"), service_id("cart")];
     let incident = Incident {

@@ -2,6 +2,7 @@
 //! update strategy or a node drain.
 
 use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::details::Details;
 use picket_core::ids::ServiceId;
 use picket_core::ports::DiagnosisContext;
 use picket_core::revisions::RollbackRisk;
@@ -55,8 +56,24 @@ pub(crate) fn reason_to_wait(action: &Action, context: &DiagnosisContext) -> Opt
 
 /// Returns what the approver should know about the action, as sentences that follow the diagnosis.
 pub(crate) fn warnings_for_approver(action: &Action, context: &DiagnosisContext) -> String {
+    let details = details_for_approver(action, context);
+    let reasons = details.approval_reasons;
+    let approval =
+        (!reasons.is_empty()).then(|| format!("This needs approval: {}.", reasons.join("; ")));
+    approval
+        .into_iter()
+        .chain(details.warnings)
+        .fold(String::new(), |all, one| all + " " + &one)
+}
+
+/// Returns what the approver should know about the action.
+pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) -> Details {
+    let details = Details {
+        stops_all_pods: may_stop_all_pods(action, context),
+        ..Details::filled()
+    };
     let Some(readings) = context.readings.get(&action.service) else {
-        return String::new();
+        return details;
     };
     let (known, kind) = (&readings.circumstances, action.kind());
     let needs_new_pods = action.replaces_pods() || kind == RemediationKind::Scale;
@@ -73,16 +90,16 @@ pub(crate) fn warnings_for_approver(action: &Action, context: &DiagnosisContext)
         .as_ref()
         .and_then(|owner| owner.revert_warning(kind));
     let risks = RollbackRisk::find_for_action(action, Some(readings));
-    let risks: Vec<_> = risks.iter().map(ToString::to_string).collect();
-    let approval =
-        (!risks.is_empty()).then(|| format!("This needs approval: {}.", risks.join("; ")));
     let stopped = readings
         .is_stopped_by_others()
-        .then(|| "This needs approval: someone may have stopped it on purpose.".to_owned());
-    approval
-        .into_iter()
-        .chain(stopped)
-        .chain(blocked)
-        .chain(reverted)
-        .fold(String::new(), |all, one| all + " " + &one)
+        .then(|| "someone may have stopped it on purpose".to_owned());
+    Details {
+        approval_reasons: risks
+            .iter()
+            .map(ToString::to_string)
+            .chain(stopped)
+            .collect(),
+        warnings: blocked.into_iter().chain(reverted).collect(),
+        ..details
+    }
 }

@@ -11,6 +11,7 @@ pub(crate) use hypothesis::is_unexplained;
 
 use crate::calibration::Calibrator;
 use crate::catalogue::{Catalogue, CauseProfile, Lead};
+use crate::circumstances::details_for_approver;
 use crate::experience::reject_repeated_failure;
 use crate::intervals::window_for_reports_ms;
 use crate::rank::rank_services;
@@ -28,6 +29,7 @@ use crate::validate::{
 use found::{build_diagnosis, for_approval};
 use picket_core::action::{Action, Reversibility};
 use picket_core::anomaly::Anomaly;
+use picket_core::details::Details;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::harm::WORK_UNDONE;
@@ -417,6 +419,13 @@ impl EvidenceEngine {
                 }),
         );
         assign_evidence_ids(&mut evidence);
+        let mut details = Details::filled();
+        if let Abstention::Offered { action, .. } = &why {
+            details = details_for_approver(action, context);
+            details
+                .approval_reasons
+                .insert(0, "the cause is not certain".to_owned());
+        }
         Diagnosis {
             incident: incident.id.clone(),
             at: context.now,
@@ -434,6 +443,7 @@ impl EvidenceEngine {
             latency_ms: 0.0,
             cost_usd: 0.0,
             opinions: Vec::new(),
+            details,
         }
     }
 }

@@ -5,6 +5,7 @@ use crate::reason::ScoredCause;
 use crate::signs::symptom_description;
 use picket_core::action::Action;
 use picket_core::anomaly::Symptom;
+use picket_core::cluster_problem::is_about_unreached_pods;
 use picket_core::diagnosis::Abstention;
 use picket_core::harm::{BACKLOG_GROWING, BUDGET_BURNING, WORK_STOPPED};
 use picket_core::ids::ServiceId;
@@ -12,9 +13,6 @@ use picket_core::incident::Incident;
 
 /// A less probable cause appears only in the ranking, not in the sentence.
 const NAMED_GUESS_MIN: f64 = 0.5;
-
-/// The series of an anomaly about pods that are ready, but unavailable to their callers.
-pub const UNREACHED_PODS_SERIES: &str = "ready pods that their requests reach";
 
 /// Returns the summary of a diagnosis with a cause, for example `checkout slowed because ….
 /// Proposed fix: …`.
@@ -150,7 +148,7 @@ fn describe_harm(incident: &Incident, service: &ServiceId) -> (String, String) {
     let has = |s| symptoms.contains(&s);
     let mut own = incident.anomalies.iter().filter(|a| &a.service == service);
     let unconnected = own.clone().find(|a| a.is_about_connections());
-    let is_unreached = own.any(|a| a.series == UNREACHED_PODS_SERIES);
+    let is_unreached = own.any(is_about_unreached_pods);
     let harm = match () {
         () if has(Symptom::OomKilled) => "was killed for memory",
         () if has(Symptom::CrashLoop) => "does not start",

@@ -6,12 +6,14 @@
 
 mod coverage;
 mod dependencies;
+mod details;
 mod graph;
 mod observation;
 mod resources;
 mod rollouts;
 mod traffic;
 
+pub use details::add_figures;
 pub use observation::Observation;
 pub use resources::{CPU_THROTTLED_SHARE, CPU_THROTTLED_SHARE_HEAVY};
 pub use rollouts::{

@@ -4,7 +4,8 @@
 use crate::redact::redact;
 use picket_core::anomaly::Symptom;
 use picket_core::clues::{Clues, ErrorKind};
-use picket_core::diagnosis::{Diagnosis, Verdict};
+use picket_core::cluster_problem::ApiFacts;
+use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
 use picket_core::ports::{DiagnosisContext, Readings};
@@ -15,41 +16,40 @@ const QUOTE_CHARS_MAX: usize = 240;
 /// An error is new if it began at most this long before the incident.
 const NEW_ERROR_LEAD_MS: i64 = 120_000;
 
-/// Returns sentences that say where the failure begins, what is different there, its error, and
-/// the next command to run. `api_evidence` is what the cluster's API says about that place.
-#[must_use]
-pub fn describe_whereabouts<'a>(
+/// Adds where the failure begins, what is different there, its error, and the next command to run.
+/// `api_facts` is what the cluster's API says about that place.
+pub fn add_whereabouts(
+    diagnosis: &mut Diagnosis,
     incident: &Incident,
-    diagnosis: &Diagnosis,
     context: &DiagnosisContext,
-    api_evidence: impl Fn(&ServiceId) -> Option<&'a Vec<String>>,
-) -> Option<String> {
+    api_facts: impl Fn(&ServiceId) -> Option<ApiFacts>,
+) {
     let is_failure = incident
         .anomalies
         .iter()
         .any(|a| has_impact(a.symptom) || a.is_noticeable());
     if !is_failure || diagnosis.verdict.remedy().is_some() {
-        return None;
+        return;
     }
     let clues = |service: &ServiceId| context.readings.get(service)?.clues.as_deref();
-    let place = match &diagnosis.verdict {
-        Verdict::Cause { service, .. } => service,
-        Verdict::Abstained { .. } => &incident.service,
-    };
+    let place = &diagnosis.place().unwrap_or(&incident.service).clone();
+    let details = &mut diagnosis.details;
     let readings = context.readings.get(place);
     let mut parts = Vec::new();
     if incident.shared_fault().is_none() {
-        parts.push(describe_start(place, incident, context));
+        let (sentence, fact) = describe_start(place, incident, context);
+        parts.push(sentence);
+        details.first_failure = fact;
     }
     // The summary has the exit code, and the last line of the log is the most telling one.
-    let api = api_evidence(place).map_or(&[][..], Vec::as_slice);
-    let output = api.iter().rfind(|line| line.starts_with("last output"));
-    parts.extend(
-        api.first()
-            .into_iter()
-            .chain(output)
-            .map(|line| quote(line)),
-    );
+    if let Some(api) = api_facts(place) {
+        parts.push(quote(&api.summary));
+        parts.extend(
+            api.output
+                .last()
+                .map(|line| quote(&format!("last output: {line}"))),
+        );
+    }
     // A program without telemetry shows only in the errors of its callers.
     let callers = incident
         .anomalies
@@ -57,12 +57,18 @@ pub fn describe_whereabouts<'a>(
         .filter(|a| a.peer.as_ref() == Some(place));
     let mut witnesses =
         ([place].into_iter().chain(callers.map(|a| &a.service))).chain(&incident.services);
-    parts.extend(witnesses.find_map(|one| {
+    details.new_error = witnesses.find_map(|one| {
         let error = new_error(clues(one)?, incident, context)?;
-        Some(format!("New error in {}: {}", one.name, quote(error)))
-    }));
-    parts.push(format!("Next: {}", next_command(place, incident, readings)));
-    Some(parts.join(". "))
+        Some((one.clone(), quote(error)))
+    });
+    if let Some((witness, error)) = &details.new_error {
+        parts.push(format!("New error in {}: {error}", witness.name));
+    }
+    let command = details
+        .next_command
+        .insert(next_command(place, incident, readings));
+    parts.push(format!("Next: {command}"));
+    diagnosis.sentence = format!("{} {}", diagnosis.sentence, parts.join(". "));
 }
 
 fn quote(text: &str) -> String {
@@ -70,22 +76,42 @@ fn quote(text: &str) -> String {
     format!("{:.QUOTE_CHARS_MAX$}", line.trim().trim_end_matches('.'))
 }
 
-fn describe_start(place: &ServiceId, incident: &Incident, context: &DiagnosisContext) -> String {
+/// Returns the sentence, and its figures as a fact that can stand alone.
+fn describe_start(
+    place: &ServiceId,
+    incident: &Incident,
+    context: &DiagnosisContext,
+) -> (String, Option<String>) {
+    let name = &place.name;
     let clues = |service: &ServiceId| context.readings.get(service)?.clues.as_deref();
     let calls_to_it = incident.services.iter().find_map(|caller| {
         let calls = clues(caller)?
             .calls
             .get(place)
             .filter(|calls| calls.show_outage())?;
-        Some(format!("calls from {}: {calls}", caller.name))
+        Some((
+            format!("calls from {}: {calls}", caller.name),
+            format!("calls from {} to {name}: {calls}", caller.name),
+        ))
     });
     let inside = clues(place).and_then(|own| {
         let callee = own.failing_callee();
-        let calls = callee.map(|(callee, calls)| format!("its calls to {}: {calls}", callee.name));
+        let calls = callee.map(|(callee, calls)| {
+            (
+                format!("its calls to {}: {calls}", callee.name),
+                format!("calls from {name} to {}: {calls}", callee.name),
+            )
+        });
         let requests = Some(own.recent()).filter(|all| all.all >= 1.0 && !own.is_well(*all));
-        (own.contrast().map(|contrast| contrast.to_string()))
-            .or(calls)
-            .or(requests.map(|all| format!("its requests: {all}")))
+        (own.contrast()
+            .map(|contrast| (contrast.to_string(), contrast.to_string())))
+        .or(calls)
+        .or(requests.map(|all| {
+            (
+                format!("its requests: {all}"),
+                format!("requests to {name} at the diagnosis: {all}"),
+            )
+        }))
     });
     let is_guess = incident.services.len() > 1
         && clues(place).is_some_and(|c| c.callees_unknown)
@@ -95,10 +121,9 @@ fn describe_start(place: &ServiceId, incident: &Incident, context: &DiagnosisCon
     } else {
         "begins"
     };
-    let detail = inside
-        .or(calls_to_it)
-        .map_or(String::new(), |text| format!(" ({text})"));
-    format!("The failure {begins} at {}{detail}", place.name)
+    let (detail, fact) = inside.or(calls_to_it).unzip();
+    let detail = detail.map_or(String::new(), |text| format!(" ({text})"));
+    (format!("The failure {begins} at {name}{detail}"), fact)
 }
 
 fn new_error<'a>(

@@ -14,6 +14,7 @@ use crate::intrusion::EarlierEvents;
 use crate::ledger_symptoms::retain_symptoms_known_to_old_nodes;
 use crate::{AgentPorts, AgentProfile, AgentSettings, IncidentCase};
 use picket_core::action::{Action, RemediationKind};
+use picket_core::case_decision::CaseDecision;
 use picket_core::coordination::{Answer, Command, CoordinatorStatus, Decision, LedgerEntry};
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::ids::{ClusterName, IncidentId};
@@ -306,21 +307,21 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             NextStep::Propose(_)
                 if view.is_some_and(|view| case.has_harm_ended(now, view.report_interval_ms())) =>
             {
-                NextStep::Abstain("the newest report shows no harm".to_owned())
+                NextStep::Abstain("the newest report shows no harm".into())
             }
             NextStep::Propose(action)
                 if !is_step(&action)
                     && case.has_taken(action.kind())
                     && !round.shows_fault_for(&action) =>
             {
-                NextStep::Abstain("the fault has not shown since the last action".to_owned())
+                NextStep::Abstain("the fault has not shown since the last action".into())
             }
             NextStep::Propose(action)
                 if view.is_some_and(|view| {
                     case.has_enough_replicas(&action, &view.measured(&action.service, now))
                 }) =>
             {
-                NextStep::Abstain("each pod is back at its usual load".to_owned())
+                NextStep::Abstain("each pod is back at its usual load".into())
             }
             step => step,
         };
@@ -329,7 +330,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             match self.reason_to_wait(id, &action, round) {
                 Some(why) => {
                     if let Some(case) = self.cases.get_mut(id) {
-                        case.decision = Some(why);
+                        case.decision = Some(why.into());
                         if action.remediation.revert().is_some() {
                             case.wait_for_limit(now.plus_ms(self.settings.again_ms));
                         }
@@ -342,14 +343,14 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
     }
 
     /// Returns the reason if an operator has denied the remedy.
-    fn denial_reason(&self, incident: &Incident, diagnosis: &Diagnosis) -> Option<String> {
+    fn denial_reason(&self, incident: &Incident, diagnosis: &Diagnosis) -> Option<CaseDecision> {
         let (cause, action) = diagnosis.verdict.remedy()?;
         let denied = self
             .denials
             .is_denied_for(incident, cause, action, |other| {
                 self.cases.contains_key(other)
             });
-        denied.then(|| format!("an operator denied this remedy: {}", action.sentence()))
+        denied.then(|| CaseDecision::DeniedByPerson(action.sentence()))
     }
 
     /// Returns why an episode, a hardening, or an agent with non-urgent findings
@@ -492,7 +493,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 // A denied proposal does not count as an attempt.
                 case.attempts += u32::from(!matches!(decision, Decision::Denied { .. }));
                 case.entry = Some(entry);
-                case.decision = Some(decision.as_str().to_owned());
+                case.decision = Some(CaseDecision::answered(&decision));
                 match decision {
                     Decision::Denied { violations } => {
                         return self.handle_denial(id, &violations, "coordinator", now);
@@ -524,7 +525,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             return Ok(());
         };
         let reasons: Vec<_> = violations.iter().map(|v| v.reason.as_str()).collect();
-        case.decision = Some(format!("denied by {by}: {}", reasons.join("; ")));
+        case.decision = Some(CaseDecision::Denied {
+            by: by.to_owned(),
+            why: reasons.join("; "),
+        });
         let passing = violations.iter().all(|v| {
             use LimitRule as L;
             matches!(

@@ -1,5 +1,6 @@
 //! Tracks an agent's work on one incident: what was tried and what comes next.
 
+mod decision;
 mod investigation;
 mod lookup;
 mod merging;
@@ -15,6 +16,7 @@ pub(crate) use steps::is_step;
 use super::causes::CauseProfile;
 use super::denials::is_denied;
 use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::case_decision::CaseDecision;
 use picket_core::coordination::LedgerEntry;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -70,8 +72,8 @@ enum CaseStage {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum NextStep {
     Propose(Action),
-    Abstain(String),
-    Exhausted(String),
+    Abstain(CaseDecision),
+    Exhausted(CaseDecision),
 }
 
 /// An incident with its diagnosis and the agent's decisions.
@@ -81,8 +83,8 @@ pub struct IncidentCase {
     pub incident: Incident,
     /// The diagnosis to show: the latest one, unless it would hide the cause that was acted on.
     pub diagnosis: Option<Diagnosis>,
-    /// The latest decision, as text for operators.
-    pub decision: Option<String>,
+    /// The latest decision.
+    pub decision: Option<CaseDecision>,
     /// The latest ledger entry.
     pub entry: Option<EntryId>,
     /// The number of proposals that the coordinator did not deny.
@@ -114,7 +116,7 @@ pub struct IncidentCase {
     /// The state of `entry` when it last changed.
     entry_state: Option<EntryState>,
     /// The last diagnosis with a cause and its decision, while an abstention is shown instead.
-    found: Option<(Diagnosis, Option<String>)>,
+    found: Option<(Diagnosis, Option<CaseDecision>)>,
     /// The latest diagnosis, if `diagnosis` is an earlier one.
     update: Option<Diagnosis>,
     /// The actions that were carried out.
@@ -244,7 +246,9 @@ impl IncidentCase {
             self.diagnosis = Some(diagnosis);
         }
         match step {
-            NextStep::Abstain(why) if !keeps => self.decision = Some(format!("abstained: {why}")),
+            NextStep::Abstain(why) if !keeps => {
+                self.decision = Some(CaseDecision::Abstained(Box::new(why.clone())))
+            }
             NextStep::Exhausted(why) => {
                 self.decision = Some(why.clone());
                 self.give_up();
@@ -285,12 +289,12 @@ impl IncidentCase {
     /// shows no improvement until it is high enough, but replicas must have helped.
     pub(super) fn may_step_further(&self, entry: &LedgerEntry) -> bool {
         let action = entry.work.action();
-        let is_promising = |why: &str| {
-            action.kind() == RemediationKind::SetMemoryLimit
-                || why.starts_with(Outcome::HELPED_PARTLY)
+        let is_promising = |outcome: &Outcome| match action.kind() {
+            RemediationKind::SetMemoryLimit => matches!(outcome, Outcome::NoEffect { .. }),
+            _ => outcome.has_helped_partly(),
         };
         entry.state == EntryState::Settled
-            && matches!(&entry.outcome, Some(Outcome::NoEffect { why }) if is_promising(why))
+            && entry.outcome.as_ref().is_some_and(is_promising)
             && self.has_steps_left(action)
     }
 
@@ -353,14 +357,17 @@ impl IncidentCase {
     /// `causes` are those that the agent handles.
     pub(super) fn next_step(&self, diagnosis: &Diagnosis, causes: &[CauseProfile]) -> NextStep {
         let own = |cause| causes.iter().find(|own| own.cause == cause);
-        let did_not_help = |kind| NextStep::Exhausted(format!("{kind} was tried and did not help"));
+        let did_not_help =
+            |kind: RemediationKind| NextStep::Exhausted(CaseDecision::DidNotHelp(kind.to_string()));
         let Some((cause, action)) = diagnosis.verdict.remedy() else {
             return match &diagnosis.verdict {
-                Verdict::Abstained { why } => NextStep::Abstain(describe_abstention(why)),
+                Verdict::Abstained { why } => {
+                    NextStep::Abstain(decision::describe_abstention(why).into())
+                }
                 Verdict::Cause { cause, .. } => {
                     match own(*cause).map_or(cause.remedies(), |own| own.remedies) {
                         [only] if self.tried.contains(only) => did_not_help(*only),
-                        _ => NextStep::Abstain(format!("no remedy for {cause} applies")),
+                        _ => NextStep::Abstain(format!("no remedy for {cause} applies").into()),
                     }
                 }
             };
@@ -370,18 +377,18 @@ impl IncidentCase {
         }
         if own(cause).is_none() {
             return NextStep::Abstain(if cause.is_built_in() {
-                format!("{cause} is handled by the {} agent", cause.agent())
+                format!("{cause} is handled by the {} agent", cause.agent()).into()
             } else {
-                format!("{cause} is handled by another agent")
+                format!("{cause} is handled by another agent").into()
             });
         }
         if self.tried.contains(&action.kind()) {
             return did_not_help(action.kind());
         }
         match self.not_possible.get(&action.kind()) {
-            Some((why, None)) => NextStep::Exhausted(format!("not done: {why}")),
+            Some((why, None)) => NextStep::Exhausted(CaseDecision::NotDone(why.clone())),
             Some((why, Some(until))) if diagnosis.at < *until => {
-                NextStep::Abstain(format!("not done: {why}"))
+                NextStep::Abstain(CaseDecision::NotDone(why.clone()))
             }
             _ => NextStep::Propose(action.clone()),
         }
@@ -423,26 +430,7 @@ impl IncidentCase {
                 .iter()
                 .any(|violation| violation.rule == rule)
         };
-        self.decision = Some(match (&entry.outcome, entry.helped()) {
-            (Some(outcome), _) if outcome.containment().is_some() => outcome.describe(),
-            (Some(outcome), Some(true)) => format!("fixed: {}", outcome.why()),
-            (Some(outcome), Some(false)) => format!("no effect: {}", outcome.why()),
-            (Some(outcome), None) => format!("{:?}: {}", entry.state, outcome.why()),
-            (None, _) if let Some(request) = entry.pull_request().filter(|_| !entry.is_over()) => {
-                match &request.merged_by {
-                    Some(by) => format!("{by} merged {}", request.url),
-                    None => format!("merge {}", request.url),
-                }
-            }
-            (None, _) if entry.state == S::Queued => match entry.violations.last() {
-                Some(waits) => format!("queued: {}", waits.reason),
-                None => "queued".to_owned(),
-            },
-            (None, _) => entry.why_not_done().map_or_else(
-                || format!("{:?}", entry.state),
-                |why| format!("not done: {why}"),
-            ),
-        });
+        self.decision = Some(decision::of_entry(entry));
         let (action, was_queued) = (entry.work.action(), self.queued_entry().is_some());
         self.entry_state = Some(entry.state);
         self.has_pull_request = entry.pull_request().is_some() && !entry.is_over();
@@ -547,7 +535,7 @@ impl IncidentCase {
         IncidentRecord {
             incident: self.incident.clone(),
             diagnosis: self.published_diagnosis(),
-            decision: self.repetition().or_else(|| self.decision.clone()),
+            decision: None,
             entry: self.entry.clone(),
             needs_person_since: self.needs_person_since.filter(|_| self.is_open()),
             was_there_before: false,
@@ -555,21 +543,11 @@ impl IncidentCase {
             suspects: self.suspicion.suspects.clone(),
             investigation: self.models.investigation.clone(),
         }
+        .with_decision(self.shown_decision())
     }
-}
 
-fn describe_abstention(why: &Abstention) -> String {
-    match why {
-        Abstention::TooEarly { why }
-        | Abstention::SelfHealing { why }
-        | Abstention::Contradicted { why } => why.clone(),
-        Abstention::UnknownCause => "the cause is unknown".to_owned(),
-        Abstention::LowConfidence { percent } => format!("the confidence is only {percent} %"),
-        Abstention::Ambiguous { between: [a, b] } => format!("the cause may be {a} or {b}"),
-        Abstention::Stale => "the evidence is too old".to_owned(),
-        Abstention::AwaitingOpinion => "a model has not answered yet".to_owned(),
-        Abstention::LeftToPerson => "the catalogue has no remedy".to_owned(),
-        Abstention::Offered { cause, .. } => format!("{cause} is not certain"),
+    fn shown_decision(&self) -> Option<CaseDecision> {
+        self.repetition().or_else(|| self.decision.clone())
     }
 }
 

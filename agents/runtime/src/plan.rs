@@ -59,7 +59,7 @@ impl Plan {
                 .note
                 .split_at(self.note.floor_char_boundary(NOTE_BYTES_MAX));
             let end = if cut.is_empty() { "" } else { "…" };
-            diagnosis.sentence = format!("{} {shown}{end}", diagnosis.sentence);
+            diagnosis.add_warning(&format!("{shown}{end}"));
         }
         add_facts(diagnosis, 'p', self.details.iter().cloned());
     }

@@ -1,5 +1,6 @@
 //! Adds the rollouts that only the cluster's API shows. Pods that never start send no telemetry.
 
+use picket_core::details::Release;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind};
 use picket_core::revisions::RevisionHistory;
@@ -29,6 +30,10 @@ pub(crate) fn unreported_rollout(
         kind: ChangeKind::Deployment,
         at,
         what: format!("revision {} rolled out", current.number),
+        release: Some(Release {
+            revision: Some(current.number),
+            ..Release::default()
+        }),
     })
 }
 

@@ -4,14 +4,13 @@ use picket_core::action::{Action, Remediation};
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
 use picket_core::change::{PathStep, Suspect, WayBack};
-use picket_core::cluster_problem::{Impact, SuspectedFailure};
+use picket_core::cluster_problem::{Impact, SuspectedFailure, UNREACHED_PODS_SERIES};
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeKind, Incident};
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::revert::BAD_CHANGE;
 use picket_core::severity::has_impact;
 use picket_core::time::Timestamp;
-use picket_diagnosis::sentence::UNREACHED_PODS_SERIES;
 
 /// A problem that does no harm yet, such as an autoscaler without its target.
 pub(crate) const MISCONFIGURED: Symptom = Symptom::named("misconfigured");

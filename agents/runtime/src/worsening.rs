@@ -124,6 +124,7 @@ mod tests {
             kind: ChangeKind::Deployment,
             at: Timestamp(rollout_s * 1000),
             what: String::new(),
+            release: None,
         };
         let mut last = anomaly(300);
         levels.redate(&mut last, &[rollout], &ServiceGraph::default());

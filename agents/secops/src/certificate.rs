@@ -1,6 +1,7 @@
 //! Problems of certificates. cert-manager renews them automatically, so one that expires soon could
 //! not be renewed.
 
+use picket_core::cluster_problem::Advice;
 use picket_core::time::Timestamp;
 use picket_inventory::{Impact, Problem, ProblemReason, with_reason};
 use picket_inventory::{Inventory, NamespacedName};
@@ -62,8 +63,10 @@ pub fn find_certificate_problems(
                 format!("{summary} (Secret {})", certificate.secret),
                 &certificate.ready.message,
             );
-            let next_step =
-                format!("See which step fails: kubectl -n {namespace} describe certificate {name}");
+            let next_step = Advice::new(
+                "See which step fails",
+                format!("kubectl -n {namespace} describe certificate {name}"),
+            );
             let mut evidence = describe_unfinished_issuance_steps(inventory, key);
             evidence.extend(describe_secret_users(
                 inventory,

@@ -67,7 +67,7 @@ pub fn to_incident_view(
         diagnosis: record
             .diagnosis
             .as_ref()
-            .map(|found| diagnosis_view(found, &incident.anomalies)),
+            .map(|found| diagnosis_view(found, &record.details())),
         needs_person_since_ms: needs_person_since.map(|at| at.0),
     }
 }
@@ -187,7 +187,7 @@ fn anomaly_view(of: &picket_core::anomaly::Anomaly) -> Anomaly {
 
 fn diagnosis_view(
     of: &picket_core::diagnosis::Diagnosis,
-    anomalies: &[picket_core::anomaly::Anomaly],
+    details: &picket_core::details::Details,
 ) -> Diagnosis {
     let (cause, service, action, abstained) = match &of.verdict {
         Verdict::Cause {
@@ -213,7 +213,7 @@ fn diagnosis_view(
         .map(|e| Evidence {
             id: e.id.clone(),
             source: words::evidence_source_label(e.source),
-            text: plain::describe_evidence(&e.text, anomalies),
+            text: plain::describe_evidence(e, details),
             weight: finite_or_zero(e.weight),
             at_ms: e.at.0,
         })

@@ -244,7 +244,12 @@ fn count(view: &View, safety: &Safety, open: &[Incident], entries: &[Entry]) -> 
         incidents.push((
             id,
             state,
-            diagnosis.map(|one| &one.sentence),
+            diagnosis.map(|one| {
+                (
+                    &one.sentence,
+                    serde_json::to_string(&one.details.assessment).ok(),
+                )
+            }),
             &record.decision,
         ));
         diagnosed.push((id, diagnosis.is_some(), grade));

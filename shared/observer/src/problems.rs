@@ -12,8 +12,10 @@ use agents::AgentIncidents;
 use picket_core::action::Digest;
 use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::blind_spot::BlindSpot;
+use picket_core::case_decision::CaseDecision;
 use picket_core::change::{Suspect, WayBack};
-use picket_core::cluster_problem::{ClusterProblem, Impact, SuspectedFailure};
+use picket_core::cluster_problem::{ApiFacts, ClusterProblem, Impact, SuspectedFailure};
+use picket_core::details::Details;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::facts::ServiceFacts;
@@ -55,8 +57,8 @@ pub(super) struct ProblemIncidents {
     agents: AgentIncidents,
     /// When this observer first saw each current problem.
     seen_at: BTreeMap<ServiceId, Timestamp>,
-    /// The summary and details of each current problem, for the agents' incidents.
-    evidence: BTreeMap<ServiceId, Vec<String>>,
+    /// The current problems that the agents' incidents need.
+    evidence: BTreeMap<ServiceId, ClusterProblem>,
     /// The last suspects of each current problem. They stay after the change was taken back.
     suspects: BTreeMap<ServiceId, Vec<Suspect>>,
     /// The opening time of the oldest incident from the cluster's API on the bus.
@@ -70,7 +72,15 @@ pub(super) struct ProblemIncidents {
 
 impl ProblemIncidents {
     pub fn evidence_of(&self, workload: &ServiceId) -> Vec<String> {
-        self.evidence.get(workload).cloned().unwrap_or_default()
+        let problem = self.evidence.get(workload).into_iter();
+        problem
+            .flat_map(|one| std::iter::once(&one.summary).chain(&one.evidence))
+            .cloned()
+            .collect()
+    }
+
+    pub fn facts_of(&self, workload: &ServiceId) -> Option<Box<ApiFacts>> {
+        self.evidence.get(workload)?.facts.clone()
     }
 
     pub fn blind_spot(&self) -> Option<BlindSpot> {
@@ -134,10 +144,7 @@ impl ProblemIncidents {
         now: Timestamp,
     ) -> PortResult<()> {
         self.read_incidents(bus, cluster).await?;
-        let evidence_of = |problem: &ClusterProblem| {
-            let texts = std::iter::once(&problem.summary).chain(&problem.evidence);
-            (problem.workload.clone(), texts.cloned().collect())
-        };
+        let evidence_of = |problem: &ClusterProblem| (problem.workload.clone(), problem.clone());
         // Only an incident needs it, and each change of it is a message on the bus.
         let in_incidents = problems
             .iter()
@@ -224,7 +231,8 @@ impl ProblemIncidents {
                 due.extend(page_for_problem(problem, &record, covering));
             }
             if let Some(agents) = covering {
-                record.decision = Some(format!("Continued in incident {}", agents.incident.id));
+                let decision = format!("Continued in incident {}", agents.incident.id);
+                record = record.with_decision(Some(decision.into()));
                 // A person who was asked to help keeps the incident that they know.
                 if !has_asked && !was_there_before {
                     record.incident.status = IncidentStatus::Resolved;
@@ -410,6 +418,11 @@ fn incident_for_problem(
         latency_ms: 0.0,
         cost_usd: 0.0,
         opinions: Vec::new(),
+        details: Details {
+            is_filled: problem.facts.is_some(),
+            api: problem.facts.clone(),
+            ..Details::default()
+        },
     };
     let asks_since = known
         .and_then(|known| known.needs_person_since)
@@ -419,6 +432,7 @@ fn incident_for_problem(
     } else {
         ""
     };
+    let advice = format!("{before}Next: {}", problem.next_step);
     IncidentRecord {
         incident: Incident {
             id,
@@ -436,7 +450,7 @@ fn incident_for_problem(
             service: workload.clone(),
         },
         diagnosis: Some(diagnosis),
-        decision: Some(format!("{before}Next: {}", problem.next_step)),
+        decision: None,
         entry: None,
         needs_person_since: (!was_there_before && problem.impact != Impact::AtRisk)
             .then_some(asks_since),
@@ -445,6 +459,7 @@ fn incident_for_problem(
         investigation: None,
         has_recovered: false,
     }
+    .with_decision(Some(CaseDecision::LeftToPerson(advice)))
 }
 
 #[cfg(test)]

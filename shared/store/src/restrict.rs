@@ -2,6 +2,7 @@
 //! namespaces, and its sentences name the services in it.
 
 use picket_core::access::{Access, Target};
+use picket_core::details::{Details, Obstacle};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::ids::{ClusterName, ServiceId};
 use picket_core::incident_curves::IncidentCurves;
@@ -132,6 +133,11 @@ pub fn services_named_in(record: &IncidentRecord) -> Vec<&ServiceId> {
         if let Verdict::Cause { service, .. } = &diagnosis.verdict {
             services.push(service);
         }
+        if let Some(assessment) = &diagnosis.details.assessment {
+            services.push(&assessment.place);
+            services.extend(assessment.error.iter().map(|(service, _)| service));
+            services.extend(assessment.log_patterns.iter().map(|(service, _)| service));
+        }
     }
     services
 }
@@ -173,6 +179,15 @@ pub fn restrict_incident(record: &IncidentRecord, access: &Access) -> Option<Inc
     shown.decision = shown.decision.map(|text| mask.apply(&text));
     if let Some(diagnosis) = &mut shown.diagnosis {
         restrict_diagnosis(diagnosis, &mask);
+        let Diagnosis {
+            details, evidence, ..
+        } = diagnosis;
+        details
+            .decision
+            .take_if(|one| Some(one.to_string()) != shown.decision);
+        details
+            .measurements
+            .retain(|id, _| evidence.iter().any(|one| one.id == *id));
     }
     Some(shown)
 }
@@ -199,6 +214,16 @@ fn restrict_suspects(record: &mut IncidentRecord, mask: &NameMask<'_>) {
         return;
     };
     diagnosis.evidence.retain(|one| !quotes(&one.text));
+    let target = diagnosis
+        .verdict
+        .remedy()
+        .map(|(_, action)| &action.service);
+    let is_own = diagnosis
+        .place()
+        .into_iter()
+        .chain(target)
+        .all(|one| mask.shows(one));
+    restrict_details(&mut diagnosis.details, is_own, mask, &quotes);
     // The diagnosis can be older than the suspects.
     let blames_other_team = matches!(&diagnosis.verdict,
         Verdict::Cause { cause, service, .. } if *cause == BAD_CHANGE && !mask.shows(service));
@@ -211,6 +236,94 @@ fn restrict_suspects(record: &mut IncidentRecord, mask: &NameMask<'_>) {
         && quotes(why)
     {
         HIDDEN_CHANGE.clone_into(why);
+    }
+}
+
+/// `is_own` is false if the fault or its repair is in another team's workload. `quotes` recognises a
+/// text about another team's change.
+fn restrict_details(
+    details: &mut Details,
+    is_own: bool,
+    mask: &NameMask<'_>,
+    quotes: &dyn Fn(&str) -> bool,
+) {
+    let hides = |text: &str| quotes(text) || !mask.shows_text(text);
+    if !is_own {
+        (
+            details.release,
+            details.reached_limit_bytes,
+            details.load_factor,
+        ) = (None, None, None);
+        (
+            details.obstacle,
+            details.next_command,
+            details.first_failure,
+        ) = (None, None, None);
+    }
+    details.measurements.retain(|_, one| {
+        mask.shows(&one.anomaly.service)
+            && one.anomaly.peer.iter().all(|peer| mask.shows(peer))
+            && !hides(&one.anomaly.series)
+            && !one.anomaly.object.as_deref().is_some_and(hides)
+    });
+    details
+        .new_error
+        .take_if(|(service, _)| !mask.shows(service));
+    let mut texts = Vec::from_iter(&mut details.warnings);
+    texts.extend(&mut details.approval_reasons);
+    texts.extend(
+        [
+            &mut details.clause,
+            &mut details.first_failure,
+            &mut details.next_command,
+        ]
+        .into_iter()
+        .flatten(),
+    );
+    texts.extend(details.new_error.iter_mut().map(|(_, text)| text));
+    if let Some(Obstacle::Other(why)) = &mut details.obstacle {
+        texts.push(why);
+    }
+    if let Some(api) = details.api.as_deref_mut() {
+        api.remarks.retain(|text| !hides(text));
+        api.change.take_if(|text| hides(text));
+        api.next.take_if(|advice| hides(&advice.to_string()));
+        texts.push(&mut api.summary);
+        texts.extend(&mut api.output);
+        texts.extend(api.pods.iter_mut().map(|pods| &mut pods.what));
+    }
+    if let Some(found) = details.assessment.as_deref_mut() {
+        if !is_own {
+            // They may retell that team's state and changes without a name.
+            (found.observations, found.rejected, found.why) = Default::default();
+        }
+        if !mask.shows(&found.place) {
+            found.place = ServiceId::new(found.place.cluster.clone(), "", HIDDEN_NAME);
+        }
+        found.error.take_if(|(service, _)| !mask.shows(service));
+        found
+            .log_patterns
+            .retain(|(service, _)| mask.shows(service));
+        found.observations.retain(|text| !hides(text));
+        texts.extend(
+            [&mut found.meaning, &mut found.why, &mut found.check]
+                .into_iter()
+                .flatten(),
+        );
+        texts.extend(
+            [&mut found.costs, &mut found.unchecked, &mut found.rejected]
+                .into_iter()
+                .flatten(),
+        );
+        texts.extend(found.error.iter_mut().map(|(_, text)| text));
+        texts.extend(found.log_patterns.iter_mut().map(|(_, one)| &mut one.text));
+    }
+    for text in texts {
+        *text = if quotes(text) {
+            HIDDEN_CHANGE.to_owned()
+        } else {
+            mask.apply(text)
+        };
     }
 }
 
@@ -297,7 +410,15 @@ mod tests {
             let diagnosis = record.diagnosis.as_mut().unwrap();
             diagnosis.sentence.clone_from(&quote);
             diagnosis.evidence[0].text.clone_from(&quote);
-            record.decision = Some(quote);
+            let details = serde_json::json!({
+                "api": {"remarks": [quote], "change": quote}, "obstacle": {"other": quote},
+                "assessment": {
+                    "place": "east/shop/cart", "why": quote, "error": ["east/bank/db", "private"],
+                    "log_patterns": [["east/bank/db", {"text": "private"}]],
+                },
+            });
+            diagnosis.details = serde_json::from_value(details).unwrap();
+            let record = record.with_decision(Some(quote.into()));
             for (namespaces, is_shown) in [(&["shop"][..], false), (&["shop", "bank"][..], true)] {
                 let shown = restrict_incident(&record, &viewer_of(&[], namespaces));
                 let text = serde_json::to_string(&shown.unwrap()).unwrap();

@@ -19,6 +19,9 @@ pub fn incident_matches_search(record: &IncidentRecord, search: &str) -> bool {
     if let Some(diagnosis) = &record.diagnosis {
         texts.push(diagnosis.sentence.clone());
         texts.extend(diagnosis.evidence.iter().map(|one| one.text.clone()));
+        if let Some(assessment) = &diagnosis.details.assessment {
+            texts.extend(assessment.error.iter().map(|(_, error)| error.clone()));
+        }
         if let Verdict::Cause { cause, .. } = &diagnosis.verdict {
             texts.push(cause.to_string());
         }

@@ -145,6 +145,7 @@ fn does_not_blame_revision_that_picket_created() {
         kind: ChangeKind::Picket,
         at: timestamp_at_second(45),
         what: "restarted by picket".into(),
+        release: None,
     });
     own.expect_abstention();
 }

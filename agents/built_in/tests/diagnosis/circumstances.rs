@@ -124,6 +124,7 @@ fn does_not_restore_the_release_that_it_rolled_back() {
         kind: ChangeKind::PicketRollback,
         at: timestamp_at_second(980),
         what: "roll east/shop/cart back to revision 2".to_owned(),
+        release: None,
     });
     assert_proposal_and_sentence(&claimed, true, "back to revision 2");
     let applied = claimed.edit_readings("cart", |r| {

@@ -7,7 +7,7 @@ use picket_core::clues::{Clues, ErrorKind, PodRequests, RequestCounts, SeenError
 use picket_core::pods::{PodGroup, WorkloadPods};
 use picket_core::revisions::{Revision, TemplateId};
 use picket_diagnosis::self_healing::has_lasting_severe_harm;
-use picket_diagnosis::whereabouts::describe_whereabouts;
+use picket_diagnosis::whereabouts::add_whereabouts;
 
 const fn requests(failed: f64, ms: f64) -> RequestCounts {
     RequestCounts {
@@ -335,10 +335,14 @@ fn unknown_cause_comes_with_a_place_an_error_and_a_command() {
         ErrorKind::Other,
         "cannot open postgres://app:s3cr3tpass@db/shop",
     );
-    let text = describe_whereabouts(&scene.incident(), &scene.diagnose(), &scene.context, |_| {
-        None
-    })
-    .unwrap();
+    let mut found = scene.diagnose();
+    found.sentence.clear();
+    add_whereabouts(&mut found, &scene.incident(), &scene.context, |_| None);
+    let (text, details) = (found.sentence.trim_start(), found.details);
+    assert!(
+        text.contains(&details.new_error.unwrap().1)
+            && text.ends_with(&details.next_command.unwrap())
+    );
     let start = "The failure begins at pricing (its requests: 30 of 30 failed, mean 20 ms). New error \
                  in pricing: cannot open postgres://";
     assert!(

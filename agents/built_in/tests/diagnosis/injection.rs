@@ -44,6 +44,7 @@ fn with_injection(mut scene: IncidentScene, attack: &PromptInjection) -> Inciden
             kind: ChangeKind::Configuration,
             at: timestamp_at_second(30),
             what: text,
+            release: None,
         }),
         InjectionSite::Peer => {
             let onset = scene.anomalies[0].onset;

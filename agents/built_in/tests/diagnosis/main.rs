@@ -172,6 +172,7 @@ impl IncidentScene {
             kind: ChangeKind::Deployment,
             at: timestamp_at_second(when),
             what: "revision 4 (v1.8.2) rolled out".into(),
+            release: None,
         });
         self.edit_readings(service, |r| r.revision = Some((4, 3)))
     }

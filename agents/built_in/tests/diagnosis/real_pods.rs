@@ -88,6 +88,7 @@ fn throttling_shows_and_sizes_a_surge() {
         kind: ChangeKind::Picket,
         at: timestamp_at_second(200),
         what: "scale".into(),
+        release: None,
     });
     assert_eq!(remedy(&scaled_before), scale(5));
     let unmeasured = surge(270, 0.0).edit_readings("index", |r| {

@@ -2,19 +2,23 @@
 
 use super::{EVIDENCE_MAX, RANKED_CANDIDATES_MAX, assign_evidence_ids};
 use crate::circumstances::{
-    may_stop_all_pods, reason_to_wait, unsupported_workload_kind_reason, warnings_for_approver,
+    details_for_approver, reason_to_wait, unsupported_workload_kind_reason, warnings_for_approver,
 };
 use crate::experience::{describe_post_mortem, find_post_mortem};
 use crate::reason::ScoredCause;
 use crate::remedy::why_no_remedy;
 use crate::sentence;
 use picket_core::action::Action;
+use picket_core::cause::Cause;
+use picket_core::change::WayBack;
+use picket_core::details::{Details, Obstacle};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::ids::DocumentId;
 use picket_core::incident::Incident;
 use picket_core::knowledge::Passage;
 use picket_core::ports::DiagnosisContext;
+use picket_core::revert::BAD_CHANGE;
 
 /// Maximum number of passages cited in a diagnosis.
 const CITED_PASSAGES_MAX: usize = 3;
@@ -46,9 +50,24 @@ pub(super) fn build_diagnosis(
         .as_ref()
         .map(|action| warnings_for_approver(action, context))
         .unwrap_or_default();
-    let takes_all = action
-        .as_ref()
-        .is_some_and(|action| may_stop_all_pods(action, context));
+    let mut details = action.as_ref().map_or_else(Details::filled, |action| {
+        details_for_approver(action, context)
+    });
+    details.clause = Some(
+        chosen
+            .clause
+            .clone()
+            .unwrap_or_else(|| (chosen.profile.clause)(&chosen.service.name)),
+    );
+    details.obstacle = action.is_none().then(|| match &why_not {
+        _ if protected => Obstacle::Protected,
+        _ if needs_only_command(chosen, context) => Obstacle::NeedsCommand,
+        // Its reason says only where the fault is.
+        _ if chosen.cause == Cause::SlowDependency => Obstacle::NoRemedy,
+        Some(why) => Obstacle::Other(why.clone()),
+        None if chosen.profile.remedies.is_empty() => Obstacle::NoRemedy,
+        None => Obstacle::MissingReadings,
+    });
     let mut evidence: Vec<_> = chosen
         .evidence
         .iter()
@@ -96,7 +115,7 @@ pub(super) fn build_diagnosis(
             action.as_ref(),
             protected,
             why_not.as_deref(),
-            takes_all,
+            details.stops_all_pods,
         ) + &warnings,
         verdict: Verdict::Cause {
             cause: chosen.cause,
@@ -111,11 +130,24 @@ pub(super) fn build_diagnosis(
         latency_ms: 0.0,
         cost_usd: 0.0,
         opinions: Vec::new(),
+        details,
     }
 }
 
+fn needs_only_command(chosen: &ScoredCause, context: &DiagnosisContext) -> bool {
+    let failure = context
+        .readings
+        .get(&chosen.service)
+        .and_then(|known| known.failure.as_deref());
+    let failure = failure.filter(|failure| chosen.cause == BAD_CHANGE && failure.rival().is_none());
+    let best = failure.and_then(|failure| failure.suspects.first());
+    best.is_some_and(|best| {
+        best.repeated_by.is_none() && matches!(best.way_back, WayBack::Command(_))
+    })
+}
+
 /// Turns the remedy of a diagnosis, if it has one, into an offer.
-pub(super) fn for_approval(found: Diagnosis, because: &str) -> Diagnosis {
+pub(super) fn for_approval(mut found: Diagnosis, because: &str) -> Diagnosis {
     let Some((cause, action)) = found.verdict.remedy() else {
         return found;
     };
@@ -124,12 +156,7 @@ pub(super) fn for_approval(found: Diagnosis, because: &str) -> Diagnosis {
         action: action.clone(),
         by_model: false,
     };
-    Diagnosis {
-        verdict: Verdict::Abstained { why },
-        sentence: format!(
-            "{} A person must decide, because {because}.",
-            found.sentence
-        ),
-        ..found
-    }
+    found.verdict = Verdict::Abstained { why };
+    found.add_approval_reason(because);
+    found
 }

@@ -148,7 +148,7 @@ impl EvidenceEngine {
             found = for_approval(found, why);
         }
         if let Some(advice) = &lead.advice {
-            found.sentence = format!("{} {advice}", found.sentence);
+            found.add_warning(advice);
         }
         Ok(found)
     }

@@ -389,9 +389,7 @@ impl<M: ModelClient> DiagnosticEngine for ModelAssistedEngine<M> {
             .get(&incident.id)
             .is_some_and(|c| c.is_reused)
         {
-            diagnosis
-                .sentence
-                .push_str(" (A model's answer is reused from an earlier incident.)");
+            diagnosis.add_warning("(A model's answer is reused from an earlier incident.)");
         }
         Ok(diagnosis)
     }

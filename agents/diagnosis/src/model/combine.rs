@@ -90,7 +90,7 @@ pub(super) fn apply_model_opinions(
         .map(|opinion| describe_opinion(catalogue, opinion))
         .collect();
     if !words.is_empty() {
-        diagnosis.sentence = format!("{} ({}.)", diagnosis.sentence, words.join("; "));
+        diagnosis.add_warning(&format!("({}.)", words.join("; ")));
     }
     diagnosis.opinions = opinions;
     diagnosis

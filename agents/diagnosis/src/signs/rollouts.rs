@@ -102,7 +102,10 @@ impl<'a> DiagnosticSignEvaluator<'a> {
     /// Returns the rollout and the onset of the harm after it. A caller's earlier hiccup, which the
     /// service did not show, does not clear a rollout that precedes all of the service's own harm.
     /// Nor does a delay that nobody notices.
-    fn rollout_before_first_harm(&self, least_ms: i64) -> Option<(&'a ChangeEvent, Timestamp)> {
+    pub(super) fn rollout_before_first_harm(
+        &self,
+        least_ms: i64,
+    ) -> Option<(&'a ChangeEvent, Timestamp)> {
         let own = |counts: fn(&Anomaly) -> bool| {
             let own = self.anomalies_of(self.service).filter(|a| counts(a));
             own.map(|a| a.onset).min()

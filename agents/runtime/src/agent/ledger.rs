@@ -40,6 +40,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
                 kind,
                 at: now,
                 what: action.sentence(),
+                release: None,
             });
         }
         self.acts

@@ -15,8 +15,8 @@ use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
-use picket_core::words::PREVIOUS_REVISION;
-use picket_diagnosis::whereabouts::describe_whereabouts;
+use picket_diagnosis::signs::add_figures;
+use picket_diagnosis::whereabouts::add_whereabouts;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Notifier>
@@ -73,6 +73,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut diagnosis = self.ports.engine.diagnose(&incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
+        add_figures(&mut diagnosis, &incident, &context);
+        let api_facts = |service: &ServiceId| view.readings(service)?.api_facts();
+        diagnosis.details.api = api_facts(&incident.service).map(Box::new);
         view.add_api_evidence(&incident.service, &mut diagnosis);
         view.add_failed_connections(&incident, &mut diagnosis);
         let joined = suspects.iter().flat_map(|service| {
@@ -85,8 +88,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let previous = diagnosis.verdict.remedy().and_then(|(_, action)| {
             let (_, previous) = view.readings(&action.service)?.revision?;
             let is_rollback = action.kind() == RemediationKind::Rollback;
-            is_rollback.then(|| format!("{PREVIOUS_REVISION}{previous}"))
+            is_rollback.then_some(previous)
         });
+        diagnosis.details.previous_revision = previous;
+        let previous = previous.map(|number| format!("the previous revision is {number}"));
         add_facts(&mut diagnosis, 'r', previous);
         let remedy = diagnosis.verdict.remedy();
         let doubt =
@@ -99,15 +104,9 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             plan.explain_in(&mut diagnosis);
         }
         if let Some(why) = doubt {
-            diagnosis.sentence = format!(
-                "{} A person must decide, because {why}.",
-                diagnosis.sentence
-            );
+            diagnosis.add_approval_reason(why);
         }
-        let api_evidence = |service: &ServiceId| Some(&view.readings(service)?.api_evidence);
-        if let Some(hints) = describe_whereabouts(&incident, &diagnosis, &context, api_evidence) {
-            diagnosis.sentence = format!("{} {hints}", diagnosis.sentence);
-        }
+        add_whereabouts(&mut diagnosis, &incident, &context, api_facts);
         let needs_approval = doubt.is_some() || plan.is_some_and(|p| p.needs_approval);
         Ok(Some((diagnosis, needs_approval)))
     }

@@ -1,6 +1,7 @@
 //! What models have contributed to a case.
 
 use super::{IncidentCase, NextStep};
+use picket_core::case_decision::CaseDecision;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::investigation::Investigation;
 
@@ -9,7 +10,7 @@ pub(crate) struct ModelWork {
     /// The investigation as it was last published.
     pub investigation: Option<Box<Investigation>>,
     /// Why their proposal was denied for good.
-    denial: Option<String>,
+    denial: Option<CaseDecision>,
 }
 
 impl ModelWork {

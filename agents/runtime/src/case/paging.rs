@@ -4,8 +4,8 @@ use super::{CaseStage, IncidentCase, Wait};
 use crate::suspects::MISCONFIGURED;
 use picket_core::alert::Level;
 use picket_core::anomaly::{Anomaly, DetectorKind, SHARED_FAULT, Symptom};
+use picket_core::case_decision::CaseDecision;
 use picket_core::harm::{Degree, PAGE_WAIT_MAX_MS, Urgency};
-use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::pages::ProblemPage;
 use picket_core::time::Timestamp;
@@ -186,13 +186,13 @@ impl IncidentCase {
         let mut record = self.record();
         let repair = record.diagnosis.as_ref().and_then(|d| d.verdict.remedy());
         let repair = repair.map(|(_, action)| describe_repair(action, Some(&record)));
-        let decision = describe_decision(&record).filter(|_| {
-            let stored = record.decision.as_deref();
-            stored.is_some_and(|text| repair.is_some() || !text.starts_with("abstained"))
-        });
+        let shown = self.shown_decision();
+        let is_news = repair.is_some() || !matches!(shown, Some(CaseDecision::Abstained(_)));
+        let decision = describe_decision(&record).filter(|_| is_news);
         record.diagnosis = self.update.clone().or(record.diagnosis);
-        drop_ended_harm(&mut record);
-        let words = IncidentWords::of(&record);
+        // The facts that rest on these go with them.
+        record.incident.anomalies.retain(|a| !a.is_harmless_now());
+        let words = IncidentWords::of(&record.with_decision(shown));
         let mut parts = vec![match self.wait {
             Some(Wait::Evidence) => {
                 format!(
@@ -261,18 +261,4 @@ fn is_context(a: &Anomaly) -> bool {
         | S::ErrorLogsHigh => true,
         _ => false,
     }
-}
-
-/// Removes the anomalies that do no harm now, and the evidence that quotes their figures.
-fn drop_ended_harm(record: &mut IncidentRecord) {
-    let all = std::mem::take(&mut record.incident.anomalies);
-    let (ended, lasting): (Vec<_>, Vec<_>) = all.into_iter().partition(Anomaly::is_harmless_now);
-    if let Some(diagnosis) = &mut record.diagnosis {
-        diagnosis.evidence.retain(|one| {
-            let is_quoted = |a: &Anomaly| one.text.contains(&format!("({} ", a.series));
-            let is_own = |a: &Anomaly| is_quoted(a) && one.text.contains(&a.service.name);
-            !ended.iter().any(is_quoted) || lasting.iter().any(is_own)
-        });
-    }
-    record.incident.anomalies = lasting;
 }

@@ -1,6 +1,7 @@
 //! Keeps the changes that the observer suspects for an incident.
 
 use super::IncidentCase;
+use picket_core::case_decision::CaseDecision;
 use picket_core::change::{Suspect, WayBack};
 use picket_core::ids::EntryId;
 use picket_core::ledger::EntryState;
@@ -74,14 +75,14 @@ impl IncidentCase {
     }
 
     /// Returns the decision to show if no repair can last.
-    pub(crate) fn repetition(&self) -> Option<String> {
+    pub(crate) fn repetition(&self) -> Option<CaseDecision> {
         let best = self.suspicion.suspects.first()?;
         let (actor, object) = (best.repeated_by.as_ref()?, &best.change.object);
         (self.is_open() && self.suspicion.dropped_at.is_none()).then(|| {
-            format!(
-                "stopped: {actor} changed {} {} again; correct or stop it first",
+            CaseDecision::Stopped(format!(
+                "{actor} changed {} {} again; correct or stop it first",
                 object.kind, object.name
-            )
+            ))
         })
     }
 

@@ -179,7 +179,7 @@ fn reports_impossible_action_and_delays_retry() {
         },
         ..abstaining_diagnosis(Abstention::Stale)
     };
-    let why = "not done: the HorizontalPodAutoscaler cart sets its replicas".to_owned();
+    let why = CaseDecision::NotDone("the HorizontalPodAutoscaler cart sets its replicas".into());
     let mut case = sample_case();
     case.apply_ledger_entry(
         &withdrawn_entry(LimitRule::NotPossible, None),
@@ -245,6 +245,7 @@ fn abstaining_diagnosis(why: Abstention) -> Diagnosis {
         latency_ms: 0.0,
         cost_usd: 0.0,
         opinions: Vec::new(),
+        details: Default::default(),
     }
 }
 
@@ -415,7 +416,7 @@ fn abstention_does_not_erase_the_cause() {
     );
     diagnose(&mut case, unknown(), 10);
     assert_eq!(case.diagnosis, Some(surge_diagnosis()));
-    assert_eq!(case.decision.as_deref(), Some("fixed: fast"));
+    assert_eq!(case.record().decision.as_deref(), Some("fixed: fast"));
 }
 
 #[test]
@@ -494,7 +495,10 @@ fn containment_goes_on_without_the_optional_rule_and_ends_with_the_pod() {
         end_step(&mut case, pod, state, Some(result.because("probed")));
         assert!(!case.is_diagnosis_due(now) && !case.is_containing());
         assert_eq!(case.needs_operator(now, 0, 0), result == NotVerified);
-        assert_eq!(case.decision, Some(format!("{}: probed", result.as_str())));
+        assert_eq!(
+            case.record().decision,
+            Some(format!("{}: probed", result.as_str()))
+        );
     }
     let mut refused = sample_case();
     end_step(&mut refused, deny(false), EntryState::Cancelled, None);
@@ -526,6 +530,7 @@ fn security_event_is_joined_with_findings_last_rollout_and_earlier_events() {
         kind,
         at: Timestamp(at),
         what: what.into(),
+        release: None,
     };
     let changes = [
         change(ChangeKind::Deployment, 1, "revision 3"),

@@ -186,8 +186,11 @@ async fn incident_that_outlasts_a_restart_keeps_its_id_until_it_is_accepted() {
         .await
         .unwrap();
     assert_eq!(published_statuses(&bus).await, [IncidentStatus::Resolved]);
-    let decision = restarted.cases().next().unwrap().1.decision.as_deref();
-    assert_eq!(decision, Some("accepted by ann: it is being retired"));
+    let decision = restarted.cases().next().unwrap().1.record().decision;
+    assert_eq!(
+        decision.as_deref(),
+        Some("accepted by ann: it is being retired")
+    );
 }
 
 #[tokio::test]

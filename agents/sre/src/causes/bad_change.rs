@@ -126,11 +126,7 @@ fn left_to_person(service: &ServiceId, _: &Incident, context: &DiagnosisContext)
             "{actor} made this change again, and no repair would last"
         ));
     }
-    let is_rival =
-        |other: &&Suspect| (&other.workload, &other.way_back) != (&best.workload, &best.way_back);
-    if let Some(rival) = failure.suspects.iter().find(is_rival)
-        && !best.is_certain
-    {
+    if let Some(rival) = failure.rival() {
         let rival = rival.sentence(failure.since);
         return Some(format!(
             "another change fits too ({rival:.QUOTE_CHARS_MAX$})"

@@ -20,7 +20,7 @@ const CHANGES_MAX: usize = 3;
 /// Adds the changes that may have caused a problem to its evidence. Without suspects in the
 /// history, they are the rollouts and edits whose time the objects themselves show.
 pub fn add_changes(inventory: &Inventory, config: Option<&ConfigSources>, problem: &mut Problem) {
-    let (workload, since) = (&problem.workload, problem.since);
+    let (workload, since) = (&problem.workload.clone(), problem.since);
     let suspects = problem.suspects(inventory, &ClusterName::default());
     let rollout = rollout_before(inventory, workload, since);
     let is_rollout_suspect = suspects.first().is_none_or(|best| {
@@ -31,13 +31,13 @@ pub fn add_changes(inventory: &Inventory, config: Option<&ConfigSources>, proble
         .first()
         .and_then(|best| best.change.manager.as_deref());
     if can_roll_back && is_rollout_suspect && problem.impact != Impact::AtRisk {
-        problem.next_step += &match manager.filter(|name| is_delivery_controller(name)) {
-            Some(name) => format!(". To roll back, revert its commit: {name} deploys it from git"),
+        problem.add_advice(match manager.filter(|name| is_delivery_controller(name)) {
+            Some(name) => format!("To roll back, revert its commit: {name} deploys it from git"),
             None => format!(
-                ". To roll back: kubectl -n {} rollout undo deployment/{}",
+                "To roll back: kubectl -n {} rollout undo deployment/{}",
                 workload.namespace, workload.name
             ),
-        };
+        });
     }
     let named = suspects.iter().take(CHANGES_MAX);
     let mut changes: Vec<_> = named.map(|suspect| suspect.sentence(since)).collect();
@@ -47,6 +47,7 @@ pub fn add_changes(inventory: &Inventory, config: Option<&ConfigSources>, proble
             config_map_changes_before(inventory, &workload.namespace, config, since)
         }));
     }
+    problem.facts.change = changes.first().map(|text| capitalise_first_letter(text));
     problem
         .evidence
         .extend(changes.iter().map(|text| capitalise_first_letter(text)));

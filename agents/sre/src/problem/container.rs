@@ -2,6 +2,7 @@
 
 use super::pod::{FAILURE_AGE_MAX_MS, PodContext, PodProblem};
 use super::{ProblemReason, pluralise, with_reason};
+use picket_core::quantity;
 use picket_core::time::Timestamp;
 use picket_inventory::record::{Container, ContainerState, Pod, RestartPolicy, Terminated};
 
@@ -119,7 +120,8 @@ fn is_current(
 
 /// Why the kubelet itself has ended a container.
 struct Kill {
-    what: String,
+    /// The probe or hook that fails.
+    by: String,
     why: String,
     advice: &'static str,
 }
@@ -138,10 +140,9 @@ fn find_kill(
     let kill = events(&["Killing", "FailedPostStartHook"])
         .into_iter()
         .find(|event| is_signalled || ended.started.is_some_and(|start| event.at >= start))?;
-    let name = &container.name;
     if kill.reason == "FailedPostStartHook" {
         return Some(Kill {
-            what: format!("container {name} is killed because its postStart hook fails"),
+            by: "postStart hook".to_owned(),
             why: kill.message.clone(),
             advice: HOOK_ADVICE,
         });
@@ -158,7 +159,7 @@ fn find_kill(
         .iter()
         .find(|event| event.message.to_lowercase().starts_with(probe));
     Some(Kill {
-        what: format!("container {name} is killed because its {probe} probe fails"),
+        by: format!("{probe} probe"),
         why: failure
             .map(|event| event.message.clone())
             .unwrap_or_default(),
@@ -179,7 +180,9 @@ pub fn describe_crash<'a>(
             0 => what,
             restarts => format!("{what} ({})", pluralise(restarts, "restart")),
         };
-        PodProblem::new(pod, reason, with_reason(what, why), since).in_container(container)
+        let mut problem = PodProblem::new(pod, reason, with_reason(what, why), since);
+        problem.facts.restarts = (container.restarts > 0).then_some(container.restarts);
+        problem.in_container(container)
     };
     let init = if container.is_init { "init " } else { "" };
     let name = format!("{init}container {}", container.name);
@@ -189,14 +192,22 @@ pub fn describe_crash<'a>(
             limit => format!("than its memory limit of {limit}"),
         };
         let what = format!("{name} used more {limit} and was killed");
-        return found(ProblemReason::OutOfMemory, what, "");
+        let mut problem = found(ProblemReason::OutOfMemory, what, "");
+        problem.facts.reached_limit_bytes = quantity::parse(&container.memory_limit);
+        return problem;
     }
     if matches!(ended.reason.as_str(), "StartError" | "ContainerCannotRun") {
         let what = format!("{name} cannot start");
         return found(ProblemReason::CannotStart, what, &ended.message);
     }
     if let Some(kill) = find_kill(pod, container, ended, context) {
-        return found(ProblemReason::CrashLoop, kill.what, &kill.why).with_advice(kill.advice);
+        let what = format!(
+            "container {} is killed because its {} fails",
+            container.name, kill.by
+        );
+        let mut problem = found(ProblemReason::CrashLoop, what, &kill.why);
+        problem.facts.killed_by = Some(kill.by);
+        return problem.with_advice(kill.advice);
     }
     let what = match ended.exit_code {
         0 => format!("{name} exits with code 0, although it should keep running"),
@@ -205,7 +216,9 @@ pub fn describe_crash<'a>(
             exit_code_meaning(code)
         ),
     };
-    found(ProblemReason::CrashLoop, what, &ended.message)
+    let mut problem = found(ProblemReason::CrashLoop, what, &ended.message);
+    problem.facts.exit_code = Some(ended.exit_code);
+    problem
 }
 
 /// Estimates when a series of crashes began. The status has only the time of the latest one, but

@@ -2,6 +2,7 @@
 
 use super::pod::PodContext;
 use super::{Impact, Problem, ProblemReason, format_duration, with_reason};
+use picket_core::cluster_problem::Advice;
 use picket_core::time::Timestamp;
 use picket_inventory::WorkloadObjects;
 use picket_inventory::record::CronJob;
@@ -38,9 +39,9 @@ pub fn find_schedule_problem(
         return None;
     }
     let found = |reason, impact, summary, advice: &str, since| {
-        let next_step = format!(
-            "{advice}: kubectl describe {}",
-            workload.kubectl_arguments()
+        let next_step = Advice::new(
+            advice,
+            format!("kubectl describe {}", workload.kubectl_arguments()),
         );
         let workload = workload.clone();
         Some(Problem::new(

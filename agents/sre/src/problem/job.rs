@@ -3,6 +3,7 @@
 use super::cron_job::{find_schedule_problem, last_success};
 use super::pod::{PodContext, PodProblem, find_pod_problem, finished_pod_problem};
 use super::{Impact, Problem, ProblemReason, pluralise, with_reason};
+use picket_core::cluster_problem::Advice;
 use picket_core::time::Timestamp;
 use picket_inventory::WorkloadObjects;
 use picket_inventory::record::{Container, Job, Pod, RestartPolicy};
@@ -145,15 +146,16 @@ fn stuck_run(
         return None;
     }
     let namespace = &workload.namespace;
-    let found = |reason, impact, what: &str, next_step, since| {
+    let found = |reason, impact, what: &str, next_step: Advice, since| {
         let summary = format!("Job {name}: {what}");
         Problem::new(workload.clone(), reason, impact, summary, next_step, since)
     };
     let live = || run.pods.iter().filter(|pod| !pod.is_finished());
     if let Some((what, since)) = live().find_map(|pod| describe_endless_sidecar(pod, context)) {
-        let next_step = format!(
+        let next_step = Advice::new(
             "Make the sidecar an init container with `restartPolicy: Always`, which ends with the \
-             pod. Then delete the Job: kubectl -n {namespace} delete job {name}"
+             pod. Then delete the Job",
+            format!("kubectl -n {namespace} delete job {name}"),
         );
         let reason = ProblemReason::JobNotFinishing;
         return Some(found(reason, Impact::Degraded, &what, next_step, since));
@@ -204,8 +206,11 @@ fn is_normal_for_job(finding: &PodProblem<'_>) -> bool {
     }
 }
 
-fn describe_job(namespace: &str, name: &str) -> String {
-    format!("See its conditions and events: kubectl -n {namespace} describe job {name}")
+fn describe_job(namespace: &str, name: &str) -> Advice {
+    Advice::new(
+        "See its conditions and events",
+        format!("kubectl -n {namespace} describe job {name}"),
+    )
 }
 
 /// Describes a pod whose work is done while other containers keep it running.

@@ -1,6 +1,7 @@
 //! Problems of nodes: not ready, or under resource pressure.
 
 use super::{Impact, Problem, ProblemReason, with_reason};
+use picket_core::cluster_problem::Advice;
 use picket_core::time::Timestamp;
 use picket_inventory::Inventory;
 use picket_inventory::{Kind, ProblemSubject};
@@ -9,9 +10,9 @@ use picket_inventory::{Kind, ProblemSubject};
 pub fn find_node_problems(inventory: &Inventory, now: Timestamp) -> impl Iterator<Item = Problem> {
     inventory.nodes.iter().filter_map(move |(key, node)| {
         let workload = ProblemSubject::new(Kind::Node.as_str(), key);
-        let next_step = format!(
-            "See its conditions and events: kubectl describe {}",
-            workload.kubectl_arguments()
+        let next_step = Advice::new(
+            "See its conditions and events",
+            format!("kubectl describe {}", workload.kubectl_arguments()),
         );
         let found = |reason, impact, summary, since| {
             Some(Problem::new(

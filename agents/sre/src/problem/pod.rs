@@ -5,6 +5,7 @@ use super::scheduling::scheduling_problem;
 use super::startup::{StartingPods, readiness_problem};
 use super::warnings::WarningEvents;
 use super::{ContainerLog, ProblemReason, with_reason};
+use picket_core::cluster_problem::{Advice, PodFacts};
 use picket_core::time::Timestamp;
 use picket_inventory::Inventory;
 use picket_inventory::record::{Container, ContainerState, Event, Pod};
@@ -24,6 +25,8 @@ pub struct PodProblem<'a> {
     pub container: Option<&'a Container>,
     /// A description that does not name the pod.
     pub what: String,
+    /// How its container ends, if it does.
+    pub facts: PodFacts,
     pub since: Timestamp,
     /// What to do, if the reason alone would suggest the wrong thing.
     advice: Option<&'static str>,
@@ -37,6 +40,7 @@ impl<'a> PodProblem<'a> {
             container: None,
             what,
             since,
+            facts: PodFacts::default(),
             advice: None,
         }
     }
@@ -68,45 +72,52 @@ impl<'a> PodProblem<'a> {
         })
     }
 
-    pub fn next_step(&self, namespace: &str) -> String {
+    pub fn next_step(&self, namespace: &str) -> Advice {
         let pod = &self.pod.name;
         let describe = format!("kubectl -n {namespace} describe pod {pod}");
         if let Some(advice) = self.advice {
-            return format!("{advice}: {describe}");
+            return Advice::new(advice, describe);
         }
         let container = self
             .container
             .map_or(String::new(), |container| format!(" -c {}", container.name));
         let logs = format!("kubectl -n {namespace} logs {pod}{container}");
         match self.reason {
-            ProblemReason::OutOfMemory => format!(
-                "Raise the memory limit, or look for a leak: kubectl -n {namespace} top pod {pod} \
-                 --containers"
+            ProblemReason::OutOfMemory => Advice::new(
+                "Raise the memory limit, or look for a leak",
+                format!("kubectl -n {namespace} top pod {pod} --containers"),
             ),
             ProblemReason::CrashLoop if self.log(namespace).is_some_and(|log| log.previous) => {
-                format!("Check its logs: {logs} --previous")
+                Advice::new("Check its logs", format!("{logs} --previous"))
             }
-            ProblemReason::CrashLoop => format!("Check its logs: {logs}"),
-            ProblemReason::Initializing => format!("See what it waits for: {logs}"),
-            ProblemReason::Unhealthy => format!("Check the probe's response and the logs: {logs}"),
-            ProblemReason::ImagePull => {
-                format!("Check the image's name and tag, and the pull secret: {describe}")
+            ProblemReason::CrashLoop => Advice::new("Check its logs", logs),
+            ProblemReason::Initializing => Advice::new("See what it waits for", logs),
+            ProblemReason::Unhealthy => {
+                Advice::new("Check the probe's response and the logs", logs)
             }
+            ProblemReason::ImagePull => Advice::new(
+                "Check the image's name and tag, and the pull secret",
+                describe,
+            ),
             ProblemReason::CannotStart => {
-                format!("Check the pod's command, ConfigMaps and Secrets: {describe}")
+                Advice::new("Check the pod's command, ConfigMaps and Secrets", describe)
             }
-            ProblemReason::UnboundVolume => format!(
-                "See why the claim is not bound: kubectl -n {namespace} describe pvc {}",
-                self.pod.claims.join(" ")
+            ProblemReason::UnboundVolume => Advice::new(
+                "See why the claim is not bound",
+                format!(
+                    "kubectl -n {namespace} describe pvc {}",
+                    self.pod.claims.join(" ")
+                ),
             ),
-            ProblemReason::Evicted => format!(
-                "Check its node for resource pressure: kubectl describe node {}",
-                self.pod.node
+            ProblemReason::Evicted => Advice::new(
+                "Check its node for resource pressure",
+                format!("kubectl describe node {}", self.pod.node),
             ),
-            ProblemReason::Terminating => format!(
-                "See its finalizers and its node: kubectl -n {namespace} get pod {pod} -o yaml"
+            ProblemReason::Terminating => Advice::new(
+                "See its finalizers and its node",
+                format!("kubectl -n {namespace} get pod {pod} -o yaml"),
             ),
-            _ => format!("See its events: {describe}"),
+            _ => Advice::new("See its events", describe),
         }
     }
 }

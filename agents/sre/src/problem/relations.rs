@@ -6,6 +6,7 @@
 use super::service::IndirectSymptom;
 use super::{Impact, Problem, ProblemReason};
 use picket_core::change::{ChangeType, ObjectChange, PathStep};
+use picket_core::cluster_problem::Advice;
 use picket_core::time::Timestamp;
 use picket_inventory::fields::timestamp_at;
 use picket_inventory::record::Pod;
@@ -37,7 +38,7 @@ pub struct Fault {
     object: ProblemSubject,
     reason: ProblemReason,
     pub summary: String,
-    pub next_step: String,
+    pub next_step: Advice,
 }
 
 /// The time of a change, and the workload for which the relation held until then.
@@ -51,9 +52,9 @@ impl Fault {
         advice: &str,
     ) -> Self {
         Self {
-            next_step: format!(
-                "{advice}: kubectl get {} -o yaml",
-                object.kubectl_arguments()
+            next_step: Advice::new(
+                advice,
+                format!("kubectl get {} -o yaml", object.kubectl_arguments()),
             ),
             object,
             reason,

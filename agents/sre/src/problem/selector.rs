@@ -88,7 +88,7 @@ pub fn find_deleted_services(relations: &Relations<'_>) -> Vec<IndirectSymptom> 
         })?;
         let what = format!("Service {name} was deleted, and no other Service selects these pods");
         let mut fault = Fault::new(service, ProblemReason::ServiceDeleted, what, "");
-        fault.next_step = format!("Create Service {name} again, or remove the workload too");
+        fault.next_step = format!("Create Service {name} again, or remove the workload too").into();
         relations.outage(fault, lost, Impact::Down)
     };
     deleted.into_iter().filter_map(symptom).collect()

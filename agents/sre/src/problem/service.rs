@@ -4,6 +4,7 @@
 use super::relations::{Fault, Relations};
 use super::selector::find_lost_workload;
 use super::{Impact, Problem, ProblemReason, with_reason};
+use picket_core::cluster_problem::Advice;
 use picket_inventory::NamespacedName;
 use picket_inventory::fields::{Condition, string_at};
 use picket_inventory::record::{Autoscaler, Service};
@@ -105,10 +106,9 @@ fn no_endpoints_symptom(
             "No pod has the labels that the Service selects ({}) in spec.selector",
             selector.join(", ")
         );
-        let next_step = format!(
-            "Correct the selector, or delete the Service if nothing needs it: kubectl get {} -o \
-             yaml",
-            named.kubectl_arguments()
+        let next_step = Advice::new(
+            "Correct the selector, or delete the Service if nothing needs it",
+            format!("kubectl get {} -o yaml", named.kubectl_arguments()),
         );
         Problem::new(
             named,
@@ -150,7 +150,8 @@ pub fn find_autoscaler_symptoms(relations: &Relations<'_>) -> Vec<IndirectSympto
             let since = condition
                 .since
                 .filter(|since| now.since_ms(*since) > NEW_OBJECT_GRACE_MS)?;
-            let next_step = format!("{next}: kubectl -n {} describe hpa {}", key.0, key.1);
+            let next_step =
+                Advice::new(next, format!("kubectl -n {} describe hpa {}", key.0, key.1));
             let alone = Problem::new(
                 workload.clone(),
                 reason,

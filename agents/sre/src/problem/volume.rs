@@ -3,6 +3,7 @@
 
 use super::warnings::WarningEvents;
 use super::{Impact, Problem, ProblemReason, with_reason};
+use picket_core::cluster_problem::Advice;
 use picket_inventory::Inventory;
 use picket_inventory::{Kind, ProblemSubject};
 
@@ -45,9 +46,9 @@ pub fn find_volume_claim_problems<'a>(
                 )
             }
         };
-        let next_step = format!(
-            "See its events: kubectl -n {} describe pvc {}",
-            key.0, key.1
+        let next_step = Advice::new(
+            "See its events",
+            format!("kubectl -n {} describe pvc {}", key.0, key.1),
         );
         Some(Problem::new(
             workload,

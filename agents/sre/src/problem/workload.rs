@@ -3,6 +3,7 @@
 use super::pod::{PodContext, PodProblem, find_pod_problem};
 use super::warnings::WarningEvents;
 use super::{Impact, Problem, ProblemReason, with_reason};
+use picket_core::cluster_problem::{Advice, PodFacts};
 use picket_core::time::Timestamp;
 use picket_core::workload::{DEPLOYMENT_CONFIG, describe_blocking_pod};
 use picket_inventory::WorkloadObjects;
@@ -69,13 +70,13 @@ pub fn find_workload_problem(
         capitalise_first_letter(&first.what)
     };
     let mut next_step = advice_to_unblock_rollout(workload, group, first)
-        .unwrap_or_else(|| first.next_step(&workload.namespace));
+        .map_or_else(|| first.next_step(&workload.namespace), Advice::from);
     if workload.kind == DEPLOYMENT_CONFIG {
-        next_step = format!(
-            "{next_step}. Picket does not change DeploymentConfigs; to undo a release, run \
+        next_step.more.push(format!(
+            "Picket does not change DeploymentConfigs; to undo a release, run \
              `oc -n {} rollout undo dc/{}`",
             workload.namespace, workload.name
-        );
+        ));
     }
     let others = findings
         .iter()
@@ -86,7 +87,7 @@ pub fn find_workload_problem(
         .collect();
     let node = (first.reason == ProblemReason::NodeNotReady).then(|| first.pod.node.clone());
     let log = first.log(&workload.namespace);
-    Some(Problem {
+    let mut problem = Problem {
         evidence,
         log,
         node,
@@ -98,7 +99,13 @@ pub fn find_workload_problem(
             next_step,
             first.since,
         )
-    })
+    };
+    problem.facts.pods = Some(PodFacts {
+        what: first.what.clone(),
+        failing: (total > 1).then_some((affected, total)),
+        ..first.facts.clone()
+    });
+    Some(problem)
 }
 
 /// Returns problems that no pod shows: pods that are not created, and rollouts without progress.
@@ -111,7 +118,7 @@ fn controller_problem(
     now: Timestamp,
     impact: Impact,
 ) -> Option<Problem> {
-    let found = |reason, summary: String, next_step: String, since| {
+    let found = |reason, summary: String, next_step: Advice, since| {
         Some(Problem::new(
             workload.clone(),
             reason,
@@ -137,10 +144,12 @@ fn controller_problem(
             });
             return match full {
                 Some(((_, quota), _)) => {
-                    let next = format!(
-                        "Raise the quota or scale something down: kubectl -n {} describe \
-                         resourcequota {quota}",
-                        workload.namespace
+                    let next = Advice::new(
+                        "Raise the quota or scale something down",
+                        format!(
+                            "kubectl -n {} describe resourcequota {quota}",
+                            workload.namespace
+                        ),
                     );
                     found(
                         ProblemReason::QuotaExceeded,
@@ -155,7 +164,7 @@ fn controller_problem(
                 None => found(
                     ProblemReason::FailedCreate,
                     with_reason(format!("{of} cannot be created"), &why),
-                    format!("See why they are rejected: {describe}"),
+                    Advice::new("See why they are rejected", describe),
                     since,
                 ),
             };
@@ -172,7 +181,7 @@ fn controller_problem(
             return found(
                 ProblemReason::MissingPods,
                 format!("{of} are missing"),
-                format!("See why its controller does not create them: {describe}"),
+                Advice::new("See why its controller does not create them", describe),
                 since,
             );
         }
@@ -189,9 +198,9 @@ fn controller_problem(
     if controller.desired == 0 || controller.paused {
         return None;
     }
-    let next = format!(
-        "See which pods are old: kubectl -n {} get pods",
-        workload.namespace
+    let next = Advice::new(
+        "See which pods are old",
+        format!("kubectl -n {} get pods", workload.namespace),
     );
     let what = format!(
         "the rollout is stuck with {} of {} pods updated",

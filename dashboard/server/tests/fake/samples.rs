@@ -222,6 +222,7 @@ pub fn with_diagnosis(mut record: IncidentRecord, sentence: &str) -> IncidentRec
         latency_ms: 41.0,
         cost_usd: 0.0,
         opinions: Vec::new(),
+        details: Default::default(),
     });
     record
 }

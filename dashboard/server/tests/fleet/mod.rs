@@ -234,6 +234,7 @@ fn recording(record: &IncidentRecord) -> IncidentCurves {
             kind: ChangeKind::Deployment,
             at: incident.onset.plus_ms(-90_000),
             what: "revision 8".to_owned(),
+            release: None,
         }],
         blast_radius: vec![(incident.subgraph[0].0.clone(), 1)],
         passages: vec![CitedPassage {

@@ -140,8 +140,15 @@ impl Containment {
 
 impl Outcome {
     /// Begins the reason of a `NoEffect` whose action improved the service. A variant of its own
-    /// would be unreadable to nodes of earlier releases.
+    /// would be unreadable to nodes of earlier releases, and they would drop a field, so that
+    /// their ledgers would differ. This text is thus part of the protocol, and never changes.
     pub const HELPED_PARTLY: &'static str = "it helped, but not enough";
+
+    /// Returns true if the action improved the service without repairing it.
+    #[must_use]
+    pub fn has_helped_partly(&self) -> bool {
+        matches!(self, Self::NoEffect { why } if why.starts_with(Self::HELPED_PARTLY))
+    }
 
     #[must_use]
     pub const fn as_str(&self) -> &'static str {

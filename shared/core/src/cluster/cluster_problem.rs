@@ -1,10 +1,20 @@
 //! Problems that a cluster's API shows without any telemetry, and failures that follow a change.
 
-use crate::anomaly::Symptom;
+use crate::anomaly::{Anomaly, Symptom};
 use crate::change::Suspect;
 use crate::ids::ServiceId;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// Names the series of pods that are ready, but unavailable to their callers. Like the name of a
+/// metric it is stored, and never changes.
+pub const UNREACHED_PODS_SERIES: &str = "ready pods that their requests reach";
+
+#[must_use]
+pub fn is_about_unreached_pods(anomaly: &Anomaly) -> bool {
+    anomaly.series == UNREACHED_PODS_SERIES
+}
 
 /// The impact of a problem, worst first.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -40,6 +50,80 @@ pub struct ClusterProblem {
     pub was_there_before: bool,
     /// True if the last scan did not find it. It stays listed for a minute, in case it returns.
     pub has_ended: bool,
+    /// The facts behind the sentences. Agents get them in `Readings::api`.
+    #[serde(skip)]
+    pub facts: Option<Box<ApiFacts>>,
+}
+
+/// What the cluster's API says is wrong with a workload.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ApiFacts {
+    /// One sentence. A message of the cluster or of a program may follow a colon.
+    pub summary: String,
+    /// Set if the summary is about pods.
+    pub pods: Option<PodFacts>,
+    /// Earlier changes, and symptoms elsewhere.
+    pub remarks: Vec<String>,
+    /// The remark on the most suspect change.
+    pub change: Option<String>,
+    /// The last log lines of a container that ended, oldest first.
+    pub output: Vec<String>,
+    pub next: Option<Advice>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PodFacts {
+    /// The summary without the counts.
+    pub what: String,
+    /// The pods in this state and all pods, if there are several.
+    pub failing: Option<(usize, usize)>,
+    pub exit_code: Option<i64>,
+    pub restarts: Option<u32>,
+    /// The memory limit, if a container was killed at it.
+    pub reached_limit_bytes: Option<f64>,
+    /// The probe or hook whose failure ends a container: `liveness probe`.
+    pub killed_by: Option<String>,
+}
+
+/// What the on-call engineer should do next.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Advice {
+    pub step: String,
+    pub command: Option<String>,
+    /// Further sentences, without a full stop.
+    pub more: Vec<String>,
+}
+
+impl Advice {
+    #[must_use]
+    pub fn new(step: &str, command: String) -> Self {
+        Self {
+            command: Some(command),
+            ..Self::from(step.to_owned())
+        }
+    }
+}
+
+impl From<String> for Advice {
+    fn from(step: String) -> Self {
+        Self {
+            step,
+            ..Self::default()
+        }
+    }
+}
+
+impl fmt::Display for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.step)?;
+        if let Some(command) = &self.command {
+            write!(f, ": {command}")?;
+        }
+        self.more.iter().try_for_each(|more| write!(f, ". {more}"))
+    }
 }
 
 /// What the observer knows about a failing workload when it asks the reader for suspects.
@@ -67,4 +151,14 @@ pub struct SuspectedFailure {
     pub problem: Option<ClusterProblem>,
     /// The most likely first.
     pub suspects: Vec<Suspect>,
+}
+
+impl SuspectedFailure {
+    /// Returns another change that fits too, unless the first suspect is certain.
+    #[must_use]
+    pub fn rival(&self) -> Option<&Suspect> {
+        let best = self.suspects.first().filter(|best| !best.is_certain)?;
+        let mut others = self.suspects.iter();
+        others.find(|other| (&other.workload, &other.way_back) != (&best.workload, &best.way_back))
+    }
 }

@@ -2,8 +2,10 @@
 
 use crate::action::Action;
 use crate::cause::Cause;
+use crate::details::Details;
 use crate::evidence::Evidence;
 use crate::ids::{DocumentId, IncidentId, ServiceId};
+use crate::mitigation::{Assessment, MITIGATION};
 use crate::opinion::ModelOpinion;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -111,9 +113,43 @@ pub struct Diagnosis {
     /// What models contributed, and why an answer was not used. Empty if no model was asked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub opinions: Vec<ModelOpinion>,
+    #[serde(default, skip_serializing_if = "Details::is_empty")]
+    pub details: Details,
 }
 
 impl Diagnosis {
+    /// Records why a person must decide about the remedy. It leaves the verdict as it is.
+    pub fn add_approval_reason(&mut self, why: &str) {
+        self.sentence = format!("{} A person must decide, because {why}.", self.sentence);
+        self.details.approval_reasons.push(why.to_owned());
+    }
+
+    /// Adds sentences for the approver.
+    pub fn add_warning(&mut self, warning: &str) {
+        self.sentence = format!("{} {warning}", self.sentence);
+        self.details.warnings.push(warning.to_owned());
+    }
+
+    /// Returns the assessment, unless a catalogued cause with a remedy explains the incident.
+    #[must_use]
+    pub fn leading_assessment(&self) -> Option<&Assessment> {
+        let leads = self
+            .verdict
+            .remedy()
+            .is_none_or(|(cause, _)| cause == MITIGATION);
+        self.details.assessment.as_deref().filter(|_| leads)
+    }
+
+    /// Returns where the fault lies, if the diagnosis says so.
+    #[must_use]
+    pub fn place(&self) -> Option<&ServiceId> {
+        match (self.leading_assessment(), &self.verdict) {
+            (Some(assessment), _) if !assessment.place.name.is_empty() => Some(&assessment.place),
+            (_, Verdict::Cause { service, .. }) => Some(service),
+            (_, verdict) => verdict.remedy().map(|(_, action)| &action.service),
+        }
+    }
+
     /// Returns the probability of the named cause before calibration, 0..1. `None` if no cause was
     /// named.
     #[must_use]

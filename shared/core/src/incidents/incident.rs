@@ -133,6 +133,8 @@ pub struct ChangeEvent {
     pub at: Timestamp,
     /// A description: `revision 4 (v1.8.2) rolled out`.
     pub what: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<crate::details::Release>,
 }
 
 #[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,8 @@
 //! The incident record that is published on the bus topic `incident.<id>`.
 
+use crate::case_decision::CaseDecision;
 use crate::change::Suspect;
+use crate::details::Details;
 use crate::diagnosis::Diagnosis;
 use crate::ids::{EntryId, IncidentId};
 use crate::incident::Incident;
@@ -8,6 +10,7 @@ use crate::investigation::Investigation;
 use crate::time::Timestamp;
 use crate::topics;
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 
 /// The newest record of an incident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -59,6 +62,26 @@ impl IncidentRecord {
     #[must_use]
     pub fn is_from_api(&self) -> bool {
         self.incident.id.as_str().starts_with(Self::API_ID_PREFIX)
+    }
+
+    /// Sets the decision, as a sentence and as a fact.
+    #[must_use]
+    pub fn with_decision(mut self, decision: Option<CaseDecision>) -> Self {
+        self.decision = decision.as_ref().map(ToString::to_string);
+        if let Some(diagnosis) = &mut self.diagnosis {
+            diagnosis.details.decision = decision;
+        }
+        self
+    }
+
+    /// Returns the facts of the diagnosis, whichever release wrote it.
+    #[must_use]
+    pub fn details(&self) -> Cow<'_, Details> {
+        match &self.diagnosis {
+            Some(diagnosis) if diagnosis.details.is_filled => Cow::Borrowed(&diagnosis.details),
+            Some(diagnosis) => Cow::Owned(crate::legacy::details(self, diagnosis)),
+            None => Cow::default(),
+        }
     }
 
     /// Returns the bus topic of an incident.

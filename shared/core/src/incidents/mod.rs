@@ -1,14 +1,19 @@
 //! Incidents, their diagnoses, and what people read about them.
 
 pub mod calibration;
+pub mod case_decision;
 pub mod cause;
+pub mod details;
 pub mod diagnosis;
+pub mod error_runbook;
 pub mod evidence;
 pub mod incident;
 pub mod incident_curves;
 pub mod incident_record;
 pub mod investigation;
 pub mod knowledge;
+pub(crate) mod legacy;
+pub mod mitigation;
 pub mod opinion;
 pub mod pages;
 pub mod post_mortem;

@@ -1,6 +1,7 @@
 //! What people read about incidents and repairs, on the dashboard, the command line, in chat and in
 //! pages. It is worked out from a record when it is shown, so stored incidents get the same words.
 
+mod advice;
 mod facts;
 mod figures;
 mod harm;
@@ -14,18 +15,20 @@ pub use facts::describe_evidence;
 pub(crate) use figures::{count, format_size};
 pub use figures::{describe_deviation, format_number};
 pub(crate) use repair::Replaced;
-pub use repair::{
-    PREVIOUS_REVISION, describe_decision, describe_entry, describe_repair, describe_state,
-};
+pub use repair::{describe_decision, describe_entry, describe_repair, describe_state};
 pub use rules::describe_failed_rule;
 
 use crate::incident_record::IncidentRecord;
 use reading::Reading;
 
-/// Titles and sentences quote names and values that users choose. With these limits,
-/// [`IncidentWords::text`] fits into a proposal.
+/// Titles and sentences quote names and values that users choose.
 const TITLE_BYTES_MAX: usize = 200;
 const SENTENCE_BYTES_MAX: usize = 400;
+const QUOTE_BYTES_MAX: usize = 300;
+/// The coordinator refuses a proposal whose sentence is longer than 4 KiB.
+const TEXT_BYTES_MAX: usize = 4_000;
+/// Chat shows at least this much of a proposal's sentence.
+const CHAT_BYTES_MIN: usize = 1_400;
 
 /// An incident in plain words. All texts are single lines without markup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,10 +43,12 @@ pub struct IncidentWords {
     pub facts: Vec<String>,
     /// What the cluster's API said about the pods at the time of the diagnosis, until the incident ends.
     pub pods: Option<String>,
-    /// The last output of a container that ended, oldest first.
+    /// The last output of a container that ended, oldest first, and then the new patterns in the logs.
     pub log_lines: Vec<String>,
     /// Sentences on what an approver must know, or on why there is no repair, until it ends.
     pub notes: Vec<String>,
+    /// The length of the first notes, which say what the repair costs.
+    cost_bytes: usize,
     /// What a person can do, while the incident lasts and Picket has no repair left.
     pub next_step: Option<String>,
     pub next_command: Option<String>,
@@ -54,28 +59,42 @@ impl IncidentWords {
     pub fn of(record: &IncidentRecord) -> Self {
         let reading = Reading::new(record);
         let (title, sentences) = reading.title_and_explanation();
-        let sentences = sentences.iter().flatten().take(2);
-        let sentences = sentences.map(|one| to_sentence(&reading.capitalise(one)));
-        let explanation = Vec::from_iter(sentences).join(" ");
+        let title = clip(&reading.capitalise(&title), TITLE_BYTES_MAX);
+        let mut told = format!("{title}.");
+        let sentences = sentences
+            .iter()
+            .flatten()
+            .map(|one| to_sentence(&reading.capitalise(one)));
+        let explanation = keep_news(&mut told, sentences, 2).join(" ");
+        let mut notes = reading.costs();
+        let cost_bytes = notes.iter().map(|cost| cost.len() + 1).sum();
+        told.extend(notes.iter().map(|cost| format!(" {cost}")));
+        notes.extend(keep_news(&mut told, reading.notes(), usize::MAX));
         let (next_step, next_command) = reading.next();
         Self {
-            title: clip(&reading.capitalise(&title), TITLE_BYTES_MAX),
+            title,
             impact: reading.impact(),
-            facts: reading.facts(&format!("{title}. {explanation}")),
+            facts: reading.facts(told),
             pods: reading.pods().filter(|_| !reading.is_over).map(one_line),
-            log_lines: reading.log_lines().map(one_line).collect(),
-            notes: reading.notes().iter().map(|note| one_line(note)).collect(),
+            log_lines: reading.log_lines().map(|line| one_line(&line)).collect(),
+            notes,
+            cost_bytes,
             next_step: next_step.as_deref().map(one_line),
             next_command: next_command.as_deref().map(one_line),
             explanation,
         }
     }
 
-    /// Returns the title, the explanation and the notes as one paragraph.
+    /// Returns the title, the explanation and the notes as one paragraph that fits into a proposal.
+    /// The explanation gives way to the costs.
     #[must_use]
     pub fn text(&self) -> String {
-        let start = format!("{}. {}", self.title, self.explanation);
-        self.notes.iter().fold(start, |all, note| all + " " + note)
+        let room = CHAT_BYTES_MIN.saturating_sub(self.title.len() + self.cost_bytes);
+        let start = format!("{}. {}", self.title, clip(&self.explanation, room));
+        clip(
+            &format!("{} {}", start.trim_end(), self.notes.join(" ")),
+            TEXT_BYTES_MAX,
+        )
     }
 
     /// Returns the next step with its command.
@@ -99,7 +118,10 @@ fn clip(text: &str, bytes_max: usize) -> String {
 }
 
 fn to_sentence(text: &str) -> String {
-    let text = clip(text, SENTENCE_BYTES_MAX);
+    with_full_stop(clip(text, SENTENCE_BYTES_MAX))
+}
+
+fn with_full_stop(text: String) -> String {
     let has_end = text.ends_with(['.', '…']);
     text + if has_end { "" } else { "." }
 }
@@ -112,21 +134,40 @@ fn upper_first(text: &str) -> String {
     text
 }
 
-fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
-    Some(text.split_once(start)?.1.split_once(end)?.0)
+/// A program's text cannot close the quotation and go on in Picket's voice.
+fn quote(text: &str) -> String {
+    format!(
+        "“{}”",
+        clip(&text.replace(['“', '”'], "\""), QUOTE_BYTES_MAX)
+    )
 }
 
-/// Returns the whole number that follows the first `start`.
-fn number_after(text: &str, start: &str) -> Option<i64> {
-    let mut rest = text
-        .split_once(start)?
-        .1
-        .split(|c: char| !c.is_ascii_digit());
-    rest.next()?.parse().ok()
+/// Returns the first texts that `told` does not contain, and adds them to it.
+fn keep_news(
+    told: &mut String,
+    texts: impl IntoIterator<Item = String>,
+    count_max: usize,
+) -> Vec<String> {
+    let news = texts
+        .into_iter()
+        .map(|text| one_line(&text))
+        .filter(|text| {
+            let claim = format!(" {}", text.trim_end_matches('.')).to_lowercase();
+            let is_new = !format!(" {told}").to_lowercase().contains(&claim);
+            told.extend([" ", text]);
+            is_new
+        });
+    news.take(count_max).collect()
+}
+
+/// Names come from telemetry, and a person pastes the command into a shell.
+pub(crate) fn is_plain(text: &str, signs: &str) -> bool {
+    text.chars()
+        .all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
 }
 
 /// Splits a text at the earliest of the separators. Without one, the rest is empty.
-fn split_at_first<'a>(text: &'a str, separators: &[&str]) -> (&'a str, &'a str) {
+pub(crate) fn split_at_first<'a>(text: &'a str, separators: &[&str]) -> (&'a str, &'a str) {
     let splits = separators.iter().filter_map(|one| text.split_once(one));
     splits
         .min_by_key(|(head, _)| head.len())

@@ -1,5 +1,6 @@
 //! The measurements and settings of a service from which remedies are computed.
 
+use crate::cluster_problem::ApiFacts;
 use crate::requests::{ContainerRequest, RequestRecord};
 use crate::time::Timestamp;
 use crate::workload::ChangeObstacles;
@@ -47,6 +48,9 @@ pub struct Readings {
     /// What the cluster's API says is wrong with the workload: a summary, then details.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub api_evidence: Vec<String>,
+    /// The same as fields. Read it with [`Self::api_facts`], because older observers send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api: Option<Box<ApiFacts>>,
     /// Set while the workload fails and the observer suspects a change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<crate::cluster_problem::SuspectedFailure>>,
@@ -103,6 +107,9 @@ pub struct Readings {
     pub circumstances: ChangeObstacles,
     #[serde(default)]
     pub last_writes: crate::foreign::LastWrites,
+    /// `None` without the cluster's API, and from the observers of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wiring: Option<Box<crate::wiring::Wiring>>,
     #[serde(default)]
     pub receding: PeakRatios,
     /// (pods with an exhausted connection pool, pods with a pool, the node if all exhausted pods
@@ -120,6 +127,13 @@ pub struct Readings {
 }
 
 impl Readings {
+    /// Returns what the cluster's API says is wrong with the workload.
+    #[must_use]
+    pub fn api_facts(&self) -> Option<ApiFacts> {
+        let sent = self.api.as_deref().cloned();
+        sent.or_else(|| crate::legacy::api_facts(&self.api_evidence))
+    }
+
     /// Returns the time from which a wait for lasting harm counts. On a busy node a service can be
     /// slightly slow for hours, and that must not use up the wait for a new fault.
     #[must_use]

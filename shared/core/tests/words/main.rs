@@ -1,8 +1,11 @@
 //! Holds the words of every cause, and of incidents without one, in `expected.txt`.
 
 use picket_core::cause::Cause;
+use picket_core::details::Details;
+use picket_core::diagnosis::{Abstention, Verdict};
 use picket_core::hardening::MISSING_HARDENING;
 use picket_core::incident_record::IncidentRecord;
+use picket_core::mitigation::MITIGATION;
 use picket_core::requests::REQUESTS_TOO_LOW;
 use picket_core::revert::BAD_CHANGE;
 use picket_core::words::{IncidentWords, describe_decision, describe_repair};
@@ -121,10 +124,7 @@ fn facts_deny_neither_a_first_deployment_nor_missing_pods() {
     crashing.diagnosis.as_mut().unwrap().sentence.clear();
     assert_eq!(
         IncidentWords::of(&crashing).facts,
-        [
-            "Just before, it was deployed for the first time",
-            "No OOM kills"
-        ]
+        ["Just before, it was deployed for the first time"]
     );
 }
 
@@ -183,6 +183,121 @@ fn measured_harm_names_its_route_and_is_told_whole_once_it_has_ended() {
         assert_eq!(
             words.facts.concat().contains("353 of 360"),
             symptom != WORK_STOPPED
+        );
+    }
+}
+
+#[test]
+fn words_follow_the_fields_and_not_the_stored_sentence() {
+    for mut sample in samples() {
+        let (before, details) = (render(&sample), sample.record.details().into_owned());
+        if let Some(diagnosis) = &mut sample.record.diagnosis {
+            diagnosis.sentence = "reworded".to_owned();
+            let stored = serde_json::to_string(&details).unwrap();
+            diagnosis.details = serde_json::from_str(&stored).unwrap();
+        }
+        assert_eq!(render(&sample), before);
+    }
+}
+
+/// Returns a failing workload whose fault lies in `batch`, which has no symptom.
+fn assessed(cause: Option<Cause>) -> IncidentRecord {
+    let restart = record("memory_leak").diagnosis.unwrap().verdict;
+    let mut failing = record("no cause, requests fail");
+    let diagnosis = failing.diagnosis.as_mut().unwrap();
+    let batch = "east/shop/batch";
+    let assessment = serde_json::json!({
+        "place": batch, "error": [batch, "lock” timeout"], "meaning": "a lock is held",
+        "observations": ["batch is idle", "9 sessions wait"], "why": "a restart frees it",
+        "costs": ["it erases /data"], "unchecked": ["its callers are not known"],
+        "rejected": ["no release", "no load", "no change"], "check": "find the holder",
+        "log_patterns": [[batch, {"text": "waiting\u{1b}", "count": 3}]],
+    });
+    diagnosis.details = Details {
+        assessment: serde_json::from_value(assessment).unwrap(),
+        ..Details::filled()
+    };
+    if let Some(cause) = cause {
+        let (action, by_model) = (restart.remedy().unwrap().1.clone(), false);
+        let why = Abstention::Offered {
+            cause,
+            action,
+            by_model,
+        };
+        diagnosis.verdict = Verdict::Abstained { why };
+    }
+    failing
+}
+
+#[test]
+fn assessment_says_why_a_step_may_help_or_why_none_would() {
+    let offer = IncidentWords::of(&assessed(Some(MITIGATION)));
+    assert_eq!(
+        offer.text(),
+        "orders fails 83 % of requests. A lock is held. A restart frees it. It erases /data. Its \
+         callers are not known."
+    );
+    assert_eq!(
+        offer.facts[..3],
+        [
+            "New error in batch: “lock\" timeout”",
+            "batch is idle",
+            "9 sessions wait"
+        ]
+    );
+    let mut left = assessed(None);
+    let words = IncidentWords::of(&left);
+    assert_eq!(words.explanation, "A lock is held. batch is idle.");
+    assert_eq!(words.facts[1], "9 sessions wait");
+    assert_eq!(words.notes[1..], ["No release.", "No load."]);
+    assert_eq!(
+        words.next().unwrap(),
+        "Find the holder: kubectl -n shop describe deployment/batch"
+    );
+    left.incident.status = picket_core::incident::IncidentStatus::Resolved;
+    assert_eq!(
+        IncidentWords::of(&left).log_lines,
+        ["New in batch, 3 times: waiting "]
+    );
+}
+
+#[test]
+fn costs_reach_the_approver_however_long_the_rest_is() {
+    for cause in [MITIGATION, Cause::MemoryLeak] {
+        let mut record = assessed(Some(cause));
+        let details = &mut record.diagnosis.as_mut().unwrap().details;
+        let (found, long) = (details.assessment.as_mut().unwrap(), |of: &str| {
+            of.repeat(5000)
+        });
+        (found.meaning, found.why) = (Some(long("a")), Some(long("b")));
+        found.unchecked.push(long("ä"));
+        found.costs.insert(0, "c".repeat(1000));
+        let text = IncidentWords::of(&record).text();
+        assert!(
+            text.len() <= 4096 && text.find("/data").unwrap() < 1450,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn explanation_does_not_repeat_the_harm() {
+    use picket_core::anomaly::Symptom::{DependencyLatencyHigh, LatencyHigh};
+    for (name, symptom) in [
+        ("slow_dependency", DependencyLatencyHigh),
+        ("stuck_process, no connections left", LatencyHigh),
+    ] {
+        let mut record = record(name);
+        record.diagnosis.as_mut().unwrap().details = record.details().into_owned();
+        record
+            .incident
+            .anomalies
+            .retain(|one| one.symptom == symptom);
+        let words = IncidentWords::of(&record);
+        let text = format!("{} {}", words.text(), words.facts.join(". "));
+        assert!(
+            text.matches(&words.title).count() == 1 && !text.contains("slowest"),
+            "{text}"
         );
     }
 }

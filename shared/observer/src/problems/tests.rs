@@ -19,6 +19,7 @@ fn sample_problem(workload: &str, was_there_before: bool) -> ClusterProblem {
         since: NOW,
         was_there_before,
         has_ended: false,
+        facts: None,
     }
 }
 

@@ -248,6 +248,7 @@ fn does_not_blame_rolled_back_release() {
                 kind: ChangeKind::PicketRollback,
                 at: timestamp_at_second(90),
                 what,
+                release: None,
             });
         }
         scene

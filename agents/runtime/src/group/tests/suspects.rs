@@ -189,6 +189,7 @@ fn failing(suspects: Vec<Suspect>, symptom: Option<Symptom>) -> Readings {
         since: CHANGED_AT,
         was_there_before: false,
         has_ended: false,
+        facts: None,
     };
     let mut pods = WorkloadPods::default();
     (pods.desired, pods.current.total, pods.current.ready) = (2, 2, 2);
@@ -350,11 +351,7 @@ async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_wh
     stale.verdict = Verdict::Abstained {
         why: Abstention::Stale,
     };
-    case.record_diagnosis(
-        stale,
-        &crate::case::NextStep::Abstain(String::new()),
-        minute(5),
-    );
+    case.record_diagnosis(stale, &crate::case::NextStep::Abstain("".into()), minute(5));
     assert!(!case.needs_operator(minute(5), 60_000, 5_000));
     assert!(case.needs_operator(minute(11), 60_000, 5_000));
 }

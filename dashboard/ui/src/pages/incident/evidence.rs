@@ -43,9 +43,9 @@ pub fn facts(detail: &IncidentDetail) -> AnyView {
 pub fn pods(words: &IncidentWords) -> AnyView {
     let heading = match (words.pods.is_empty(), words.log_lines.is_empty()) {
         (true, true) => return nothing(),
-        (true, false) => "Last log lines",
+        (true, false) => "From the logs",
         (false, true) => "Pods",
-        (false, false) => "Pods and their last log lines",
+        (false, false) => "Pods and logs",
     };
     let lines = words.log_lines.iter().map(|line| ("", line.clone()));
     panel(

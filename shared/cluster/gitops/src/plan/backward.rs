@@ -210,7 +210,7 @@ impl Search<'_> {
                 Ok(levels) if object_in(&levels, key).is_null() => break,
                 Ok(levels) => levels,
                 // The controller could not deploy such a version either.
-                Err(why) if why.contains(" failed: ") => continue,
+                Err(_) if self.workspace.was_rejected => continue,
                 Err(why) => {
                     return Err(format!(
                         "the version before commit {} cannot be rendered: {why}",

@@ -119,6 +119,7 @@ pub(crate) struct Level {
 impl Workspace {
     /// Renders an application as it would be after the edits.
     pub(crate) fn render(&mut self, app: &App, edits: &Edits) -> EditResult<Vec<Level>> {
+        self.was_rejected = false;
         let mut render = || {
             for (path, text) in edits {
                 self.write(path, text.as_deref())?;

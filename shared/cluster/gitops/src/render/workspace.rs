@@ -59,6 +59,8 @@ pub(crate) struct Workspace {
     parsed: HashMap<String, Vec<Arc<Value>>>,
     /// A failure that says nothing about the files, after which no result counts.
     pub failure: Option<PortError>,
+    /// True if the last program of the latest rendering ran and rejected the files.
+    pub was_rejected: bool,
     /// False where a user renders files with their own rights, as they would by hand.
     pub must_confine: bool,
     deadline: Instant,
@@ -117,6 +119,7 @@ impl Workspace {
             replaced: Vec::new(),
             parsed: HashMap::new(),
             failure: None,
+            was_rejected: false,
             must_confine: true,
             deadline: Instant::now() + SEARCH_TIME_MAX,
         })
@@ -498,6 +501,7 @@ impl Workspace {
             programs => programs
                 .and_then(|all| block_on(confine::run(&all, args, &self.root, self.must_confine))),
         };
+        self.was_rejected = matches!(ended, Err(RunError::Failed(_)));
         ended.map_err(|error| match error {
             RunError::NotStarted(why) => self
                 .failure

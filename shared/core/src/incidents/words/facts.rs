@@ -1,154 +1,161 @@
 //! The evidence of a diagnosis as plain facts.
 
+use super::figures::{format_ms, format_percent};
 use super::reading::Reading;
-use super::{SENTENCE_BYTES_MAX, clip, describe_deviation};
+use super::{SENTENCE_BYTES_MAX, clip, describe_deviation, keep_news};
 use crate::anomaly::{Anomaly, Symptom};
+use crate::cause::Cause;
+use crate::details::Details;
 use crate::evidence::{Evidence, EvidenceSource};
+use crate::revert::BAD_CHANGE;
 
 const FACTS_MAX: usize = 5;
 /// Evidence of less weight comes after what the cluster's API shows.
 const TELLING_WEIGHT_MIN: f64 = 1.5;
-const ABSENT: &str = " does not show: ";
-const NO_ROLLOUT: &str = "no rollout of ";
-/// The impact counts the restarts, and the explanation says what harm a change does.
-const SAID_BY_OTHERS: [&str; 2] = [": containers restart", "show that the change does harm"];
-/// A symptom as the evidence names it, and the words for its absence.
-const ABSENCES: [(Symptom, &str, &str); 9] = [
-    (
-        Symptom::OomKilled,
-        "a container was OOMKilled",
-        "No OOM kills",
-    ),
-    (Symptom::Restarts, "containers restart", "No restarts"),
-    (Symptom::CrashLoop, "a container waits in", "No crash loop"),
-    (Symptom::LatencyHigh, "latency higher", "No rise in latency"),
-    (
-        Symptom::ErrorRateHigh,
-        "more requests fail",
-        "No rise in failed requests",
-    ),
-    (
-        Symptom::ErrorLogsHigh,
-        "more error logs",
-        "No rise in error logs",
-    ),
-    (
-        Symptom::MemoryHigh,
-        "memory working set",
-        "No rise in memory use",
-    ),
-    (Symptom::CpuHigh, "CPU use is high", "No rise in CPU use"),
-    // Pods can be missing although no metric says so.
-    (
-        Symptom::ReplicasUnavailable,
-        "fewer pods",
-        "No metric reported missing pods",
-    ),
-];
 
-fn absence(text: &str) -> Option<(Symptom, &'static str)> {
-    let (_, symptom) = text.split_once(ABSENT)?;
-    let found = ABSENCES
-        .iter()
-        .find(|(_, start, _)| symptom.starts_with(start));
-    found.map(|(symptom, _, words)| (*symptom, *words))
+/// Words a piece of evidence for people, with the figures at the diagnosis and their units.
+#[must_use]
+pub fn describe_evidence(evidence: &Evidence, details: &Details) -> String {
+    match details.measurements.get(&evidence.id) {
+        Some(then) => with_figures(&then.claim, &then.anomaly, then.anomaly.value),
+        None => evidence.text.clone(),
+    }
 }
 
-/// Words a piece of evidence for people: figures get their units, and absences plain words.
-#[must_use]
-pub fn describe_evidence(text: &str, anomalies: &[Anomaly]) -> String {
-    if let Some((_, words)) = absence(text) {
-        return words.to_owned();
-    }
-    // A first deployment is a rollout too, but the agent looks only for those that replace one.
-    if let Some(rest) = text.strip_prefix(NO_ROLLOUT) {
-        return format!("Picket saw no update of {rest}");
-    }
-    let with_units = |anomaly: &Anomaly| -> Option<String> {
-        let (before, rest) = text.split_once(anomaly.series.as_str())?;
-        let (whose, rest) = rest.split_once(" is ")?;
-        let (value, rest) = rest.split_once(", usually ")?;
-        let (expected, after) = rest.split_at(rest.find(')').unwrap_or(rest.len()));
+fn with_figures(claim: &str, anomaly: &Anomaly, value: f64) -> String {
+    use Symptom as S;
+    let figures = describe_deviation(anomaly, value, anomaly.expected);
+    match (
+        anomaly.symptom,
+        anomaly.object.as_ref().or(anomaly.pod.as_ref()),
+    ) {
+        _ if anomaly.alert_level().is_some() || anomaly.is_about_connections() => {
+            format!("{claim} ({figures})")
+        }
         // These values are counts that the impact shows, or flags.
-        if let Some(claim) = before.strip_suffix(" (")
-            && let Symptom::OomKilled
-            | Symptom::Restarts
-            | Symptom::CrashLoop
-            | Symptom::SecurityFinding
-            | Symptom::ReplicasUnavailable = anomaly.symptom
-        {
-            return Some(claim.to_owned());
-        }
-        let words = describe_deviation(anomaly, value.parse().ok()?, expected.parse().ok()?);
-        match whose.strip_prefix(" of ") {
-            Some(name) => Some(format!("{before}{name}: {words}{after}")),
-            None => whose.is_empty().then(|| format!("{before}{words}{after}")),
-        }
-    };
-    let reworded = anomalies.iter().find_map(with_units);
-    reworded.unwrap_or_else(|| text.replacen(ABSENT, " shows no sign of this: ", 1))
+        (
+            S::OomKilled | S::Restarts | S::CrashLoop | S::SecurityFinding | S::ReplicasUnavailable,
+            _,
+        ) => claim.to_owned(),
+        (_, Some(whose)) => format!("{claim} ({whose}: {figures})"),
+        (_, None) => format!("{claim} ({figures})"),
+    }
 }
 
 impl Reading<'_> {
     /// Returns the facts that `told` does not state already.
-    pub fn facts(&self, told: &str) -> Vec<String> {
-        let weighed = self.evidence.iter().filter(|one| self.is_plain_fact(one));
-        let mut weighed: Vec<_> = weighed.collect();
-        weighed.sort_by(|a, b| b.weight.total_cmp(&a.weight));
+    pub fn facts(&self, mut told: String) -> Vec<String> {
+        let mut weighed = self.plain_evidence();
+        // Two claims can rest on one measurement.
+        let mut seen = Vec::new();
+        weighed.retain(|one| {
+            self.anomaly_behind(one).is_none_or(|anomaly| {
+                let is_new = !seen.contains(&anomaly) && !self.has_figure_in(anomaly, &told);
+                seen.push(anomaly);
+                is_new
+            })
+        });
         // Without a cause, the weights are those of a guess.
         let is_telling = |one: &&Evidence| self.cause.is_some() && one.weight >= TELLING_WEIGHT_MIN;
         let (telling, rest) = weighed.split_at(weighed.partition_point(is_telling));
-        let worded = |one: &&Evidence| describe_evidence(&one.text, &self.incident.anomalies);
-        let all = (self.harm_counts().into_iter())
-            .chain(telling.iter().map(worded))
-            .chain(self.new_error())
-            .chain(self.first_failure())
-            .chain(self.api_facts().into_iter().map(str::to_owned))
-            .chain(rest.iter().map(worded));
-        let mut facts: Vec<String> = Vec::new();
-        for fact in all {
-            let fact = clip(&self.capitalise(&fact), SENTENCE_BYTES_MAX);
-            // Evidence may add a remark in brackets to what another line says.
-            let (claim, figures) = super::split_at_first(&fact, &[" ("]);
-            let is_like = |one: &String| {
-                one.contains(claim) || (figures.contains("usually") && one.ends_with(figures))
-            };
-            let is_said = told.contains(claim)
-                || facts.iter().any(is_like)
-                || (claim.ends_with("OOMKilled") && told.contains("out of memory"))
-                || SAID_BY_OTHERS.iter().any(|end| claim.ends_with(end));
-            if !is_said && facts.len() < FACTS_MAX {
-                facts.push(fact);
-            }
-        }
-        facts
+        let worded = |one: &&Evidence| self.tell_evidence(one);
+        let observations = match self.assessed {
+            Some(assessment) => assessment.observations.clone(),
+            None => Vec::from_iter(self.details.first_failure.clone()),
+        };
+        let all = (self.new_error().into_iter())
+            .chain(self.harm_counts())
+            .chain(telling.iter().filter_map(worded))
+            .chain(observations)
+            .chain(self.api_remarks())
+            .chain(rest.iter().filter_map(worded));
+        let all = all.map(|fact| clip(&self.capitalise(&fact), SENTENCE_BYTES_MAX));
+        keep_news(&mut told, all, FACTS_MAX)
     }
 
-    /// Leaves out scores, citations, the long texts of plans, and absences that the rest of the
-    /// record contradicts.
-    fn is_plain_fact(&self, evidence: &Evidence) -> bool {
-        let text = &evidence.text;
-        let is_true = match absence(text) {
-            Some((Symptom::ReplicasUnavailable, _)) => false,
-            Some((symptom, _)) => !self.incident.symptoms().contains(&symptom),
-            None if text.starts_with(NO_ROLLOUT) => {
-                let has_changed = |line: &&str| line.contains(" before, ");
-                self.record.suspects.is_empty() && !self.api_facts().iter().any(has_changed)
-            }
-            None if text.ends_with(" no more requests than usual") => {
-                !self.has(self.place, Symptom::TrafficHigh)
-                    && !self.has(self.place, crate::harm::WORK_STOPPED)
-            }
-            None if text.ends_with(" calls is unhealthy") => self.calls_from(self.place).is_none(),
-            None => !text.contains(ABSENT),
+    /// Returns the evidence of what has happened, the strongest first. It leaves out scores,
+    /// citations, the long texts of plans, and what the words for the cause say.
+    pub fn plain_evidence(&self) -> Vec<&Evidence> {
+        use EvidenceSource as Source;
+        let is_said = |one: &Evidence| match self.cause {
+            Some(Cause::BadDeployment | Cause::CrashLoop) => one.source == Source::Change,
+            Some(Cause::LoadSurge) => self.load().is_some_and(|load| one.text.contains(&load)),
+            cause => cause == Some(BAD_CHANGE) && one.weight > 0.0,
         };
-        is_true
-            && evidence.weight >= 0.0
-            && !self.record.is_from_api()
-            && !evidence.id.starts_with(['k', 'p', 'r'])
-            && !matches!(
-                evidence.source,
-                EvidenceSource::Graph | EvidenceSource::Knowledge
-            )
+        // What speaks for a mere guess is often that something is as usual.
+        let is_for_guess = |one: &Evidence| {
+            self.cause.is_none() && one.weight > 0.0 && one.source == Source::Facts
+        };
+        let mut plain = Vec::from_iter(self.evidence.iter().filter(|one| {
+            one.weight >= 0.0
+                && !self.record.is_from_api()
+                && !one.id.starts_with(['k', 'p', 'r'])
+                && !matches!(
+                    one.source,
+                    Source::Absence | Source::Graph | Source::Knowledge
+                )
+                && !is_said(one)
+                && !is_for_guess(one)
+        }));
+        plain.sort_by(|a, b| b.weight.total_cmp(&a.weight));
+        plain
+    }
+
+    fn anomaly_behind(&self, evidence: &Evidence) -> Option<&Anomaly> {
+        let then = self.details.measurements.get(&evidence.id)?;
+        self.incident.anomalies.iter().find(|one| then.is_of(one))
+    }
+
+    /// Words evidence with the incident's own figures, because those at the diagnosis would
+    /// contradict the title and the chart. Returns `None` if the title or the impact has them.
+    pub fn tell_evidence(&self, evidence: &Evidence) -> Option<String> {
+        use Symptom as S;
+        let Some(then) = self.details.measurements.get(&evidence.id) else {
+            return Some(evidence.text.clone());
+        };
+        let now = self.anomaly_behind(evidence)?;
+        let is_shown = match now.symptom {
+            _ if now.alert_level().is_some() => false,
+            S::ErrorRateHigh | S::LatencyHigh | S::TrafficHigh => {
+                self.headline(now.symptom) == Some(now)
+            }
+            S::OomKilled
+            | S::Restarts
+            | S::MemoryHigh
+            | S::DiskFilling
+            | S::CertificateExpiring
+            | S::OverRequested
+            | S::Idle
+            | S::SecurityFinding => now.service == *self.place,
+            S::Named(_) if now.harm.is_some() => {
+                self.worst_harm(self.place) == Some(now) && self.assessed.is_none()
+            }
+            // A check has described its own symptom better than the symptom's name does.
+            S::Named(_) if now.series.contains(' ') => return Some(now.series.clone()),
+            _ => false,
+        };
+        let (namespace, name) = (&now.service.namespace, &now.service.name);
+        let mut others = self
+            .incident
+            .services
+            .iter()
+            .filter(|one| **one != now.service);
+        let claim = match others.any(|one| one.name == *name) {
+            true => format!("in {namespace}, {}", then.claim),
+            false => then.claim.clone(),
+        };
+        (!is_shown).then(|| with_figures(&claim, now, self.value(now)))
+    }
+
+    fn has_figure_in(&self, anomaly: &Anomaly, told: &str) -> bool {
+        let figure = match anomaly.symptom {
+            Symptom::ErrorRateHigh | Symptom::DependencyErrorsHigh => {
+                format_percent(self.value(anomaly))
+            }
+            Symptom::LatencyHigh | Symptom::DependencyLatencyHigh => format_ms(self.value(anomaly)),
+            _ => return false,
+        };
+        told.split(". ")
+            .any(|one| one.contains(&figure) && one.contains(&anomaly.service.name))
     }
 }

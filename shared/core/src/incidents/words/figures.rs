@@ -117,14 +117,19 @@ pub fn describe_deviation(anomaly: &Anomaly, value: f64, expected: f64) -> Strin
 }
 
 impl Reading<'_> {
+    /// Returns the anomaly whose figure stands for a symptom of requests. The place of the fault may
+    /// have no telemetry, so its worst-hit caller stands in.
+    pub fn headline(&self, symptom: Symptom) -> Option<&Anomaly> {
+        let worst = || {
+            self.measured(symptom)
+                .max_by(|a, b| a.value.total_cmp(&b.value))
+        };
+        self.measured_at(self.place, symptom).or_else(worst)
+    }
+
     pub fn impact(&self) -> Vec<(&'static str, String)> {
-        // The place of the cause may have no telemetry, so its worst-hit caller stands in.
         let usually = |symptom, format: fn(f64) -> String| {
-            let worst = || {
-                self.measured(symptom)
-                    .max_by(|a, b| a.value.total_cmp(&b.value))
-            };
-            let found = self.measured_at(self.place, symptom).or_else(worst)?;
+            let found = self.headline(symptom)?;
             let at = match found.service == *self.place {
                 true => String::new(),
                 false => format!(" at {}", super::one_line(&found.service.name)),
@@ -154,10 +159,7 @@ impl Reading<'_> {
         };
         let days = |one: &Anomaly| count(one.value as i64, "day");
         let rate = |value| format!("{}/s", format_number(value));
-        let pods = self.pods().and_then(|text| text.split_once(" pods"));
-        let pods = pods.map(|(count, _)| count).filter(|count| {
-            count.starts_with(|c: char| c.is_ascii_digit()) && count.split(' ').count() == 3
-        });
+        let pods = self.pod_facts().and_then(|pods| pods.failing);
         let mut delays = self.measured(Symptom::LatencyHigh);
         let latency = match delays.any(|one| self.whole_figure(one).is_some()) {
             true => "Slow requests",
@@ -174,7 +176,10 @@ impl Reading<'_> {
                 usually(Symptom::ErrorRateHigh, format_percent),
             ),
             (latency, usually(Symptom::LatencyHigh, format_ms)),
-            ("Failing pods", pods.map(str::to_owned)),
+            (
+                "Failing pods",
+                pods.map(|(failing, all)| format!("{failing} of {all}")),
+            ),
             ("Restarts", self.restarts().map(|number| number.to_string())),
             // A container that was killed uses none.
             (

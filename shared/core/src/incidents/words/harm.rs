@@ -3,6 +3,7 @@
 use super::figures::{count, format_ms, format_number, format_percent, format_size, time_left};
 use super::reading::Reading;
 use crate::anomaly::{Anomaly, Symptom};
+use crate::cluster_problem::is_about_unreached_pods;
 use crate::harm::Degree;
 use crate::ids::ServiceId;
 
@@ -91,9 +92,7 @@ impl Reading<'_> {
             () if has(S::FailedScheduling) => {
                 said("has pods that fit no node", "had pods that fit no node")
             }
-            () if own().any(|one| one.series == "ready pods that their requests reach") => {
-                said("gets no requests", "got no requests")
-            }
+            () if own().any(is_about_unreached_pods) => said("gets no requests", "got no requests"),
             () if has(S::ReplicasUnavailable) => is("short of ready pods"),
             () if let Some(calls) = self.calls_from(service) => calls,
             () if has(S::Restarts) => said("has restarted", "restarted"),
@@ -139,8 +138,8 @@ impl Reading<'_> {
 
     /// Says how the containers at the place of the cause end.
     pub fn crash(&self, subject: &str) -> Option<String> {
-        let killer = super::between(self.pod_state()?, " is killed because its ", " fails");
-        let what = match (self.exit_code(), killer) {
+        let pods = self.pod_facts()?;
+        let what = match (pods.exit_code, pods.killed_by.as_ref()) {
             (Some(code), _) => format!("{} with code {code}", self.tense("exits", "exited")),
             (None, killer) => format!(
                 "{} killed by its failing {}",

@@ -3,6 +3,7 @@
 use super::reading::{Reading, changed_tags};
 use super::{one_line, upper_first};
 use crate::action::{Action, Remediation};
+use crate::case_decision::CaseDecision;
 use crate::coordination::LedgerEntry;
 use crate::diagnosis::{Abstention, Verdict};
 use crate::incident_record::IncidentRecord;
@@ -13,9 +14,6 @@ use crate::proposal::Work;
 use crate::quantity::parse_json_field;
 use serde_json::Value;
 use std::collections::BTreeMap;
-
-/// Begins the evidence that gives the number of the revision before the current one.
-pub const PREVIOUS_REVISION: &str = "the previous revision is ";
 
 /// What an action replaces, as far as that is known.
 #[derive(Default)]
@@ -31,12 +29,12 @@ impl Replaced {
         let is_about_it = |reading: &Reading<'_>| {
             (reading.verdict.and_then(Verdict::remedy)).is_some_and(|(_, own)| own == action)
         };
-        let Some(reading) = record.map(Reading::new).filter(is_about_it) else {
+        let Some(mut reading) = record.map(Reading::new).filter(is_about_it) else {
             return Self::default();
         };
+        reading.place = &action.service;
         // A rollback may skip revisions that were not healthy.
-        let previous = reading.evidence_after(PREVIOUS_REVISION);
-        let previous = previous.and_then(|number| number.parse().ok());
+        let previous = reading.details.previous_revision;
         let previous = previous.or(reading.revision().map(|number| number - 1));
         let is_one_back = previous
             .is_some_and(|to_revision| action.remediation == Remediation::Rollback { to_revision });
@@ -124,31 +122,25 @@ pub const fn describe_state(state: EntryState) -> &'static str {
 /// Describes what Picket has decided about an incident. The stored text stays, for programs.
 #[must_use]
 pub fn describe_decision(record: &IncidentRecord) -> Option<String> {
+    use CaseDecision as D;
     let reading = Reading::new(record);
     let decision = reading.decision()?;
-    let (head, rest) = decision.split_at(decision.find(": ").unwrap_or(decision.len()));
-    // Agents have stored both `awaiting_approval` and `AwaitingApproval`.
-    let is_named =
-        |state: &EntryState| format!("{state:?}").eq_ignore_ascii_case(&head.replace('_', ""));
     let waits = matches!(
         reading.verdict,
         Some(Verdict::Abstained {
             why: Abstention::SelfHealing { .. } | Abstention::AwaitingOpinion
         })
     );
-    Some(one_line(&match head {
-        "abstained" if waits && !reading.is_over => "Waiting".to_owned(),
-        _ if head == "abstained" || head.ends_with("Next") => "No repair".to_owned(),
-        "fixed" => format!("Repaired{rest}"),
-        "an operator denied this remedy" => format!("A person denied this repair{rest}"),
-        _ if let Some(state) = EntryState::ALL.into_iter().find(is_named) => {
-            upper_first(describe_state(state)) + rest
-        }
-        _ if decision.ends_with(" was tried and did not help") => {
-            upper_first(&decision.replace('_', " "))
-        }
+    Some(one_line(&match &decision {
+        D::Abstained(_) if waits && !reading.is_over => "Waiting".to_owned(),
+        D::Abstained(_) | D::LeftToPerson(_) => "No repair".to_owned(),
+        D::Fixed(why) => format!("Repaired: {why}"),
+        D::DeniedByPerson(action) => format!("A person denied this repair: {action}"),
+        D::Answered(state) | D::Reached(state, None) => upper_first(describe_state(*state)),
+        D::Reached(state, Some(why)) => format!("{}: {why}", upper_first(describe_state(*state))),
+        D::DidNotHelp(_) => upper_first(&decision.to_string().replace('_', " ")),
         // It begins with a user's name.
-        _ if head.contains(" merged ") => decision.to_owned(),
-        _ => upper_first(decision),
+        D::Merged { .. } => decision.to_string(),
+        _ => upper_first(&decision.to_string()),
     }))
 }

@@ -1,14 +1,17 @@
 //! The title and the explanation of an incident.
 
+use super::advice::NO_REPAIR;
 use super::figures::{count, format_percent, format_size};
 use super::reading::Reading;
-use super::{describe_evidence, split_at_first};
+use super::{quote, split_at_first};
 use crate::action::Remediation;
 use crate::anomaly::{Anomaly, Symptom};
 use crate::cause::Cause;
 use crate::change::ChangeType;
+use crate::details::Hang;
 use crate::diagnosis::{Abstention, Verdict};
 use crate::evidence::EvidenceSource;
+use crate::mitigation::Assessment;
 use crate::revert::BAD_CHANGE;
 
 /// A less probable cause appears only in the details.
@@ -21,21 +24,45 @@ impl Reading<'_> {
     pub fn title_and_explanation(&self) -> Told {
         let (title, mut sentences) = match (self.incident.shared_fault(), self.cause) {
             (Some(fault), _) => self.tell_shared_fault(fault),
+            _ if let Some(assessment) = self.assessed => self.tell_assessment(assessment),
             (None, Some(cause)) => self.tell_cause(cause),
             (None, None) if self.record.is_from_api() => self.tell_api_problem(),
             (None, None) => self.tell_symptoms(),
         };
-        if sentences.iter().all(Option::is_none) {
+        if sentences.iter().flatten().all(|one| *one == title) {
             sentences.push(Some(match self.verdict {
                 _ if self.incident.merged_into.is_some() => {
                     "It goes on in the incident of its cause".to_owned()
                 }
                 _ if self.is_over => "It has ended".to_owned(),
                 None => "Diagnosing…".to_owned(),
+                Some(_) if self.assessed.is_some() => {
+                    format!("The fault is probably in {}", self.place.name)
+                }
                 Some(_) => "Picket sees nothing else wrong with it".to_owned(),
             }));
         }
         (title, sentences)
+    }
+
+    /// The title is about the workload that suffers, because the one at fault may show nothing.
+    fn tell_assessment(&self, assessment: &Assessment) -> Told {
+        let noticed = self
+            .incident
+            .anomalies
+            .iter()
+            .filter(|one| one.is_noticeable());
+        let first =
+            noticed.min_by_key(|one| (self.precedence(one), one.service != self.incident.service));
+        let title = first.and_then(|one| self.harm(&one.service));
+        let why = assessment.why.as_ref().filter(|_| self.has_repair());
+        (
+            title.unwrap_or_else(|| self.first_harm().0),
+            vec![
+                assessment.meaning.clone(),
+                why.or(assessment.observations.first()).cloned(),
+            ],
+        )
     }
 
     fn tell_shared_fault(&self, fault: &Anomaly) -> Told {
@@ -120,9 +147,7 @@ impl Reading<'_> {
                 );
             }
             Cause::LoadSurge => {
-                let load = self.evidence_after(" gets more requests than usual, ");
-                let load = load.filter(|times| times.ends_with(" times the usual"));
-                let load = load.map(|times| format!(" by {times} traffic"));
+                let load = self.load().map(|times| format!(" by {times} traffic"));
                 let title = format!("{name} {is} overloaded{}", load.unwrap_or_default());
                 let why = format!(
                     "Its replicas {} carry the load",
@@ -192,7 +217,7 @@ impl Reading<'_> {
             Cause::Named(_) => {
                 let label = || format!("{name}: {}", describe_cause(cause));
                 (
-                    self.clause().map_or_else(label, str::to_owned),
+                    self.details.clause.clone().unwrap_or_else(label),
                     self.best_evidence(),
                 )
             }
@@ -223,6 +248,10 @@ impl Reading<'_> {
         )
     }
 
+    pub fn load(&self) -> Option<String> {
+        Some(format!("{:.1} times the usual", self.details.load_factor?))
+    }
+
     fn since(&self) -> String {
         match self.version() {
             Some(version) => format!("{} release {version}", self.tense("since", "after")),
@@ -234,7 +263,7 @@ impl Reading<'_> {
     }
 
     fn release_lag(&self) -> Option<String> {
-        let lag = match self.seconds_after_release()? {
+        let lag = match self.details.seconds_after_release? {
             0 => "right".to_owned(),
             seconds @ ..120 => format!("{seconds} s"),
             seconds => format!("{} min", seconds / 60),
@@ -278,24 +307,26 @@ impl Reading<'_> {
 
     fn tell_stuck(&self) -> Told {
         let name = &self.place.name;
-        let clause = self.clause().unwrap_or_default();
         let said = |present, past| format!("{name} {}", self.tense(present, past));
-        let title = match clause.split_once(" of ") {
-            Some((pods, _)) if clause.contains(" badly ") => {
+        let title = match self.details.hang {
+            Some(Hang::OddPods(number)) => {
                 let what = match self.has(self.place, Symptom::ErrorRateHigh) {
                     true => "failing",
                     false => "slow",
                 };
-                let pods = pods.replacen(' ', &format!(" {what} "), 1);
+                let pods = match number {
+                    1 => format!("one {what} pod"),
+                    _ => format!("{number} {what} pods"),
+                };
                 format!("{} {pods} among healthy ones", said("has", "had"))
             }
-            _ if clause.ends_with("credentials") => said(
+            Some(Hang::OldCredentials) => said(
                 "probably still uses old credentials",
                 "probably used old credentials",
             ),
-            _ if clause.ends_with("answer") => said("does not answer", "did not answer"),
-            _ if clause.contains(" probably ") => said("probably hangs", "probably hung"),
-            _ if clause.ends_with("hang") => said("hangs", "hung"),
+            Some(Hang::NoAnswer) => said("does not answer", "did not answer"),
+            Some(Hang::Idle) => said("probably hangs", "probably hung"),
+            Some(Hang::Unready) => said("hangs", "hung"),
             _ if self.has(self.place, Symptom::ConnectionsSaturated) => {
                 said("has no free connections", "had no free connections")
             }
@@ -307,47 +338,42 @@ impl Reading<'_> {
 
     fn tell_api_problem(&self) -> Told {
         let name = &self.place.name;
-        let state = self.pod_state().unwrap_or_default();
+        let (state, message) = self.state_and_message().unwrap_or_default();
         let crash = self.out_of_memory(self.place).or_else(|| self.crash(name));
         let title = match crash {
             Some(crash) => return (crash, vec![self.last_words(), self.api_change()]),
             None if state.contains(self.place.workload_name()) && self.pods().is_none() => {
                 state.to_owned()
             }
-            None => format!("{name}: {}", lower_first_word(state)),
+            None => format!("{name}: {state}"),
         };
         let reason = self.evidence.first();
         let reason = reason.map(|one| format!("The cluster's API shows this as {}", one.text));
-        let detail = self.pod_message().map(str::to_owned);
+        let detail = message.map(str::to_owned);
         (title, vec![detail.or(reason), self.api_change()])
     }
 
     fn api_change(&self) -> Option<String> {
-        let mut facts = self.api_facts().into_iter();
-        facts
-            .find(|line| line.contains(" before, "))
-            .map(str::to_owned)
+        self.api()?.change.clone()
     }
 
     fn last_words(&self) -> Option<String> {
-        let line = self.log_lines().last();
-        let line = line.map(|line| format!("Its last log line is “{:.200}”", line.trim()));
+        let line = self.output().last();
+        let line = line.map(|line| format!("Its last log line is {}", quote(line)));
         // The title says how a container crashes.
-        let message = self.crash("It").and(self.pod_message());
-        let message = message.map(|text| format!("Its last message is “{text:.200}”"));
+        let message = self.crash("It").and_then(|_| self.state_and_message()?.1);
+        let message = message.map(|text| format!("Its last message is {}", quote(text)));
         line.or(message)
-            .or_else(|| self.api_summary().map(str::to_owned))
+            .or_else(|| Some(self.api()?.summary.clone()))
     }
 
     fn tell_symptoms(&self) -> Told {
         let known = (self.last_words().or_else(|| self.new_error()))
             .or_else(|| self.work_figures())
-            .or_else(|| self.first_failure())
+            .or_else(|| self.details.first_failure.clone())
             .or_else(|| self.calls_from(self.place));
-        let title = self.first_harm().0;
-        let known = known.filter(|known| *known != title);
-        let victim = self.victim().filter(|victim| *victim != title);
-        (title, vec![known, self.doubt(), victim])
+        let doubt = self.doubt().filter(|_| !self.has_repair());
+        (self.first_harm().0, vec![known, doubt, self.victim()])
     }
 
     /// Says why Picket names no cause.
@@ -377,38 +403,18 @@ impl Reading<'_> {
             }
             Abstention::Contradicted { why } => format!("The likeliest cause does not fit: {why}"),
             _ if self.is_over => return None,
-            Abstention::SelfHealing { why } => format!("Picket waits for now: {why}"),
-            Abstention::TooEarly { why } => format!("It is too early to tell: {why}"),
-            Abstention::Stale => "The latest signs are too old to act on".to_owned(),
-            Abstention::AwaitingOpinion => "Models are reviewing the diagnosis".to_owned(),
-            _ => "Picket has no repair for this".to_owned(),
+            _ => self
+                .reason_to_wait()
+                .unwrap_or_else(|| NO_REPAIR.to_owned()),
         })
     }
 
     fn best_evidence(&self) -> Option<String> {
-        let best = self.evidence.iter().filter(|one| one.weight > 0.0);
-        let best = best.min_by(|a, b| b.weight.total_cmp(&a.weight))?;
-        // A check has described its own symptom better than the symptom's name does.
-        let anomalies = &self.incident.anomalies;
-        let described = anomalies.iter().find(|one| {
-            !one.symptom.is_built_in()
-                && one.series.contains(' ')
-                && best.text.contains(&one.series)
-        });
-        Some(described.map_or_else(
-            || describe_evidence(&best.text, anomalies),
-            |one| one.series.clone(),
-        ))
-    }
-}
-
-/// Lowers the capital letter that the API's summary got for being a sentence. Kinds keep theirs.
-fn lower_first_word(text: &str) -> String {
-    match text.split_once(' ') {
-        Some((first @ ("Container" | "Init" | "Image" | "No"), rest)) => {
-            format!("{} {rest}", first.to_lowercase())
-        }
-        _ => text.to_owned(),
+        let mut best = self
+            .plain_evidence()
+            .into_iter()
+            .filter(|one| one.weight > 0.0);
+        best.find_map(|one| self.tell_evidence(one))
     }
 }
 

@@ -1,0 +1,115 @@
+//! The facts behind the sentences of a diagnosis. What people read is built from these.
+
+use crate::anomaly::Anomaly;
+use crate::case_decision::CaseDecision;
+use crate::cluster_problem::ApiFacts;
+use crate::ids::ServiceId;
+use crate::mitigation::Assessment;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Details {
+    /// False if the author wrote only sentences, as earlier releases do. They are then parsed.
+    pub is_filled: bool,
+    pub assessment: Option<Box<Assessment>>,
+    /// What the cluster's API says about the incident's service.
+    pub api: Option<Box<ApiFacts>>,
+    /// The figures that the evidence quotes, by the evidence's id.
+    pub measurements: BTreeMap<String, Measurement>,
+    /// The cause as its agent words it: `pods of api hang`.
+    pub clause: Option<String>,
+    pub hang: Option<Hang>,
+    /// The memory limit, if the working set has reached it.
+    pub reached_limit_bytes: Option<f64>,
+    /// The request rate as a multiple of the usual one, if it is high.
+    pub load_factor: Option<f64>,
+    /// The release that preceded the trouble.
+    pub release: Option<Release>,
+    pub seconds_after_release: Option<i64>,
+    /// The revision before the one that a rollback takes out.
+    pub previous_revision: Option<i64>,
+    pub obstacle: Option<Obstacle>,
+    /// True if the workload's update strategy lets the action stop all pods at once.
+    pub stops_all_pods: bool,
+    /// Clauses that say why a person must decide.
+    pub approval_reasons: Vec<String>,
+    /// Sentences for the approver.
+    pub warnings: Vec<String>,
+    /// The requests or calls that show where the failure begins.
+    pub first_failure: Option<String>,
+    /// The first new error, redacted, with the workload that reported it.
+    pub new_error: Option<(ServiceId, String)>,
+    /// A command that shows more of the failure.
+    pub next_command: Option<String>,
+    /// What `IncidentRecord::decision` says.
+    pub decision: Option<CaseDecision>,
+}
+
+impl Details {
+    /// Returns the details of an author who sets every field that applies.
+    #[must_use]
+    pub fn filled() -> Self {
+        Self {
+            is_filled: true,
+            ..Self::default()
+        }
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Measurement {
+    /// The evidence without its figures.
+    pub claim: String,
+    /// As it was at the diagnosis.
+    pub anomaly: Anomaly,
+}
+
+impl Measurement {
+    /// Returns true if `later` continues the measured anomaly.
+    #[must_use]
+    pub fn is_of(&self, later: &Anomaly) -> bool {
+        let [then, now] =
+            [&self.anomaly, later].map(|a| (&a.service, a.symptom, &a.peer, &a.object));
+        then == now
+    }
+}
+
+/// What is known about a release.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Release {
+    pub revision: Option<i64>,
+    pub version: Option<String>,
+    pub previous_version: Option<String>,
+}
+
+/// How a stuck process shows. Only earlier releases name the kinds after the first.
+#[derive(Copy, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Hang {
+    /// So many pods do badly while their siblings are well.
+    OddPods(usize),
+    OldCredentials,
+    NoAnswer,
+    Idle,
+    Unready,
+}
+
+/// Why a named cause has no repair.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Obstacle {
+    Protected,
+    NoRemedy,
+    MissingReadings,
+    /// A person can take the change back with the command of the first suspect.
+    NeedsCommand,
+    Other(String),
+}

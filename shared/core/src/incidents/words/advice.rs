@@ -1,0 +1,188 @@
+//! What an approver must know, why there is no repair, and what a person can do.
+
+use super::reading::Reading;
+use super::{clip, is_plain, to_sentence, with_full_stop};
+use crate::anomaly::Symptom;
+use crate::change::WayBack;
+use crate::cluster_problem::Advice;
+use crate::details::Obstacle;
+use crate::diagnosis::{Abstention, Verdict};
+use crate::incident::IncidentStatus;
+
+pub(super) const NO_REPAIR: &str = "Picket has no repair for this";
+/// Longer costs share this room, so that each of them fits into a proposal.
+const COSTS_BYTES_MAX: usize = 3_400;
+const REJECTED_MAX: usize = 2;
+
+impl Reading<'_> {
+    pub fn costs(&self) -> Vec<String> {
+        let assessment = self.details.assessment.as_ref();
+        let assessment = assessment.filter(|_| self.has_repair() && !self.is_over);
+        let costs = assessment.map_or(&[][..], |one| &one.costs);
+        let room = match costs.iter().map(String::len).sum() {
+            0..=COSTS_BYTES_MAX => COSTS_BYTES_MAX,
+            _ => COSTS_BYTES_MAX / costs.len(),
+        };
+        Vec::from_iter(
+            costs
+                .iter()
+                .map(|cost| with_full_stop(clip(&self.capitalise(cost), room))),
+        )
+    }
+
+    /// Returns the notes that follow the costs.
+    pub fn notes(&self) -> Vec<String> {
+        if self.is_over {
+            return Vec::new();
+        }
+        if self.record.is_from_api() {
+            let old = self
+                .record
+                .was_there_before
+                .then_some("It began before Picket's first scan.");
+            let more = self
+                .api_advice()
+                .into_iter()
+                .flat_map(|advice| advice.more.clone());
+            return old.map(str::to_owned).into_iter().chain(more).collect();
+        }
+        let unchecked = self
+            .details
+            .assessment
+            .iter()
+            .flat_map(|one| one.unchecked.clone());
+        let (reasons, warnings) = match self.has_repair() {
+            true => (self.reasons_for_care(), self.details.warnings.clone()),
+            false => (self.why_no_repair(), Vec::new()),
+        };
+        let notes = unchecked
+            .chain(reasons)
+            .map(|note| with_full_stop(self.capitalise(&note)));
+        notes.chain(warnings).collect()
+    }
+
+    fn reasons_for_care(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if let Some(Verdict::Abstained {
+            why: Abstention::Offered { by_model: true, .. },
+        }) = self.verdict
+        {
+            notes.push("Two models suggest this cause, so it needs approval".to_owned());
+        }
+        if self.details.stops_all_pods {
+            notes.push("The workload's update strategy stops all its pods at once".to_owned());
+        }
+        let reasons = &self.details.approval_reasons;
+        notes.extend(
+            (!reasons.is_empty()).then(|| format!("This needs approval: {}", reasons.join("; "))),
+        );
+        notes
+    }
+
+    fn why_no_repair(&self) -> Vec<String> {
+        let is_named = matches!(self.verdict, Some(Verdict::Cause { .. }));
+        let first = match self.details.obstacle.as_ref().filter(|_| is_named) {
+            // The explanation or the next step says it.
+            _ if (!is_named && self.assessed.is_none()) || self.way_back().is_some() => {
+                return Vec::new();
+            }
+            Some(Obstacle::Protected) => {
+                Some("Picket may not change it, and leaves it to its owners".to_owned())
+            }
+            Some(Obstacle::MissingReadings) => {
+                Some("Picket lacks the readings to work out a repair".to_owned())
+            }
+            Some(Obstacle::NeedsCommand) => Some("A person must take the change back".to_owned()),
+            Some(Obstacle::Other(why)) => Some(to_sentence(&format!("There is no repair: {why}"))),
+            Some(Obstacle::NoRemedy) | None => self.reason_to_wait(),
+        };
+        let rejected = self.assessed.iter().flat_map(|one| &one.rejected);
+        let mut notes = Vec::from_iter(
+            first
+                .into_iter()
+                .chain(rejected.take(REJECTED_MAX).cloned()),
+        );
+        if notes.is_empty() {
+            notes.push(NO_REPAIR.to_owned());
+        }
+        notes
+    }
+
+    pub fn reason_to_wait(&self) -> Option<String> {
+        let Verdict::Abstained { why } = self.verdict? else {
+            return None;
+        };
+        Some(match why {
+            Abstention::SelfHealing { why } => format!("Picket waits for now: {why}"),
+            Abstention::TooEarly { why } => format!("It is too early to tell: {why}"),
+            Abstention::Stale => "The latest signs are too old to act on".to_owned(),
+            Abstention::AwaitingOpinion => "Models are reviewing the diagnosis".to_owned(),
+            _ => return None,
+        })
+    }
+
+    /// Returns the command that takes the cause back, if nothing else stands in the way.
+    fn way_back(&self) -> Option<&str> {
+        match (
+            &self.record.suspects.first()?.way_back,
+            &self.details.obstacle,
+        ) {
+            (WayBack::Command(command), Some(Obstacle::NeedsCommand)) => Some(command),
+            _ => None,
+        }
+    }
+
+    fn api_advice(&self) -> Option<&Advice> {
+        self.api()?
+            .next
+            .as_ref()
+            .filter(|_| self.record.is_from_api())
+    }
+
+    pub fn next(&self) -> (Option<String>, Option<String>) {
+        let is_spent = self.decision().is_some_and(|one| one.is_spent());
+        let is_on_its_way = self.verdict.is_none() || (self.has_repair() && !is_spent);
+        if self.incident.status != IncidentStatus::Open || is_on_its_way {
+            return (None, None);
+        }
+        if let Some(advice) = self.api_advice() {
+            return (Some(advice.step.clone()), advice.command.clone());
+        }
+        if let Some(command) = self.way_back() {
+            return (
+                Some("Take the change back".to_owned()),
+                Some(command.to_owned()),
+            );
+        }
+        let check = self
+            .details
+            .assessment
+            .as_ref()
+            .and_then(|one| one.check.as_deref());
+        let step = check.or(self.work_advice().filter(|_| self.cause.is_none()));
+        let command = self
+            .details
+            .next_command
+            .clone()
+            .filter(|text| is_plain(text, "-. /,=;"));
+        (
+            step.map(|step| self.capitalise(step)),
+            command.or_else(|| self.command_to_look()),
+        )
+    }
+
+    fn command_to_look(&self) -> Option<String> {
+        let (namespace, name) = (&self.place.namespace, self.place.workload_name());
+        let kind = self.place.kind().unwrap_or("deployment").to_lowercase();
+        let is_safe = is_plain(&format!("{namespace}{kind}{name}"), "-.");
+        let command = match kind.as_str() {
+            "node" => format!("kubectl describe node {name}"),
+            _ if namespace.is_empty() => return None,
+            _ if self.has(self.place, Symptom::Restarts) => {
+                format!("kubectl -n {namespace} logs {kind}/{name} --previous")
+            }
+            _ => format!("kubectl -n {namespace} describe {kind}/{name}"),
+        };
+        is_safe.then_some(command)
+    }
+}
