@@ -16,6 +16,7 @@ mesh:
       read_token_file: /etc/picket/secrets/main-read.token
       write_token_file: /etc/picket/secrets/main-write.token
       ingest_token_file: /etc/picket/secrets/main-ingest.token
+      read_logs: true # docs/guides/logs.md
 # To share a lock with other automation, in addition to the coordinator's leases (docs/guides/locks.md):
 # orchestration:
 #   distributed_locks:

@@ -9,7 +9,7 @@ use picket_core::config::{Config, Timing};
 use picket_core::ids::ClusterName;
 use picket_core::ports::{
     AuditLog, Bus, ClusterReader, Coordinator, DiagnosticEngine, Journal, Notifier, OuterLock,
-    RemediationExecutor, SafetyPolicyEngine,
+    PodLogSource, RemediationExecutor, SafetyPolicyEngine,
 };
 use picket_detection::{CorrelationSettings, DetectionSettings};
 use picket_diagnosis::{EngineSettings, EvidenceEngine, Retriever};
@@ -30,6 +30,8 @@ pub struct ClusterSource<R> {
     pub objects: Option<Arc<dyn ObjectSource>>,
     /// Changes and events.
     pub activity: Option<Arc<dyn ActivitySource>>,
+    /// It is used only if the cluster's settings allow that.
+    pub logs: Option<Arc<dyn PodLogSource>>,
 }
 
 impl ClusterSource<WatchingReader> {
@@ -39,6 +41,7 @@ impl ClusterSource<WatchingReader> {
         Self {
             objects: Some(reader.object_source()),
             activity: Some(Arc::new(reader.history())),
+            logs: Some(reader.log_source()),
             reader: reader.with_problem_finders(problem_finders()),
         }
     }
@@ -51,6 +54,7 @@ impl<R> ClusterSource<R> {
             reader,
             objects: None,
             activity: None,
+            logs: None,
         }
     }
 
@@ -59,6 +63,7 @@ impl<R> ClusterSource<R> {
             reader: wrap(self.reader),
             objects: self.objects,
             activity: self.activity,
+            logs: self.logs,
         }
     }
 }
@@ -72,6 +77,8 @@ pub fn observer<B: Bus, C: Coordinator, R: ClusterReader>(
     coordinator: C,
     source: ClusterSource<R>,
 ) -> Observer<B, C, R> {
+    let mut clusters = config.mesh.clusters.iter();
+    let reads_logs = clusters.any(|one| one.name == cluster.as_str() && one.reads_logs());
     let settings = ObserverSettings {
         cluster,
         name: name.to_owned(),
@@ -84,6 +91,7 @@ pub fn observer<B: Bus, C: Coordinator, R: ClusterReader>(
     Observer::new(settings, bus, coordinator, source.reader)
         .with_objects(source.objects)
         .with_activity(source.activity)
+        .with_logs(source.logs.filter(|_| reads_logs))
 }
 
 /// Builds an actuator. With `demonstration`, it accepts permits of the demonstration CA.

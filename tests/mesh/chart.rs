@@ -96,6 +96,16 @@ fn chart_passes_lint_and_renders_the_same_twice() {
 
 #[test]
 #[ignore = "needs helm"]
+fn chart_that_cannot_see_the_cluster_reads_logs_only_on_request() {
+    let on = "--set=cluster.config.read_logs=true";
+    for values in [&[][..], &["--is-upgrade"], &["--is-upgrade", on]] {
+        let is_on = config_file(&render(values), "picket.yaml").contains("read_logs: true");
+        assert_eq!(is_on, values.contains(&on), "{values:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn wrong_values_are_refused_with_advice() {
     assert_fails(&mut helm(&["template", CHART]), "cargo xtask image");
     for (value, reason) in [

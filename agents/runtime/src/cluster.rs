@@ -283,6 +283,12 @@ impl ClusterView {
             self.detector.register_workload(names);
         }
         self.weeks.update(bus, &mut self.detector).await;
+        // A quiet cluster has no new logs, and saves the request.
+        let has_incident = |(_, one): &(_, Correlator)| one.open_incidents().next().is_some();
+        let has_anomaly = !self.detector.active_anomalies().is_empty();
+        if has_anomaly || self.correlators.iter().any(has_incident) {
+            self.facts_cache.refresh_logs(bus, &self.cluster).await?;
+        }
         self.facts_cache.refresh(bus, &self.cluster).await
     }
 

@@ -2,10 +2,15 @@
 
 use picket_core::facts::{ClusterFacts, ServiceFacts};
 use picket_core::ids::{ClusterName, ServiceId};
+use picket_core::log_patterns::NewLogPatterns;
 use picket_core::ports::{Bus, PortResult, Readings};
+use picket_core::time::Timestamp;
 use picket_core::topics::{self, PublishedFacts, PublishedService};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// The observer has stopped reading logs that are older, so they say nothing about the present.
+const LOGS_AGE_MS_MAX: i64 = 2 * 60_000;
 
 /// The latest state of a cluster and its services, as published by its observer.
 #[derive(Debug, Default)]
@@ -17,6 +22,8 @@ pub(super) struct ClusterStateCache {
     early: BTreeMap<ServiceId, ServiceFacts>,
     facts_revision: u64,
     services_revision: u64,
+    logs: BTreeMap<ServiceId, NewLogPatterns>,
+    logs_revision: u64,
 }
 
 impl ClusterStateCache {
@@ -30,6 +37,21 @@ impl ClusterStateCache {
             self.apply_cluster_facts(published);
         }
         Ok(())
+    }
+
+    pub async fn refresh_logs<B: Bus>(&mut self, bus: &B, cluster: &ClusterName) -> PortResult<()> {
+        let topic = topics::LOGS.of(cluster);
+        for new in topic.read_new(bus, &mut self.logs_revision).await? {
+            let oldest = new.logs.read_at.plus_ms(-LOGS_AGE_MS_MAX);
+            self.logs.retain(|_, known| known.read_at >= oldest);
+            self.logs.insert(new.service, new.logs);
+        }
+        Ok(())
+    }
+
+    pub fn logs(&self, service: &ServiceId, now: Timestamp) -> Option<&NewLogPatterns> {
+        let known = self.logs.get(service);
+        known.filter(|logs| now.since_ms(logs.read_at) <= LOGS_AGE_MS_MAX)
     }
 
     fn apply_service_update(&mut self, update: PublishedService) {
@@ -116,6 +138,21 @@ mod tests {
             (facts.seq, facts.services.keys().collect::<Vec<_>>()),
             (2, vec![&service_id("cart")])
         );
+    }
+
+    #[tokio::test]
+    async fn published_logs_count_only_while_they_are_fresh() {
+        let bus = picket_adapters::in_memory::InMemoryBus::default();
+        let (cart, mut known) = (service_id("cart"), ClusterStateCache::default());
+        let published = topics::PublishedLogs {
+            service: cart.clone(),
+            logs: NewLogPatterns::default(),
+        };
+        let topic = topics::LOGS.of_service(&cart);
+        topic.put(&bus, &published).await.unwrap();
+        known.refresh_logs(&bus, &cart.cluster).await.unwrap();
+        assert!(known.logs(&cart, Timestamp(20_000)).is_some());
+        assert!(known.logs(&cart, Timestamp(200_000)).is_none());
     }
 
     #[test]

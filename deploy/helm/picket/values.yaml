@@ -22,6 +22,7 @@ cluster:
   # `auto` searches the cluster's Services; empty for none.
   prometheusUrl: auto
   # Further keys of this cluster's entry in mesh.clusters, such as gitops_file.
+  # `helm install` turns read_logs on, and an upgrade keeps it as it is. Under Argo CD, set it (docs/guides/logs.md).
   config: {}
 
 writes:

@@ -14,6 +14,7 @@ mod foreign_changes;
 mod grading;
 mod graph;
 mod isolated;
+mod logs;
 mod names;
 mod objects;
 mod outbox;
@@ -23,10 +24,12 @@ mod published;
 mod rest;
 mod revision_health;
 mod security_rules;
+mod settings;
 mod suffering;
 mod watching;
 
 pub use objects::ObjectPublisher;
+pub use settings::ObserverSettings;
 
 use crate::grading::WatchedAction;
 use activity::ActivityPublisher;
@@ -43,7 +46,7 @@ use picket_core::cluster_problem::ClusterProblem;
 use picket_core::coordination::{Answer, Command, LedgerEntry};
 use picket_core::facts::ClusterFacts;
 use picket_core::graph::ServiceGraph;
-use picket_core::ids::{ClusterName, EntryId, ServiceId};
+use picket_core::ids::{EntryId, ServiceId};
 use picket_core::incident_record::Freshness;
 use picket_core::outcome::Outcome;
 use picket_core::pods::WorkloadPods;
@@ -53,7 +56,7 @@ use picket_core::time::Timestamp;
 use picket_core::topics;
 use picket_detection::edges::CallEdgeFinder;
 use picket_detection::intake::{BacklogTicker, TelemetryConsumer};
-use picket_detection::{Acceptance, DetectionSettings, Detector};
+use picket_detection::{Acceptance, Detector};
 use picket_inventory::activity::ActivitySource;
 use picket_inventory::published::ObjectSource;
 use problems::ProblemIncidents;
@@ -62,25 +65,6 @@ use revision_health::RevisionHealthTracker;
 use security_rules::FiredRules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// The settings of an observer.
-#[derive(Clone, Debug)]
-pub struct ObserverSettings {
-    /// The cluster that the observer watches.
-    pub cluster: ClusterName,
-    /// The observer's name, which becomes part of the name of its durable consumer on the bus.
-    pub name: String,
-    /// Event time between two reports of the cluster's state to the coordinator.
-    pub facts_period_ms: i64,
-    /// Event time between two publications of the service graph. An edge without calls is removed
-    /// after twenty such intervals.
-    pub graph_refresh_ms: i64,
-    /// Event time between two updates of the baselines.
-    pub tick_ms: i64,
-    /// How long the observer monitors a service after an action, in ms.
-    pub monitor_window_ms: i64,
-    pub detection: DetectionSettings,
-}
 
 /// A standby observer takes over after the active one has missed this many reports of the cluster's
 /// state.
@@ -141,6 +125,7 @@ pub struct Observer<B, C, R> {
     published: ServicePublisher,
     objects: Option<ObjectPublisher>,
     activity: Option<ActivityPublisher>,
+    logs: Option<logs::LogSchedule>,
     revision_health: RevisionHealthTracker,
     /// The target services of open and recent actions, each with the last time at which it had an
     /// open action.
@@ -205,6 +190,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
             published: ServicePublisher::default(),
             objects: None,
             activity: None,
+            logs: None,
             revision_health: RevisionHealthTracker::default(),
             targets: BTreeMap::new(),
             idle_watches: rest::IdleWatches::default(),
@@ -297,6 +283,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         inspected?;
         Box::pin(self.isolated.step(&self.bus, &self.reader, now)).await?;
         // These come last, because no action may wait for them.
+        Box::pin(self.follow_logs(now)).await;
         if let Some(activity) = &mut self.activity {
             activity.step(&self.bus, &self.settings.cluster, now).await;
         }
@@ -326,6 +313,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         spots.extend(self.edges.blind_spots());
         spots.extend(self.problems.blind_spot());
         spots.extend(self.failures.blind_spot());
+        spots.extend(self.logs.iter().flat_map(logs::LogSchedule::blind_spots));
         spots.extend(self.published.lost_graph.clone());
         spots.extend(self.objects.as_ref().and_then(ObjectPublisher::blind_spot));
         spots

@@ -75,6 +75,10 @@ fn initial_config() -> Config {
     let mut config = Config::default();
     config.mesh.otlp_grpc_listen = "127.0.0.1:14317".to_owned();
     config.mesh.otlp_http_listen = "127.0.0.1:14318".to_owned();
+    config.mesh.clusters = vec![Cluster {
+        read_logs: Some(true),
+        ..Cluster::default()
+    }];
     config
 }
 
@@ -101,7 +105,10 @@ fn config_with_free_ports(folder: &Path, cluster: Cluster, listen: &str) -> anyh
     mesh.dashboard_listen = ports.allocate_preferred_address(listen)?;
     mesh.pki_dir = folder.join("pki").display().to_string();
     mesh.data_dir = folder.join("data").display().to_string();
-    mesh.clusters = vec![cluster];
+    mesh.clusters = vec![Cluster {
+        read_logs: mesh.clusters.first().and_then(|last| last.read_logs),
+        ..cluster
+    }];
     std::fs::write(&file, serde_saphyr::to_string(&config)?)
         .with_context(|| format!("{}: cannot be written", file.display()))?;
     Ok(config)
@@ -385,6 +392,9 @@ mod tests {
             ..Cluster::default()
         };
         let mut first = config_with_free_ports(folder.path(), cluster(), "127.0.0.1:0").unwrap();
+        assert!(first.mesh.clusters[0].reads_logs());
+        // The file of an earlier release lacks the key.
+        first.mesh.clusters[0].read_logs = None;
         first.mesh.page_url = "https://pager.example/hook".into();
         std::fs::write(
             folder.path().join("picket.yaml"),
@@ -397,6 +407,7 @@ mod tests {
             (&second.mesh.page_url, &second.mesh.nats_url),
             (&first.mesh.page_url, &first.mesh.nats_url)
         );
+        assert!(!second.mesh.clusters[0].reads_logs());
         assert_ne!(
             second.mesh.coordinators[&1],
             taken.local_addr().unwrap().to_string()

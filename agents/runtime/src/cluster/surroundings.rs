@@ -88,6 +88,7 @@ impl ClusterView {
 
     pub(super) fn clues(&self, service: &ServiceId, now: Timestamp) -> Clues {
         let mut clues = self.detector.clues(service, &self.graph, now);
+        clues.logs = self.facts_cache.logs(service, now).cloned();
         let correlators = self.correlators.iter();
         let open = correlators.flat_map(|(_, correlator)| correlator.shared_incidents(now));
         for shared in open.filter(|one| one.exposes(service, &clues.nodes) && !one.is_mild()) {

@@ -109,7 +109,7 @@ rules:
   - apiGroups: ["metrics.k8s.io"]
     resources: ["pods"]
     verbs: ["list"]
-  # Reads the last log lines of terminated containers.
+  # Reads the last log lines of terminated containers and, with `read_logs`, the logs of running pods.
   - apiGroups: [""]
     resources: ["pods/log"]
     verbs: ["get"]

@@ -19,6 +19,9 @@ mesh:
   {{- $_ := set $cluster "write_token_file" "/etc/picket/actuator/token" }}
   {{- $_ := set $cluster "fence_account" (printf "%s/%s-actuator-fence" (include "picket.namespace" .) $full) }}
   {{- end }}
+  {{- if and (not (hasKey .Values.cluster.config "read_logs")) (include "picket.readsLogs" .) }}
+  {{- $_ := set $cluster "read_logs" true }}
+  {{- end }}
   clusters: [{{ mergeOverwrite $cluster .Values.cluster.config | toJson }}]
 {{- if .Values.join.hub }}
 hub:
@@ -71,6 +74,19 @@ orchestration: { chatops: { channels_file: /etc/picket/config/channels.yaml } }
 {{- end }}
 {{- end }}
 
+{{/*
+Not empty in a new installation, and in one that already reads logs. A tool that renders the chart without the
+cluster, as Argo CD does, calls every upgrade an installation. It gets no list, not even an empty one.
+*/}}
+{{- define "picket.readsLogs" -}}
+{{- $namespace := include "picket.namespace" . -}}
+{{- with lookup "v1" "ConfigMap" $namespace (printf "%s-config" (include "picket.fullname" .)) -}}
+{{- if dig "data" "picket.yaml" "" . | contains "read_logs: true" }}true{{ end -}}
+{{- else -}}
+{{- if and .Release.IsInstall (lookup "v1" "ConfigMap" $namespace "") }}true{{ end -}}
+{{- end -}}
+{{- end }}
+
 {{/* The files whose change restarts the pods. */}}
 {{- define "picket.configFiles" -}}
 {{- $base := include "picket.baseConfig" . | fromYaml -}}
@@ -94,7 +110,7 @@ authorization {
     { user: agent, password: $AGENT_PASSWORD, permissions: { publish: { deny: [
       "telemetry.>", "replay.>", "topics.grade.>", "topics.notifier.>", "topics.prometheus.>", "topics.stop.>",
       "topics.inventory.>", "topics.facts.>", "topics.service.>", "topics.names.>", "topics.graph.>", "topics.evidence.>",
-      "topics.activity.>",
+      "topics.activity.>", "topics.logs.>",
       "$JS.API.STREAM.UPDATE.>", "$JS.API.STREAM.DELETE.>", "$JS.API.STREAM.PURGE.>", "$JS.API.STREAM.MSG.DELETE.>"
     ] } } }
   ]

@@ -6,6 +6,7 @@ use crate::finding_record::{CheckCoverage, FindingAcceptance, FindingRecord};
 use crate::graph::GraphSnapshot;
 use crate::ids::{ClusterName, ServiceId};
 use crate::incident_record::{DetectionLag, Freshness, IncidentRecord};
+use crate::log_patterns::NewLogPatterns;
 use crate::outcome::Adjudication;
 use crate::pages::ProblemPage;
 use crate::parts::PartReport;
@@ -49,6 +50,7 @@ topics! {
     GRAPH: GraphSnapshot = "graph." Cluster, Observer => Agent Dashboard CommandLine;
     /// The index and the shards of `picket_inventory::published`.
     INVENTORY: Unbound = "inventory." InCluster, Observer => Agent Dashboard;
+    LOGS: PublishedLogs = "logs." InCluster, Observer => Agent;
     /// Its loss tells the observer that the bus has lost all its values.
     MARKER: Unbound = "marker." Cluster, Observer => Observer;
     /// A workload that no longer exists has no pods and no aliases.
@@ -166,6 +168,13 @@ pub struct PublishedService {
     pub readings: Readings,
 }
 
+/// What is new in a workload's logs. The observer renews it while there is harm nearby.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PublishedLogs {
+    pub service: ServiceId,
+    pub logs: NewLogPatterns,
+}
+
 /// Checks that a topic consists of tokens of letters, digits, `-` and `_`, joined by dots.
 ///
 /// # Errors
@@ -201,7 +210,8 @@ mod tests {
         assert_eq!(
             Vec::from_iter(names).join(" "),
             "activity.a_b. evidence.a_b. facts.a_b first-look.a_b freshness.a_b graph.a_b \
-             inventory.a_b. marker.a_b names.a_b. page.a_b. prometheus.a_b service.a_b. usage.a_b. \
+             inventory.a_b. logs.a_b. \
+             marker.a_b names.a_b. page.a_b. prometheus.a_b service.a_b. usage.a_b. \
              week.a_b. week-read.a_b \
              stop.a_b. accepted.a_b. wanted.a_b. incident. incident-page. paged. page-sent.a_b. \
              post_mortem. grade. finding.a_b. finding-accepted.a_b. finding-coverage.a_b. \

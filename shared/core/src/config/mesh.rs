@@ -136,6 +136,10 @@ pub struct Cluster {
     pub context: String,
     /// Namespaces that the observer and the actuator may read; empty for all.
     pub namespaces: Vec<String>,
+    /// Whether the observer reads the logs of running pods during an incident, and publishes
+    /// redacted patterns (docs/guides/logs.md). If it is not set, only a sandbox does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_logs: Option<bool>,
     /// File with the actuator's bearer token.
     pub write_token_file: String,
     /// `NAMESPACE/NAME` of the ServiceAccount in which the actuator keeps the cluster's fence
@@ -181,6 +185,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Installers set the key, so a file without it may predate it, and its owner has not agreed.
+    #[must_use]
+    pub fn reads_logs(&self) -> bool {
+        self.read_logs.unwrap_or(self.sandbox)
+    }
+
     /// Returns true if the observer takes its credentials from a kubeconfig.
     #[must_use]
     pub fn has_kubeconfig(&self) -> bool {

@@ -5,10 +5,12 @@
 
 mod bus;
 mod error;
+mod pod_logs;
 mod readings;
 
 pub use bus::{Bus, Delivery, Subscription, TopicValue};
 pub use error::{PortError, PortResult, RefusalReason};
+pub use pod_logs::{LogRequest, PodLogSource, RunningPod, Task};
 pub use readings::{Autoscaler, ContainerReading, ContainerRole, PeakRatios, Readings};
 
 use crate::action::Digest;

@@ -141,6 +141,7 @@ fn is_observers_value(cluster: &ClusterName, topic: &str, value: &[u8]) -> bool 
             });
             own(&one.service) && one.facts.iter().all(own_facts) && is_own_failure
         })
+        && passes(put, topics::LOGS, |logs| own(&logs.service))
         && passes(put, topics::NAMES, |names| own(&names.workload))
         && passes(put, topics::PAGE, |page| own(&page.workload))
         && passes(put, topics::USAGE, |usage| own(&usage.workload))
@@ -169,8 +170,8 @@ mod tests {
             let all = topics::ALL.iter().filter(|one| rule(&one.at(rest).name));
             String::from_iter(all.map(|one| one.prefix))
         };
-        let written = "activity.evidence.facts.first-look.freshness.graph.inventory.marker.names.\
-                       page.prometheus.service.usage.week.week-read.";
+        let written = "activity.evidence.facts.first-look.freshness.graph.inventory.logs.marker.\
+                       names.page.prometheus.service.usage.week.week-read.";
         assert_eq!(
             String::from_iter(observers_topics().map(|one| one.prefix)),
             written

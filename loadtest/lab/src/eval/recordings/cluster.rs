@@ -19,7 +19,6 @@ pub struct RecordedCluster(Arc<Mutex<Contents>>);
 struct Contents {
     objects: BTreeMap<(Kind, NamespacedName), Value>,
     logs: Vec<(Timestamp, LogLine)>,
-    now: Timestamp,
 }
 
 #[derive(Default, serde::Deserialize)]
@@ -28,7 +27,9 @@ struct LogQuery {
     container: String,
     previous: bool,
     tail_lines: Option<usize>,
-    since_seconds: Option<i64>,
+    since_time: String,
+    limit_bytes: Option<usize>,
+    timestamps: bool,
 }
 
 impl RecordedCluster {
@@ -39,7 +40,6 @@ impl RecordedCluster {
     /// Returns what the observer's watch would get from this frame.
     pub fn play(&self, at: Timestamp, frame: &Frame) -> Option<InventoryUpdate> {
         let mut contents = self.lock();
-        contents.now = at;
         if let Frame::Log(line) = frame {
             contents.logs.push((at, line.clone()));
         }
@@ -106,7 +106,7 @@ async fn log(
     State(cluster): State<RecordedCluster>,
     Path(pod): Path<NamespacedName>,
     Query(query): Query<LogQuery>,
-) -> Result<String, StatusCode> {
+) -> Result<Vec<u8>, StatusCode> {
     let contents = cluster.lock();
     let object = contents.objects.get(&(Kind::Pod, pod.clone()));
     let status = &object.ok_or(StatusCode::NOT_FOUND)?["status"];
@@ -117,14 +117,24 @@ async fn log(
     // While a container waits for its restart, its last run is also the previous one.
     let is_earlier = query.previous && container["state"]["waiting"].is_null();
     let restarts = container["restartCount"].as_i64().unwrap_or(0) - i64::from(is_earlier);
-    let lines = contents.logs.iter().filter(|(at, line)| {
+    let since = Timestamp::parse(&query.since_time);
+    let first = contents.logs.partition_point(|(at, _)| Some(*at) < since);
+    let lines = Vec::from_iter(contents.logs[first..].iter().filter(|(_, line)| {
         (&line.namespace, &line.pod) == (&pod.0, &pod.1)
             && (&line.container, line.restarts) == (&query.container, restarts)
-            && (query.since_seconds).is_none_or(|s| contents.now.since_ms(*at) <= s * 1000)
-    });
-    let lines: Vec<_> = lines.map(|(_, line)| line.text.as_str()).collect();
+    }));
     let first = query
         .tail_lines
         .map_or(0, |n| lines.len().saturating_sub(n));
-    Ok(lines[first..].join("\n"))
+    let mut text = String::new();
+    for (at, line) in &lines[first..] {
+        if query.timestamps {
+            let fraction = format!(".{:03}Z ", at.0.rem_euclid(1000));
+            text += &at.to_rfc3339().replace('Z', &fraction);
+        }
+        text.extend([line.text.as_str(), "\n"]);
+    }
+    let mut bytes = text.into_bytes();
+    bytes.truncate(query.limit_bytes.unwrap_or(usize::MAX));
+    Ok(bytes)
 }

@@ -2,6 +2,7 @@
 //! on the size of the cluster.
 
 mod mirror;
+mod pod_logs;
 mod reduced;
 
 use super::guard;
