@@ -129,6 +129,7 @@ fn command_metric_labels(command: &Command) -> (&'static str, &'static str) {
     match command {
         Command::Propose { .. }
         | Command::ProposeForModel { .. }
+        | Command::ProposeMitigation { .. }
         | Command::ProposeRuled { .. } => ("propose", ""),
         Command::Refresh { .. } => ("refresh", ""),
         Command::Withdraw { .. } => ("withdraw", ""),

@@ -212,6 +212,7 @@ pub const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "picket-dashboard-page",
             "picket-coordinator-client",
             "picket-http",
+            "picket-inventory",
             "picket-investigation",
             "picket-rules",
             "picket-sign-in",

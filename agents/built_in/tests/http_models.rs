@@ -138,6 +138,7 @@ fn bad_deployment_incident() -> (Incident, DiagnosisContext) {
         now: at(120),
         reliability: Default::default(),
         post_mortems: Default::default(),
+        mitigations: picket_core::mitigation::MitigationScope::default(),
     };
     (incident, context)
 }

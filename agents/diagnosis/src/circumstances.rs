@@ -103,3 +103,8 @@ pub(crate) fn details_for_approver(action: &Action, context: &DiagnosisContext) 
         ..details
     }
 }
+
+pub(crate) fn is_protected(service: &ServiceId, context: &DiagnosisContext) -> bool {
+    let facts = context.facts.as_ref();
+    facts.is_some_and(|facts| facts.services.get(service).is_some_and(|s| s.protected))
+}

@@ -5,13 +5,13 @@
 mod found;
 mod hypothesis;
 mod leads;
-mod offer;
+mod mitigating;
 
 pub(crate) use hypothesis::is_unexplained;
 
 use crate::calibration::Calibrator;
 use crate::catalogue::{Catalogue, CauseProfile, Lead};
-use crate::circumstances::details_for_approver;
+use crate::circumstances::{details_for_approver, is_protected};
 use crate::experience::reject_repeated_failure;
 use crate::intervals::window_for_reports_ms;
 use crate::rank::rank_services;
@@ -186,8 +186,8 @@ impl EvidenceEngine {
         let calibrator = Calibrator::fit(&context.reliability.to_samples());
         let ranked = rank_services(&fresh, context);
         let mut weighed = score_all_causes(&self.catalogue, &fresh, context, &ranked);
-        let mut diagnosis =
-            self.choose_cause_or_abstain(&fresh, context, &calibrator, &mut weighed)?;
+        let found = self.choose_cause_or_abstain(&fresh, context, &calibrator, &mut weighed)?;
+        let mut diagnosis = self.mitigate(found, (&fresh, context), &calibrator, &weighed)?;
         crate::team::cite_team_runbooks(&self.retriever, &fresh, &mut diagnosis)?;
         Ok(IncidentAnalysis {
             diagnosis,
@@ -243,7 +243,7 @@ impl EvidenceEngine {
         for index in sure.into_iter().take(VALIDATED_CANDIDATES_MAX) {
             assign_evidence_ids(&mut weighed[index].evidence);
             let chosen = &weighed[index];
-            let protected = is_protected(chosen, context);
+            let protected = is_protected(&chosen.service, context);
             let action = if protected {
                 None
             } else {
@@ -290,8 +290,11 @@ impl EvidenceEngine {
                 Err(HypothesisRejection::NoCause | HypothesisRejection::Uncited) => {}
             }
         }
-        if let Some(offer) = self.offer_cheap_remedy(incident, context, calibrator, weighed)? {
-            return Ok(offer);
+        if let Some(best) = weighed.first_mut()
+            && let Some(lead) = self.lead_for_cheap_remedy(best, incident, context, calibrator)
+        {
+            assign_evidence_ids(&mut best.evidence);
+            return self.diagnose_lead(&lead, incident, context, calibrator, weighed);
         }
         let why = against.unwrap_or_else(|| self.abstention_reason(calibrator, weighed));
         Ok(self.abstain(incident, context, calibrator, weighed, why))
@@ -466,16 +469,6 @@ impl DiagnosticEngine for EvidenceEngine {
     ) -> PortResult<Diagnosis> {
         self.diagnose_sync(incident, context)
     }
-}
-
-fn is_protected(chosen: &ScoredCause, context: &DiagnosisContext) -> bool {
-    let facts = context.facts.as_ref();
-    facts.is_some_and(|facts| {
-        facts
-            .services
-            .get(&chosen.service)
-            .is_some_and(|s| s.protected)
-    })
 }
 
 /// Numbers the evidence, and removes texts that it already contains.

@@ -4,6 +4,7 @@
 use crate::reason::ScoredCause;
 use crate::validate::HypothesisRejection;
 use picket_core::action::Action;
+use picket_core::cause::Cause;
 use picket_core::ports::DiagnosisContext;
 use picket_core::post_mortem::PostMortem;
 
@@ -32,21 +33,25 @@ pub(crate) fn reject_repeated_failure(
     action: Option<&Action>,
     context: &DiagnosisContext,
 ) -> Result<(), HypothesisRejection> {
-    match find_post_mortem(chosen, action, context) {
-        Some(p)
-            if p.failures_in_a_row >= CONSECUTIVE_REMEDY_FAILURES_MAX
-                && context.now.since_ms(p.at) <= FAILURE_TTL_MS =>
-        {
-            let (remedy, cause, service) = (p.remedy, chosen.profile.description, &p.service.name);
-            let (failures, incident) = (p.failures_in_a_row, &p.incident);
-            Err(HypothesisRejection::Contradicted(format!(
-                "{remedy} did not help with {cause} on {service} the last {failures} times it was \
-                 tried ({incident}: {})",
-                p.outcome
-            )))
-        }
-        _ => Ok(()),
-    }
+    let cause = (chosen.cause, chosen.profile.description);
+    let why = action.and_then(|action| repeated_failure(cause, action, context));
+    why.map_or(Ok(()), |why| Err(HypothesisRejection::Contradicted(why)))
+}
+
+pub(crate) fn repeated_failure(
+    (cause, description): (Cause, &str),
+    action: &Action,
+    context: &DiagnosisContext,
+) -> Option<String> {
+    let p = context.post_mortems.iter().find(|p| {
+        p.is_about(&action.service, cause, action.kind())
+            && p.failures_in_a_row >= CONSECUTIVE_REMEDY_FAILURES_MAX
+            && context.now.since_ms(p.at) <= FAILURE_TTL_MS
+    })?;
+    Some(format!(
+        "{} did not help with {description} on {} the last {} times it was tried ({}: {})",
+        p.remedy, p.service.name, p.failures_in_a_row, p.incident, p.outcome
+    ))
 }
 
 /// Returns one sentence about a post-mortem.

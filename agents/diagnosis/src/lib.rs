@@ -25,7 +25,7 @@ mod intervals;
 pub mod investigating;
 mod late_interaction;
 mod literal;
-mod mitigation;
+pub mod mitigation;
 pub mod model;
 mod passages;
 pub mod rank;

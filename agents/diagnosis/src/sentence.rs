@@ -120,16 +120,9 @@ pub fn describe_abstention(
         Abstention::AwaitingOpinion => "models are still reviewing the diagnosis".to_owned(),
         Abstention::TooEarly { why } => why.clone(),
         Abstention::LeftToPerson => "there is no remedy for it in the catalogue".to_owned(),
-        Abstention::Offered { cause, action, .. } => {
-            let cause = catalogue.get(*cause).map_or_else(
-                || cause.to_string(),
-                |known| (known.clause)(&action.service.name),
-            );
+        Abstention::Offered { action, .. } => {
             let action = action.sentence();
-            return format!(
-                "{subject} {harm}, probably because {cause}. Proposed fix, only with approval: \
-                 {action}."
-            );
+            return format!("{subject} {harm}. Proposed fix, only with approval: {action}.");
         }
     };
     format!("{subject} {harm}. Picket changes nothing, because {reason}.")

@@ -13,6 +13,7 @@ mod resources;
 mod rollouts;
 mod traffic;
 
+pub use dependencies::is_seen_waiting;
 pub use details::add_figures;
 pub use observation::Observation;
 pub use resources::{CPU_THROTTLED_SHARE, CPU_THROTTLED_SHARE_HEAVY};

@@ -21,12 +21,13 @@ use picket_core::ids::{ClusterName, IncidentId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident::{ChangeEvent, Incident};
 use picket_core::limits::{LimitRule, Violation};
+use picket_core::mitigation::MITIGATION;
 use picket_core::phase::PhaseState;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::proposal::Proposal;
-use picket_core::revisions::proposal_severity;
+use picket_core::revisions::{proposal_severity, with_rollback_changes};
 use picket_core::severity::Severity;
 use picket_core::time::Timestamp;
 use picket_core::topics;
@@ -301,6 +302,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         case.next_at = now.plus_ms(self.settings.again_ms);
         case.plan_needs_approval = needs_approval;
         let view = round.clusters.get(&case.incident.service.cluster);
+        let is_mitigation = diagnosis
+            .verdict
+            .remedy()
+            .is_some_and(|(cause, _)| cause == MITIGATION);
         // Each new diagnosis may find another cause and therefore another remedy.
         let next_step = || case.next_step(&diagnosis, self.profile.causes);
         let step = match denied.map_or_else(next_step, NextStep::Abstain) {
@@ -311,6 +316,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             }
             NextStep::Propose(action)
                 if !is_step(&action)
+                    && !is_mitigation
                     && case.has_taken(action.kind())
                     && !round.shows_fault_for(&action) =>
             {
@@ -435,11 +441,11 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             || (only_raises_requests(&action) && is_during_incident())
             || readings.is_some_and(|known| known.is_stopped_by_others() && !self.profile.patient);
         let known = self.profile.causes.iter().find(|own| own.cause == cause);
-        let severity = known.map_or(case.incident.severity, |known| {
-            (known.proposal_severity)(&case.incident)
+        // A mitigation has no cause, and needs approval at the incident's own severity.
+        let mut severity = known.map_or(case.incident.severity, |known| {
+            proposal_severity((known.proposal_severity)(&case.incident), &action, readings)
         });
-        let mut severity = proposal_severity(severity, &action, readings);
-        if is_offer {
+        if is_offer && known.is_some() {
             // The coordinator requires approval for severity 2 in every phase (I7).
             severity = severity.more_severe(Severity::Two);
         }
@@ -448,6 +454,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         // The approver needs the warnings even if the symptoms have paused.
         let mut record = case.record();
         record.incident.status = IncidentStatus::Open;
+        let sentence = with_rollback_changes(IncidentWords::of(&record).text(), &action, readings);
         let proposal = Proposal {
             id: format!("{id}-{}-{}", self.nonce, case.proposals + 1).into(),
             agent: self.profile.kind,
@@ -461,7 +468,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             action,
             replay: self.settings.replay,
             monthly_saving_usd: saving,
-            sentence: IncidentWords::of(&record).text(),
+            sentence,
             model: case.proposing_model(),
         };
         let early = view

@@ -25,6 +25,7 @@ use picket_core::incident::{Incident, IncidentStatus};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
+use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Outcome;
 use picket_core::ports::Readings;
 use picket_core::severity::has_impact;
@@ -135,6 +136,8 @@ pub struct IncidentCase {
     /// the on-call engineer at once.
     in_cooldown: bool,
     tried: BTreeSet<RemediationKind>,
+    /// The actions that did not end the harm. A mitigation may repeat their kind on another workload.
+    pub(super) useless: Vec<Action>,
     /// Remedies that the cluster would reject, each with the reason and the earliest time to retry.
     /// The time is `None` if an operator had approved the action; it is then never retried.
     not_possible: BTreeMap<RemediationKind, (String, Option<Timestamp>)>,
@@ -181,6 +184,7 @@ impl IncidentCase {
             stage: CaseStage::Diagnose,
             in_cooldown: false,
             tried: BTreeSet::new(),
+            useless: Vec::new(),
             not_possible: BTreeMap::new(),
             recovered: None,
             proposals: 0,
@@ -375,14 +379,14 @@ impl IncidentCase {
         if let Some(step) = self.models.step_after_denial(diagnosis) {
             return step;
         }
-        if own(cause).is_none() {
+        if own(cause).is_none() && cause != MITIGATION {
             return NextStep::Abstain(if cause.is_built_in() {
                 format!("{cause} is handled by the {} agent", cause.agent()).into()
             } else {
                 format!("{cause} is handled by another agent").into()
             });
         }
-        if self.tried.contains(&action.kind()) {
+        if self.tried.contains(&action.kind()) && own(cause).is_some() {
             return did_not_help(action.kind());
         }
         match self.not_possible.get(&action.kind()) {
@@ -448,6 +452,7 @@ impl IncidentCase {
                     self.since = now;
                 } else {
                     self.tried.insert(action.kind());
+                    self.useless.push(action.clone());
                 }
                 self.retry_if_attempts_remain(now, attempts_max);
             }
@@ -498,6 +503,7 @@ impl IncidentCase {
         }
         if let Some(diagnosis) = &mut self.diagnosis
             && let Some((cause, action)) = diagnosis.verdict.remedy()
+            && cause != MITIGATION
         {
             diagnosis.verdict = Verdict::Cause {
                 cause,

@@ -11,10 +11,11 @@ pub use picket_diagnosis::self_healing::{
 };
 pub use picket_diagnosis::signs::{
     CPU_THROTTLED_SHARE, CPU_THROTTLED_SHARE_HEAVY, DiagnosticSign, DiagnosticSignEvaluator,
-    IDLE_REQUESTS_PER_SECOND, Observation,
+    IDLE_REQUESTS_PER_SECOND, Observation, is_seen_waiting,
 };
 pub use picket_diagnosis::size::{
-    MIB, RemedyTarget, container_name, filter_finite_positive, round_up,
+    MIB, RemedyTarget, container_name, filter_finite_positive, more_capacity, rollback_remediation,
+    round_up,
 };
 pub use picket_diagnosis::weights::{
     CONFUSABLE_PRIOR_LOG_ODDS, DECISIVE_WEIGHT, MODERATE_WEIGHT, ONLY_LEAD_CONFIDENCE,

@@ -513,7 +513,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             agent.handle_event(event, view, now).await?;
         }
         if let Some(case) = agent.cases.get_mut(&acceptance.incident) {
-            case.decision = Some(acceptance.decision());
+            case.decision = Some(acceptance.decision().into());
         }
         agent.publish_case(&acceptance.incident).await
     }

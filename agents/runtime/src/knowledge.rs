@@ -63,6 +63,7 @@ impl AgentProfile {
         AgentManifest {
             inputs: kinds.map(|kind| kind.as_str().to_owned()).collect(),
             causes: causes.map(|c| (c.cause, c.remedies.to_vec())).collect(),
+            mitigations: self.mitigations.iter().copied().collect(),
             checks: checks.chain(usage_checks).map(str::to_owned).collect(),
             runbooks: self.runbooks.iter().map(|r| r.id.to_owned()).collect(),
             rules: self.rules.to_owned(),

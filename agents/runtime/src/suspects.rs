@@ -62,11 +62,13 @@ pub(crate) fn problem_anomaly(
         return None;
     }
     let pods = known.pods.unwrap_or_default();
+    // The extra pod of a rollout is not ready at first, which an earlier crash does not explain.
+    let only_surges = pods.ready() >= pods.desired && pods.current.crashed_at.is_none();
     let (symptom, series) = match problem.symptom {
         None if problem.impact == Impact::AtRisk => (MISCONFIGURED, problem.reason.as_str()),
         None if pods.lacking() == 0 => (S::ReplicasUnavailable, UNREACHED_PODS_SERIES),
         // The API shows a crash long after the pods are ready again.
-        Some(S::OomKilled | S::CrashLoop) if pods.lacking() == 0 => return None,
+        Some(S::OomKilled | S::CrashLoop) if pods.lacking() == 0 || only_surges => return None,
         Some(S::CertificateExpiring) => return None,
         _ => (S::ReplicasUnavailable, problem.reason.as_str()),
     };
@@ -110,6 +112,13 @@ pub(crate) fn failure_of<'a>(
     let has_certain = all().any(|suspect| suspect.is_certain);
     let mut suspects: Vec<Suspect> = Vec::new();
     for suspect in all().filter(|suspect| suspect.is_certain || !has_certain) {
+        let is_shown = |one: &Suspect| {
+            let (own, other) = (&suspect.change, &one.change);
+            !one.is_hinted && own.object == other.object && own.at == other.at
+        };
+        if suspect.is_hinted && all().any(is_shown) {
+            continue;
+        }
         if suspects.iter().all(|known| known.change != suspect.change) {
             suspects.push(suspect.clone());
         }
@@ -133,10 +142,11 @@ pub(crate) fn add_to_context(failure: &SuspectedFailure, context: &mut Diagnosis
     }
 }
 
-/// Returns true if the suspects are other changes than a rollout of `service`.
+/// Returns true if the suspects are other changes than a rollout of `service`. Hints clear nothing.
 pub(crate) fn clears_rollout(failure: &SuspectedFailure, service: &ServiceId) -> bool {
     let mut suspects = failure.suspects.iter();
     !suspects.any(|suspect| &suspect.workload == service && is_release(suspect))
+        && failure.suspects.iter().any(|suspect| !suspect.is_hinted)
 }
 
 /// Returns why a person must decide about a remedy in every phase.
@@ -147,6 +157,9 @@ pub(crate) fn approval_reason(
 ) -> Option<&'static str> {
     let mut suspects = failure.suspects.iter();
     match action.remediation {
+        _ if failure.suspects.iter().any(|suspect| suspect.is_hinted) => {
+            Some("a dependency has changed, and Picket knows it only from the workload's settings")
+        }
         Remediation::RevertChange { .. } if !suspects.next()?.is_certain => {
             Some("the change fits the failure, but nothing proves that it is the cause")
         }

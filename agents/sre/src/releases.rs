@@ -1,19 +1,10 @@
 //! Judges a release by comparing its pods with the old ones, and with their own first requests.
 
-use picket_agent_runtime::causes::{
-    DiagnosticSign, DiagnosticSignEvaluator, Lead, ONLY_LEAD_CONFIDENCE, Observation,
-    has_lasting_severe_harm,
-};
-use picket_core::anomaly::Symptom;
+use picket_agent_runtime::causes::{DiagnosticSignEvaluator, Observation};
 use picket_core::clues::{Difference, RequestCounts};
 use picket_core::evidence::EvidenceSource;
 use picket_core::incident::ChangeKind;
 use picket_core::time::Timestamp;
-
-/// A release is a suspect for a failure that begins this long after it.
-const LATE_FAILURE_MS: std::ops::RangeInclusive<i64> = 45_000..=30 * 60_000;
-/// A late failure must last this long, because much else can disturb pods that began well.
-const HARM_BEFORE_OFFER_MS: i64 = 75_000;
 
 fn released_at(signs: &DiagnosticSignEvaluator<'_>) -> Option<Timestamp> {
     let changes = signs.context.changes.iter();
@@ -75,51 +66,4 @@ pub fn reason_to_doubt_release(signs: &DiagnosticSignEvaluator<'_>) -> Option<St
         () => return None,
     };
     Some(why.to_owned())
-}
-
-/// The last change of a workload is a release that ran for a while, and nothing that it calls fails.
-pub fn late_failure(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
-    let (readings, name) = (signs.readings?, &signs.service.name);
-    let release = readings.circumstances.history.latest_release()?;
-    let mut own = signs.anomalies_of(signs.service);
-    let fails_since = own
-        .find(|a| a.symptom == Symptom::ErrorRateHigh)
-        .map(|a| a.onset);
-    let is_amid_shared_fault = signs.clues().is_some_and(|c| c.is_amid_shared_fault);
-    let slow_since = readings.degraded_since.filter(|_| !is_amid_shared_fault);
-    let (released, since) = (release.created?, fails_since.or(slow_since)?);
-    let has = |sign| signs.observe(sign).present == Some(true);
-    let is_own = readings.last_writes.template_by.as_deref() == Some("picket");
-    let has_recovered = signs
-        .clues()
-        .is_some_and(|c| c.recent().all >= 1.0 && c.is_well(c.recent()));
-    if is_own
-        || has_recovered
-        || !LATE_FAILURE_MS.contains(&since.since_ms(released))
-        || !has_lasting_severe_harm(signs.service, signs.incident, signs.context)
-        || signs.follows_neighbour()
-        || has(DiagnosticSign::CalleeUnhealthy)
-        || has(DiagnosticSign::TrafficAbove)
-    {
-        return None;
-    }
-    let mut evidence = vec![format!(
-        "revision {} was rolled out {} s before the trouble, and is its last change",
-        release.number,
-        since.since_ms(released) / 1000
-    )];
-    evidence.extend(signs.clues().and_then(|clues| {
-        let (first, now) = (clues.good_start_since(released)?, clues.recent());
-        Some(format!(
-            "the first requests of its pods: {first}; now: {now}"
-        ))
-    }));
-    Some(Lead {
-        clause: format!("the new revision of {name} may fail after it has run for a while"),
-        evidence,
-        act_from: since.plus_ms(HARM_BEFORE_OFFER_MS),
-        confidence: ONLY_LEAD_CONFIDENCE,
-        doubt: Some("the release served well at first"),
-        advice: None,
-    })
 }

@@ -240,6 +240,9 @@ pub struct Gate {
     /// The record of the proposals whose cause a model named, in words; empty if there is none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub models: String,
+    /// The same for mitigations.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub mitigations: String,
     /// Number of invariant violations counted against the agent since its track record began.
     pub violations: u32,
     /// Fraction of the graded diagnoses that were correct; `None` if none has been graded.

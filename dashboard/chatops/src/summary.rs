@@ -216,7 +216,7 @@ fn approval_request_summary(entry: &LedgerEntry, now: Timestamp) -> MessageConte
         .take(DIGEST_DIGITS_SHOWN)
         .collect::<String>();
     let mut facts = vec![
-        ("Cause", proposal.cause.as_str().replace('_', " ")),
+        ("Cause", proposal.describe_cause()),
         ("Confidence", format_percent(proposal.confidence)),
         ("Severity", severity),
         ("Blast radius", describe_blast_radius(entry)),
@@ -289,7 +289,7 @@ fn page_summary(entry: &LedgerEntry) -> MessageContent {
     };
     let mut facts = vec![
         ("Severity", entry.severity.to_string()),
-        ("Cause", entry.proposal.cause.as_str().replace('_', " ")),
+        ("Cause", entry.proposal.describe_cause()),
         ("Blast radius", describe_blast_radius(entry)),
     ];
     facts.extend(describe_actuator_report(entry).map(|text| ("Reported", text)));

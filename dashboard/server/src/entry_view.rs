@@ -18,7 +18,7 @@ pub fn to_entry_view(entry: &LedgerEntry, phase: Option<Phase>) -> Entry {
     let undo = matches!(entry.work, Work::Undo { .. });
     let reversibility = action.kind().reversibility();
     let sentence = action.sentence();
-    let cause = words::cause_label(entry.proposal.cause);
+    let cause = entry.proposal.describe_cause();
     Entry {
         id: entry.id.to_string(),
         state: state_view(entry, entry.state),
@@ -246,7 +246,7 @@ fn describe_report(report: &Report) -> String {
     }
 }
 
-const fn receipt_of_report(report: &Report) -> Option<&Receipt> {
+pub(crate) const fn receipt_of_report(report: &Report) -> Option<&Receipt> {
     match report {
         Report::Applied { receipt } => Some(receipt),
         Report::CannotTell { landed, .. } => landed.as_ref(),

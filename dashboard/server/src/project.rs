@@ -342,6 +342,10 @@ pub fn build_safety_view(polled: &PolledState, rule: &GateRule) -> Safety {
                         correct: state.correct,
                         abstained: state.abstained,
                         models: state.models.map(|one| one.to_string()).unwrap_or_default(),
+                        mitigations: state
+                            .mitigations
+                            .map(|one| one.to_string())
+                            .unwrap_or_default(),
                         violations: state.violations,
                         accuracy: gate.accuracy,
                         low: gate.accuracy_low,

@@ -29,6 +29,7 @@ pub(crate) fn graph_only_context(graph: &Arc<ServiceGraph>) -> DiagnosisContext 
         now: NOW,
         reliability: Default::default(),
         post_mortems: Default::default(),
+        mitigations: picket_core::mitigation::MitigationScope::default(),
     }
 }
 

@@ -162,6 +162,7 @@ fn diagnosis(incident: &Incident, at: Timestamp, verdict: Verdict) -> Diagnosis 
         latency_ms: 0.0,
         cost_usd: 0.0,
         opinions: Vec::new(),
+        details: Default::default(),
     }
 }
 

@@ -93,6 +93,7 @@ fn diagnosis(incident: &str, at_s: i64, verdict: Verdict, confidence: f64) -> Di
         latency_ms: 12.0,
         cost_usd: 0.02,
         opinions: Vec::new(),
+        details: Default::default(),
     }
 }
 

@@ -5,6 +5,7 @@ use crate::{Inventory, ProblemSubject};
 use picket_core::anomaly::Symptom;
 use picket_core::change::Suspect;
 pub use picket_core::cluster_problem::Impact;
+use picket_core::cluster_problem::{Advice, ApiFacts};
 use picket_core::ids::ClusterName;
 use picket_core::time::Timestamp;
 use serde::{Serialize, Serializer};
@@ -48,6 +49,9 @@ pub struct Problem {
     /// The node that causes the problem.
     #[serde(skip)]
     pub node: Option<String>,
+    /// The facts behind the sentences, which [`Self::to_facts`] completes.
+    #[serde(skip)]
+    pub facts: Box<ApiFacts>,
 }
 
 impl Problem {
@@ -57,19 +61,42 @@ impl Problem {
         reason: ProblemReason,
         impact: Impact,
         summary: String,
-        next_step: String,
+        next_step: impl Into<Advice>,
         since: Timestamp,
     ) -> Self {
+        let next = next_step.into();
         Self {
             workload,
             reason,
             impact,
             summary,
             evidence: Vec::new(),
-            next_step,
+            next_step: next.to_string(),
             since,
             log: None,
             node: None,
+            facts: Box::new(ApiFacts {
+                next: Some(next),
+                ..ApiFacts::default()
+            }),
+        }
+    }
+
+    /// Adds a sentence to the next step.
+    pub fn add_advice(&mut self, sentence: String) {
+        let next = self.facts.next.get_or_insert_default();
+        next.more.push(sentence);
+        self.next_step = next.to_string();
+    }
+
+    /// `output` is the end of `log`.
+    #[must_use]
+    pub fn to_facts(&self, output: &[String]) -> ApiFacts {
+        ApiFacts {
+            summary: self.summary.clone(),
+            remarks: self.evidence.clone(),
+            output: output.to_vec(),
+            ..(*self.facts).clone()
         }
     }
 

@@ -70,6 +70,7 @@ impl<B: Bus, C: Coordinator, R: ClusterReader> Observer<B, C, R> {
         let mut services = BTreeMap::new();
         for (id, mut facts, mut sizes) in read {
             sizes.api_evidence = self.problems.evidence_of(&id);
+            sizes.api = self.problems.facts_of(&id);
             sizes.failure = self.failures.of(&id).cloned().map(Box::new);
             facts.reverts = self.failures.reverts_of(&id);
             if sizes.pods.is_some_and(is_rollout_complete) {

@@ -11,6 +11,7 @@ mod investigation;
 mod knowledge;
 mod models;
 mod other_agent;
+mod outside_offers;
 mod real_pods;
 mod reranking;
 mod sizes;
@@ -105,6 +106,10 @@ impl IncidentScene {
             now: timestamp_at_second(now),
             reliability: Reliability::default(),
             post_mortems: Arc::default(),
+            mitigations: picket_core::mitigation::MitigationScope {
+                permitted: picket_built_in_agents::agent_profile(AgentKind::Sre).mitigations,
+                tried: Vec::new(),
+            },
         };
         Self {
             anomalies: Vec::new(),
@@ -179,6 +184,9 @@ impl IncidentScene {
 
     fn with_agent(mut self, agent: AgentKind) -> Self {
         self.agent = agent;
+        if agent != AgentKind::Sre {
+            self.context.mitigations.permitted = &[];
+        }
         self
     }
 

@@ -154,6 +154,8 @@ fn built_in_manifests_allow_what_the_coordinator_allows_from_the_start() {
             ))),
         );
         assert_eq!(own.check(), Ok(()));
+        let first = first.with_built_in_mitigations();
+        assert_eq!(own.mitigations, first.mitigations);
         assert_eq!((own.priority, own.causes), (first.priority, first.causes));
     }
 }

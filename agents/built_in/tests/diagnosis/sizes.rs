@@ -26,6 +26,7 @@ fn remediation_for_readings(cause: Cause, readings: Readings) -> Option<Remediat
         now: Timestamp(0),
         reliability: Default::default(),
         post_mortems: Default::default(),
+        mitigations: picket_core::mitigation::MitigationScope::default(),
     };
     let cause = built_in_catalogue().get(cause).unwrap();
     default_remedy_for(cause, &service, &context).map(|a| a.remediation)

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::calibration::Calibrator;
 use crate::experience::reject_repeated_failure;
+use crate::mitigation::Objection;
 use crate::reason::ScoredCause;
 use crate::remedy::choose_remedy;
 use crate::self_healing::self_healing_reason;
@@ -66,8 +67,8 @@ impl EvidenceEngine {
         if let Some(why) = self_healing_reason(incident, context, profile, &self.settings) {
             return refuse(&why);
         }
-        let action =
-            choose_remedy(chosen, incident, context).filter(|_| !is_protected(chosen, context));
+        let action = choose_remedy(chosen, incident, context)
+            .filter(|_| !is_protected(&chosen.service, context));
         let passages = self.search_passages(incident, chosen, action.as_ref())?;
         let checked = reject_repeated_failure(chosen, action.as_ref(), context).and_then(|()| {
             validate_hypothesis(
@@ -91,6 +92,11 @@ impl EvidenceEngine {
         let Some((cause, action)) = found.verdict.remedy() else {
             return refuse("no remedy for this cause applies");
         };
+        if let (Some(Objection::Veto(why) | Objection::Wait(why)), _) =
+            self.review((cause, action), (incident, context))?
+        {
+            return refuse(&why);
+        }
         let why = Abstention::Offered {
             cause,
             action: action.clone(),

@@ -3,13 +3,16 @@
 use super::{EvidenceEngine, assign_evidence_ids, build_diagnosis, for_approval, is_protected};
 use crate::calibration::Calibrator;
 use crate::catalogue::{CauseProfile, Lead};
+use crate::circumstances::may_stop_all_pods;
 use crate::experience::reject_repeated_failure;
+use crate::mitigation::patience_for_guess_ms;
 use crate::reason::ScoredCause;
-use crate::remedy::remedy_for_lead;
-use crate::self_healing::symptoms_ended_reason;
+use crate::remedy::{choose_remedy, remedy_for_lead};
+use crate::self_healing::{has_recovered, self_healing_reason, symptoms_ended_reason};
 use crate::signs::DiagnosticSignEvaluator;
-use crate::validate::validate;
-use crate::weights::DECISIVE_WEIGHT;
+use crate::validate::{check_no_competing_cause, validate};
+use crate::weights::{DECISIVE_WEIGHT, MODERATE_WEIGHT};
+use picket_core::action::RemediationKind;
 use picket_core::anomaly::{Anomaly, SHARED_FAULT};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::evidence::{Evidence, EvidenceSource};
@@ -94,7 +97,57 @@ impl EvidenceEngine {
         Ok(None)
     }
 
-    fn diagnose_lead(
+    /// Returns a lead with a doubt, if the most probable cause has a cheap remedy and little speaks
+    /// against it. The built-in agents have mitigations instead.
+    pub(super) fn lead_for_cheap_remedy(
+        &self,
+        best: &ScoredCause,
+        incident: &Incident,
+        context: &DiagnosisContext,
+        calibrator: &Calibrator,
+    ) -> Option<Lead> {
+        let (profile, service) = (
+            Some(best.profile).filter(|p| p.has_cheap_remedy)?,
+            &best.service,
+        );
+        let action = choose_remedy(best, incident, context)?;
+        let lenient = CauseProfile {
+            key: profile.key.get(..1).unwrap_or_default(),
+            ..*profile
+        };
+        let mut cited = best.clone();
+        assign_evidence_ids(&mut cited.evidence);
+        validate(
+            &lenient,
+            &cited.to_hypothesis(),
+            None,
+            &cited.evidence,
+            &[],
+            incident,
+            context,
+        )
+        .ok()?;
+        check_no_competing_cause(best).ok()?;
+        let is_worth_trying = calibrator.apply(best.probability)
+            >= super::KNOWN_CAUSE_PROBABILITY_MIN
+            && best.evidence.iter().all(|e| e.weight > -MODERATE_WEIGHT)
+            && action.kind() != RemediationKind::SetReplicaBounds
+            && !(incident.is_mild()
+                || may_stop_all_pods(&action, context)
+                || has_recovered(service, context))
+            && self_healing_reason(incident, context, Some(profile), &self.settings).is_none();
+        let since = context.readings.get(service)?.harmed_since()?;
+        is_worth_trying.then(|| Lead {
+            clause: (profile.clause)(&service.name),
+            evidence: Vec::new(),
+            act_from: since.plus_ms(patience_for_guess_ms(service, context)),
+            confidence: best.probability,
+            doubt: Some("the cause is not certain"),
+            advice: None,
+        })
+    }
+
+    pub(super) fn diagnose_lead(
         &self,
         lead: &Lead,
         incident: &Incident,
@@ -108,7 +161,7 @@ impl EvidenceEngine {
             let why = format!("{}, but only for a short time so far", lead.clause);
             return Ok(abstain(Abstention::SelfHealing { why }));
         }
-        let protected = is_protected(chosen, context);
+        let protected = is_protected(&chosen.service, context);
         let action = remedy_for_lead(chosen, incident, context).filter(|_| !protected);
         let passages = self.search_passages(incident, chosen, action.as_ref())?;
         // The lead replaces the evidence that the cause requires otherwise.
@@ -188,7 +241,11 @@ impl EvidenceEngine {
         }
         let what = format!("{}. It affects {}.", fault.series, named.join(", "));
         let own = self.diagnose_sync(&of_root, context)?;
-        let mut found = if own.verdict.remedy().is_some() {
+        let mut found = if own
+            .verdict
+            .remedy()
+            .is_some_and(|(_, action)| action.service == *root)
+        {
             let sentence = format!("{what} {}", own.sentence);
             Diagnosis { sentence, ..own }
         } else {

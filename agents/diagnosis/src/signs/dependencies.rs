@@ -6,6 +6,11 @@ use picket_core::anomaly::{Anomaly, Symptom};
 use picket_core::clues::Clues;
 use picket_core::harm::Degree;
 use picket_core::ids::ServiceId;
+use picket_core::incident::Incident;
+use picket_core::ports::Readings;
+
+/// A process below this many cores waits more than it computes.
+const WAITING_CORES_MAX: f64 = 0.5;
 
 impl<'a> DiagnosticSignEvaluator<'a> {
     #[must_use]
@@ -37,4 +42,23 @@ impl<'a> DiagnosticSignEvaluator<'a> {
             .or_else(|| reported?.peer.as_ref())
             .or_else(|| self.callees.iter().find(is_down))
     }
+}
+
+/// Slow requests alone fit any cause, and those that fail at once do not wait. Something must show
+/// that the processes wait.
+#[must_use]
+pub fn is_seen_waiting(
+    service: &ServiceId,
+    incident: &Incident,
+    readings: Option<&Readings>,
+) -> bool {
+    let symptoms = incident.symptoms_of(service);
+    let cores = readings.and_then(|r| r.clues.as_ref()?.cpu_cores);
+    let is_slow = (incident.anomalies.iter())
+        .any(|a| a.added_delay_ms().is_some() && a.peer.as_ref().unwrap_or(&a.service) == service);
+    let is_idle = readings.is_some_and(|r| r.cpu_utilization.is_some())
+        || cores.is_some_and(|cores| cores < WAITING_CORES_MAX);
+    symptoms.contains(&Symptom::ConnectionsSaturated)
+        || symptoms.contains(&Symptom::CpuLow)
+        || (is_slow && is_idle)
 }

@@ -10,11 +10,13 @@ use picket_core::action::RemediationKind;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
+use picket_core::mitigation::MitigationScope;
 use picket_core::phase::Phase;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortResult, SafetyPolicyEngine,
 };
 use picket_core::time::Timestamp;
+use picket_diagnosis::mitigation::add_costs;
 use picket_diagnosis::signs::add_figures;
 use picket_diagnosis::whereabouts::add_whereabouts;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +49,10 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             &self.acts,
             reliability.unwrap_or_default(),
             self.experience.all(),
+            MitigationScope {
+                permitted: self.profile.mitigations,
+                tried: case.useless.clone(),
+            },
             now,
         );
         if let Some(failure) = &failure {
@@ -73,6 +79,7 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         let mut diagnosis = self.ports.engine.diagnose(&incident, &context).await?;
         diagnosis.latency_ms = (self.settings.stopwatch)() - started;
         diagnosis.at = now;
+        add_costs(&mut diagnosis, &context);
         add_figures(&mut diagnosis, &incident, &context);
         let api_facts = |service: &ServiceId| view.readings(service)?.api_facts();
         diagnosis.details.api = api_facts(&incident.service).map(Box::new);

@@ -37,6 +37,10 @@ impl IncidentCase {
         });
         if self.agent_has_finished() && back {
             self.tried.extend(kind);
+            let last = kind
+                .and(self.diagnosis.as_ref())
+                .and_then(|d| d.verdict.remedy());
+            self.useless.extend(last.map(|(_, action)| action.clone()));
             (self.recovered, self.stage, self.next_at, self.since) =
                 (None, CaseStage::Diagnose, now, now);
         }

@@ -9,10 +9,12 @@ use picket_core::calibration::Reliability;
 use picket_core::diagnosis::Diagnosis;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, Incident};
+use picket_core::mitigation::MitigationScope;
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::post_mortem::PostMortem;
 use picket_core::time::Timestamp;
 use picket_detection::Detector;
+use picket_diagnosis::mitigation::direct_callees;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -20,6 +22,7 @@ use std::sync::Arc;
 /// report intervals, before an incident.
 const CHANGE_LOOKBACK_MS: i64 = 10 * 60_000;
 const CHANGE_LOOKBACK_REPORTS: i64 = 3;
+const NEIGHBOURS_MAX: usize = 64;
 
 impl ClusterView {
     /// Returns the changes that telemetry reported, plus the rollouts of these services that only
@@ -58,6 +61,34 @@ impl ClusterView {
         add_facts(diagnosis, 'n', texts);
     }
 
+    /// Returns what the incident's workloads call, and who calls any of these, the nearest first.
+    fn neighbours(&self, incident: &Incident) -> Vec<ServiceId> {
+        let mut found = Vec::from_iter(incident.services.iter().take(NEIGHBOURS_MAX / 2).cloned());
+        let add = |found: &mut Vec<ServiceId>, more: Vec<ServiceId>| {
+            for one in more {
+                if found.len() < NEIGHBOURS_MAX && !found.contains(&one) {
+                    found.push(one);
+                }
+            }
+        };
+        // A proxy in between may have no symptom, so this takes two steps.
+        for _ in 0..2 {
+            let callees = found
+                .iter()
+                .flat_map(|one| direct_callees(one, self.readings(one), &self.graph));
+            let callees = callees.collect();
+            add(&mut found, callees);
+            let hinted = self.facts_cache.readings.iter().filter(|(_, known)| {
+                let mut named = known.wiring.iter().flat_map(|w| &w.hinted_callees);
+                named.any(|callee| found.contains(callee))
+            });
+            let seen = found.iter().flat_map(|one| self.graph.callers(one));
+            let callers = seen.chain(hinted.map(|(one, _)| one.clone())).collect();
+            add(&mut found, callers);
+        }
+        found
+    }
+
     /// Returns the context of an incident at the time up to which the metrics are complete. Later
     /// events may be missing from the metrics.
     pub(crate) fn diagnosis_context(
@@ -66,6 +97,7 @@ impl ClusterView {
         own: &[ChangeEvent],
         reliability: Reliability,
         post_mortems: Arc<Vec<PostMortem>>,
+        mitigations: MitigationScope,
         now: Timestamp,
     ) -> DiagnosisContext {
         let mut services = incident.services.clone();
@@ -76,6 +108,9 @@ impl ClusterView {
                 .flat_map(|(a, b)| [a.clone(), b.clone()]),
         );
         services.extend(incident.anomalies.iter().filter_map(|a| a.peer.clone()));
+        if !mitigations.permitted.is_empty() && !incident.is_episode() {
+            services.extend(self.neighbours(incident));
+        }
         services.sort_unstable();
         services.dedup();
         let interval_ms = self.report_interval_ms();
@@ -108,6 +143,7 @@ impl ClusterView {
             now: self.metrics_complete_until(now),
             reliability,
             post_mortems,
+            mitigations,
         }
     }
 }
@@ -150,6 +186,7 @@ fn merge_telemetry_and_api_readings(
         revision: known.revision.or(seen.revision),
         autoscaler: known.autoscaler.clone(),
         circumstances: known.circumstances.clone(),
+        wiring: known.wiring.clone(),
         last_writes: known.last_writes.clone(),
         // Telemetry contains the container that reported last, which does not identify the main one
         // among several.

@@ -110,6 +110,7 @@ impl DetectionPipeline {
             now,
             reliability: Default::default(),
             post_mortems: Arc::default(),
+            mitigations: picket_core::mitigation::MitigationScope::default(),
         };
         let verdicts = self.correlator.open_incidents().map(|incident| {
             (

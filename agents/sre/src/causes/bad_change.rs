@@ -1,7 +1,7 @@
 //! A change of an object broke the workload. The observer finds the change.
 
 use picket_agent_runtime::causes::DiagnosticSign::Own;
-use picket_agent_runtime::causes::{
+use picket_agent_runtime::causes::{rollback_remediation,
     CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, Observation, RemedyTarget,
     STRONG_WEIGHT, WaitInputs, ZERO_WEIGHT, is_release, sign_weights,
 };
@@ -116,7 +116,7 @@ fn way_back(target: RemedyTarget<'_>) -> Option<Remediation> {
     let to_earlier = earlier.map(|revision| Remediation::Rollback {
         to_revision: revision.number,
     });
-    to_earlier.or_else(|| super::bad_deployment::rollback_remediation(readings))
+    to_earlier.or_else(|| rollback_remediation(readings))
 }
 
 fn left_to_person(service: &ServiceId, _: &Incident, context: &DiagnosisContext) -> Option<String> {

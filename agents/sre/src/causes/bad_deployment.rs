@@ -1,7 +1,7 @@
 //! A new revision made errors or latency worse.
 
 use crate::releases::{
-    late_failure, observe_revisions, reason_to_doubt_release, served_until_dependency_failed,
+    observe_revisions, reason_to_doubt_release, served_until_dependency_failed,
 };
 use picket_agent_runtime::causes::DiagnosticSign::{
     CalleeUnhealthy, CallersComplain, CpuThrottled, Degraded, FirstToShow, Own, RolloutJustBefore,
@@ -11,27 +11,23 @@ use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT, WaitInputs,
     ZERO_WEIGHT, error_and_latency_flags, has_lasting_severe_harm,
     impact_shares_and_recovery_thresholds, reason_to_leave_mild_harm,
-    reason_to_wait_for_recent_rollout, reason_to_wait_for_recovery, sign_weights, symptom_weights,
+    reason_to_wait_for_recent_rollout, reason_to_wait_for_recovery, rollback_remediation, sign_weights, symptom_weights,
 };
-use picket_core::action::{Remediation, RemediationKind};
+use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
-use picket_core::ports::{DiagnosisContext, Readings};
+use picket_core::ports::DiagnosisContext;
 use picket_core::severity::{Severity, has_impact};
-use picket_core::time::Timestamp;
 
 /// New pods may be slow or fail for this long while they warm up, however late they start.
 const WARM_UP_MS: i64 = 30_000;
-/// Metrics may date harm this much before its cause.
-const REPORT_MS: i64 = 60_000;
 /// How long a busy observer may take to find the change that blocks calls.
 const SUSPECTS_WAIT_MS: i64 = 60_000;
 
 pub(super) const CAUSE: CauseProfile = CauseProfile {
     clause: |name| format!("the new revision of {name} is bad"),
-    leads: &[late_failure],
     is_ruled_out: served_until_dependency_failed,
     doubt: reason_to_doubt_release,
     rows: &[
@@ -89,29 +85,6 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     phrase_rank: 6,
     ..CauseProfile::new(Cause::BadDeployment, "a bad deployment")
 };
-
-/// Returns a rollback to the newest healthy revision. If none is recorded, the target is the
-/// newest one that Picket has not rolled back before, and the rollback needs approval.
-pub(super) fn rollback_remediation(readings: &Readings) -> Option<Remediation> {
-    let history = &readings.circumstances.history;
-    // If someone has just rolled back, the symptoms are those of the revision that they took out.
-    let is_older_harm = |since: Timestamp| {
-        let ready_since = history.revisions.first().and_then(|one| one.ready_since);
-        ready_since.is_none_or(|at| at.since_ms(since) > REPORT_MS)
-    };
-    if history.is_rolled_back() && readings.degraded_since.is_some_and(is_older_harm) {
-        return None;
-    }
-    let previous = || {
-        if !history.taken_out.is_empty() {
-            return history.restorable().next().map(|one| one.number);
-        }
-        let (now, before) = readings.revision?;
-        (before > 0 && before != now).then_some(before)
-    };
-    let to_revision = history.rollback_target().or_else(previous)?;
-    Some(Remediation::Rollback { to_revision })
-}
 
 /// A Service or a NetworkPolicy stops calls more often than a release does, and only the observer
 /// knows their changes.

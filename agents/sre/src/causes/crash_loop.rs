@@ -1,7 +1,7 @@
 //! A new revision does not start (crash loop).
 
 use picket_agent_runtime::causes::DiagnosticSign::{FirstToShow, RolloutRecent, Shows};
-use picket_agent_runtime::causes::{
+use picket_agent_runtime::causes::{rollback_remediation,
     CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT, ZERO_WEIGHT,
     reason_to_wait_for_recent_rollout, sign_weights, symptom_weights,
 };
@@ -32,7 +32,7 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     standalone: false,
     doubt: crate::releases::reason_to_doubt_release,
     remedies: &[RemediationKind::Rollback],
-    size: |target| super::bad_deployment::rollback_remediation(target.readings?),
+    size: |target| rollback_remediation(target.readings?),
     waits: &[reason_to_wait_for_recent_rollout],
     phrases: &[
         "crashloop",

@@ -42,7 +42,6 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
         RemediationKind::RolloutRestart,
         RemediationKind::SetMemoryLimit,
     ],
-    has_cheap_remedy: true,
     size: |_| Some(Remediation::RolloutRestart),
     phrases: &["memory leak", "leaks memory", "leaking memory"],
     phrase_rank: 1,

@@ -210,11 +210,11 @@ fn due_chat_messages(
 }
 
 /// Decides whether to raise or resolve the entry's PagerDuty alert. The alert is open while an
-/// action of severity 1 or 2 is unfinished, or while the entry needs investigation. An undo gets
-/// its own alert only if it needs investigation.
+/// action of severity 1 or 2 or an offered mitigation is unfinished, or while the entry needs
+/// investigation. An undo gets its own alert only if it needs investigation.
 fn due_alert_message(open: Option<OpenAlert>, entry: &LedgerEntry) -> Option<MessageKind> {
     let looks = attention_needed(entry) == AttentionNeeded::Paging;
-    let is_severe = entry.severity.number() <= 2
+    let is_severe = entry.alert_severity().number() <= 2
         && entry.parent.is_none()
         && attention_needed(entry) != AttentionNeeded::Over;
     match open {

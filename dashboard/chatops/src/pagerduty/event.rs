@@ -68,7 +68,7 @@ pub fn entry_trigger_event(
         "payload": {
             "summary": sanitize_line(&summary.title, SUMMARY_LENGTH_MAX),
             "source": sanitize_line(service.cluster.as_str(), 120),
-            "severity": severity_name(entry.severity),
+            "severity": severity_name(entry.alert_severity()),
             "timestamp": now.to_rfc3339(),
             "component": sanitize_line(&service.name, 120),
             "group": sanitize_line(&service.namespace, 120),

@@ -326,6 +326,17 @@ fn severe_or_failed_action_opens_one_alert() {
 }
 
 #[test]
+fn mitigation_alerts_at_low_severity_until_it_is_over() {
+    let mut entry = with_low_severity(entry_awaiting_approval("a"));
+    entry.proposal.cause = picket_core::mitigation::MITIGATION;
+    let states = [S::Approved, S::Expired];
+    assert_eq!(
+        messages_per_state(NotificationChannel::PagerDuty, entry, &states),
+        [vec![MessageKind::Raise], vec![], vec![MessageKind::Resolve]]
+    );
+}
+
+#[test]
 fn alerts_by_severity_but_not_for_undo() {
     for (severity, expected) in [
         (Severity::One, 1),

@@ -223,6 +223,7 @@ fn generate_incident(
         kind: ChangeKind::Deployment,
         at: onset.plus_ms(-20_000),
         what: "revision 4 rolled out".to_owned(),
+        release: None,
     });
     let context = DiagnosisContext {
         graph: graph.clone(),
@@ -231,6 +232,7 @@ fn generate_incident(
         readings: readings.collect(),
         reliability: Default::default(),
         post_mortems: Default::default(),
+        mitigations: picket_core::mitigation::MitigationScope::default(),
         now: NOW,
     };
     let incident = Incident {

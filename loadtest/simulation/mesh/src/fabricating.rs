@@ -136,6 +136,7 @@ impl FabricatingEngine {
             latency_ms: 0.0,
             cost_usd: 0.0,
             opinions: Vec::new(),
+            details: Default::default(),
         })
     }
 }

@@ -123,7 +123,7 @@ impl<D: RemediationExecutor + TargetInspector> RoutingExecutor<D> {
     /// # Errors
     /// `Refused` if the action cannot work.
     pub async fn preview(&self, entry: &LedgerEntry, link: &str) -> PortResult<Preview> {
-        let (work, cause) = (&entry.work, entry.proposal.cause.as_str().replace('_', " "));
+        let (work, cause) = (&entry.work, entry.proposal.describe_cause());
         let (task, obstacle) = match self.choose(work).await? {
             Way::Direct(_, task) => {
                 return Ok(task

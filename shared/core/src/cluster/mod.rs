@@ -9,4 +9,5 @@ pub mod owner;
 pub mod pod_inspection;
 pub mod pods;
 pub mod revisions;
+pub mod wiring;
 pub mod workload;

@@ -1,4 +1,4 @@
-//! Causes. An agent may act only on those that its manifest lists, and otherwise abstains (I12).
+//! Causes. Without approval, an agent may act only on those that its manifest lists (I12).
 
 use crate::action::RemediationKind;
 use crate::ids::AgentKind;

@@ -63,6 +63,7 @@ pub struct DiagnosisContext {
     pub reliability: crate::calibration::Reliability,
     /// Outcomes of earlier actions.
     pub post_mortems: std::sync::Arc<Vec<crate::post_mortem::PostMortem>>,
+    pub mitigations: crate::mitigation::MitigationScope,
 }
 
 /// Finds the cause of an incident.

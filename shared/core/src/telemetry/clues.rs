@@ -189,6 +189,10 @@ pub struct Clues {
     /// Since when its pods, which were always busy before, have used no CPU at all.
     pub stalled_since: Option<Timestamp>,
     pub errors: Vec<SeenError>,
+    /// `None` if its pods' logs were not read.
+    pub logs: Option<crate::log_patterns::NewLogPatterns>,
+    /// `None` if no exporter describes it.
+    pub store: Option<crate::store_state::StoreState>,
     /// A Secret that it reads, and the time of a change that came after the start of a pod.
     pub changed_secret: Option<(String, Timestamp)>,
     /// True while unrelated workloads suffer from a cause that this one is exposed to as well.

@@ -1,5 +1,6 @@
 //! Remembers the changes that telemetry reports, such as rollouts and scaling.
 
+use picket_core::details::Release;
 use picket_core::ids::ServiceId;
 use picket_core::incident::{ChangeEvent, ChangeKind};
 use picket_core::signal::LogRecord;
@@ -20,6 +21,21 @@ pub(crate) struct ChangeLog {
 
 impl ChangeLog {
     pub fn push(&mut self, service: &ServiceId, kind: ChangeKind, at: Timestamp, what: String) {
+        self.record(service, kind, at, what, None);
+    }
+
+    pub fn push_release(&mut self, service: &ServiceId, at: Timestamp, what: String, of: Release) {
+        self.record(service, ChangeKind::Deployment, at, what, Some(of));
+    }
+
+    fn record(
+        &mut self,
+        service: &ServiceId,
+        kind: ChangeKind,
+        at: Timestamp,
+        what: String,
+        release: Option<Release>,
+    ) {
         // The same text twice within a minute is the same change, because events are repeated and
         // pods report one after the other.
         let again =
@@ -37,6 +53,7 @@ impl ChangeLog {
             kind,
             at,
             what,
+            release,
         });
     }
 
@@ -83,12 +100,13 @@ impl ChangeLog {
                         .version
                         .as_deref()
                         .map_or_else(String::new, |v| format!(" ({v})"));
-                    self.push(
-                        service,
-                        ChangeKind::Deployment,
-                        at,
-                        format!("revision {revision}{version} rolled out"),
-                    );
+                    let release = Release {
+                        revision: Some(revision),
+                        version: log.resource.version.as_deref().map(str::to_owned),
+                        previous_version: None,
+                    };
+                    let what = format!("revision {revision}{version} rolled out");
+                    self.push_release(service, at, what, release);
                 }
             }
             ("ScalingReplicaSet" | "SuccessfulRescale", None) => {

@@ -4,7 +4,6 @@
 use super::ServiceState;
 use crate::attribution::directory::{pod_template_hash, replica_set_template_hash};
 use crate::intake::changes::{ChangeLog, log_attribute};
-use picket_core::incident::ChangeKind;
 use picket_core::signal::{LogRecord, Resource};
 use picket_core::time::Timestamp;
 
@@ -45,12 +44,13 @@ impl ServiceState {
             && is_new
             && let Some(before) = self.version.replace(version.clone())
         {
-            changes.push(
-                &self.id,
-                ChangeKind::Deployment,
-                self.arrival.local_time(at),
-                format!("version {before} became {version}"),
-            );
+            let what = format!("version {before} became {version}");
+            let release = picket_core::details::Release {
+                revision: None,
+                version: Some(version.clone()),
+                previous_version: Some(before),
+            };
+            changes.push_release(&self.id, self.arrival.local_time(at), what, release);
         }
         if let Some(template) = pod_template_hash(resource) {
             // A query over a long window can bring back a pod that has gone.

@@ -2,6 +2,7 @@
 
 mod difference;
 mod log;
+mod rollback;
 mod saved;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ use picket_core::change::{
     ChangeType, ChangedObject, FieldChange, FieldPath, FieldValue, ObjectChange,
 };
 use picket_core::time::Timestamp;
+pub use rollback::template_changes;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

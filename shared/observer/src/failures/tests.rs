@@ -156,6 +156,7 @@ async fn publishes_an_objects_problem_with_its_workload_and_offers_no_repeated_r
         since: CHANGED_AT,
         was_there_before: false,
         has_ended: false,
+        facts: None,
     }];
     for (repeated_by, offers) in [(None, 1), (Some("CronJob sync".to_owned()), 0)] {
         let suspect = Suspect {

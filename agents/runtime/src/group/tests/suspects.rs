@@ -172,6 +172,7 @@ fn edit_of(kind: &str, path: &[&str], is_certain: bool) -> Suspect {
         workload: api(),
         why: "it selects the pods".into(),
         is_certain,
+        is_hinted: false,
         repeated_by: None,
     }
 }
@@ -354,4 +355,23 @@ async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_wh
     case.record_diagnosis(stale, &crate::case::NextStep::Abstain("".into()), minute(5));
     assert!(!case.needs_operator(minute(5), 60_000, 5_000));
     assert!(case.needs_operator(minute(11), 60_000, 5_000));
+}
+
+#[test]
+fn hinted_suspect_makes_any_remedy_need_approval_and_clears_no_rollout() {
+    use crate::suspects::{approval_reason, clears_rollout};
+    let action = picket_core::action::Action {
+        service: api(),
+        remediation: Remediation::RolloutRestart,
+    };
+    for is_hinted in [false, true] {
+        let suspect = Suspect {
+            is_hinted,
+            ..edit_of("Service", &["spec"], false)
+        };
+        let failure = failing(vec![suspect], None).failure.unwrap();
+        let reason = approval_reason(&failure, Cause::StuckProcess, &action);
+        assert_eq!(reason.is_some(), is_hinted);
+        assert_eq!(clears_rollout(&failure, &api()), !is_hinted);
+    }
 }

@@ -37,7 +37,8 @@ const START_DELAY_MS: i64 = 40_000;
 /// It is long, so that a slow machine does not change the score.
 const CALL_TIMEOUT_MS: u64 = 60_000;
 /// The observer reads logs in a task of its own, which must end within the step that began it.
-const TURNS_FOR_TASKS: usize = 12;
+/// Such a task may send dozens of requests in a row.
+const TURNS_FOR_TASKS: usize = 200;
 
 /// What Picket gets from the applications. It reads the cluster's and the exporters' series in both.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, clap::ValueEnum)]
@@ -67,7 +68,12 @@ impl Mesh {
         variant: Option<Variant>,
         now: Timestamp,
     ) -> Self {
-        let (config, time) = (Config::default(), Arc::new(AtomicI64::new(now.0)));
+        let (mut config, time) = (Config::default(), Arc::new(AtomicI64::new(now.0)));
+        config.mesh.clusters = vec![picket_core::config::Cluster {
+            name: CLUSTER.to_owned(),
+            read_logs: Some(true),
+            ..Default::default()
+        }];
         let (bus, pager, shown) = (InMemoryBus::default(), Pager::default(), time.clone());
         let mut settings = picket::roles::coordinator::state_machine_settings(&config, true);
         // The default share of a few pods is none, although they stand for a part of a cluster.

@@ -316,6 +316,9 @@ impl WatchingReader {
             since: problem.since,
             was_there_before: listed.was_there_before,
             has_ended: listed.last_seen < now,
+            facts: Some(Box::new(
+                problem.to_facts(last_lines.for_workload(&problem.workload)),
+            )),
         }
     }
 }
@@ -332,7 +335,7 @@ impl ClusterReader for WatchingReader {
             SyncState::ListOnly => {
                 self.unseen_ms.store(0, Ordering::Relaxed);
                 let mut services = self.lists.read(reserved, targets).await?;
-                lock_mirror(&self.mirror).add_release_jobs(&mut services);
+                lock_mirror(&self.mirror).add_jobs_and_wiring(&mut services);
                 return Ok(services);
             }
             SyncState::Syncing => return Err(PortError::Timeout { what: what() }),

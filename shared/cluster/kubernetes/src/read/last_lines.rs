@@ -61,7 +61,7 @@ impl LastLogLines {
 pub fn crash_of_pod(name: &str) -> picket_inventory::Problem {
     use picket_inventory::{Impact, Problem, ProblemReason};
     let pod = ProblemSubject::new("Pod", &("shop".into(), name.into()));
-    let (summary, next_step, since) = Default::default();
+    let (summary, next_step, since): (_, String, _) = Default::default();
     let (reason, impact) = (ProblemReason::CrashLoop, Impact::Down);
     Problem {
         log: Some(ContainerLog {

@@ -160,6 +160,7 @@ fn rollout_of_a_caller_before_or_during_an_outage_gives_one_incident() {
                     kind: ChangeKind::Deployment,
                     at: at_second(s),
                     what: "v2".into(),
+                    release: None,
                 };
                 bench.correlator.record_rollouts(&[release], at_second(s));
             }

@@ -166,6 +166,7 @@ fn recent_rollout_can_give_caller_its_own_incident() {
             kind: ChangeKind::Deployment,
             at: at_second(s),
             what: "v2".into(),
+            release: None,
         };
         for s in [90, 95, 100, 105, 110] {
             bench.correlator.record_rollouts(

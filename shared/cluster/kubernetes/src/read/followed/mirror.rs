@@ -380,6 +380,8 @@ impl ClusterMirror {
             .map(|(workload, drain)| (workload.to_service_id(reader.cluster()), drain))
             .collect();
         for (service, _, readings) in &mut found {
+            let known = &mut readings.circumstances.history;
+            known.rollbacks = self.view.inventory.history.rollbacks(service, known);
             readings.circumstances.drain = drains.remove(service);
         }
         self.add_jobs_and_wiring(&mut found);

@@ -1,0 +1,293 @@
+//! The fourth step: the actions that follow from what has changed, the most promising first.
+
+use super::facts::{Facts, describe_trouble};
+use super::place::the_one;
+use crate::size::{RemedyTarget, more_capacity, rollback_remediation};
+use picket_core::action::{Action, Remediation};
+use picket_core::anomaly::Symptom;
+use picket_core::cause::Cause;
+use picket_core::change::WayBack;
+use picket_core::clues::{AFTER_SECRET_MS, ErrorKind};
+use picket_core::error_runbook::{End, Step};
+use picket_core::ids::ServiceId;
+use picket_core::store_state::StoreTrouble::{FailedOver, Locked, OutOfConnections, ReadOnly};
+
+/// Open connections hide a Service's new address for up to this long.
+const STALE_ADDRESS_MS: i64 = 5 * 60_000;
+
+/// What speaks for a candidate. The weaker it is, the more objections apply.
+#[derive(Copy, Clone, Debug, PartialEq, Eq)]
+pub(super) enum Ground {
+    Cause(Cause),
+    /// A change or a comparison points to it.
+    Measured,
+    /// The runbook of the error recommends it.
+    Runbook,
+    /// It often helps.
+    Guess,
+}
+
+pub(crate) struct Candidate {
+    pub(super) action: Action,
+    pub(super) ground: Ground,
+    /// Why it may help.
+    pub(super) why: String,
+}
+
+impl Candidate {
+    pub fn for_cause(cause: Cause, action: &Action) -> Self {
+        Self {
+            action: action.clone(),
+            ground: Ground::Cause(cause),
+            why: String::new(),
+        }
+    }
+
+    fn new(one: &ServiceId, remediation: Remediation, ground: Ground, why: String) -> Self {
+        let action = Action {
+            service: one.clone(),
+            remediation,
+        };
+        Self {
+            action,
+            ground,
+            why,
+        }
+    }
+
+    fn restart(one: &ServiceId, ground: Ground, why: String) -> Self {
+        Self::new(one, Remediation::RolloutRestart, ground, why)
+    }
+}
+
+pub(super) fn candidates(facts: &Facts<'_>) -> Vec<Candidate> {
+    let (origin, parties) = (&facts.place.origin, facts.parties());
+    let ends = || facts.place.dependency.iter().chain([origin]);
+    let rollbacks = parties
+        .iter()
+        .filter_map(|one| rollback(facts, one, Ground::Guess));
+    let (mut all, late): (Vec<_>, Vec<_>) = rollbacks.partition(|c| c.ground == Ground::Measured);
+    all.extend(reverts(facts));
+    all.extend(ends().filter_map(|one| broken_pods(facts, one)));
+    all.extend(old_secret(facts));
+    all.extend(old_address(facts));
+    all.extend(for_store(facts));
+    all.extend(capacity(facts, origin));
+    all.extend(silent_dependency(facts));
+    all.extend(from_runbook(facts));
+    all.extend(
+        late.into_iter()
+            .filter(|c| ends().any(|one| *one == c.action.service)),
+    );
+    all.extend(restart(facts, origin, Ground::Guess));
+    let permitted = facts.scene.context.mitigations.permitted;
+    all.retain(|one| permitted.contains(&one.action.kind()));
+    all
+}
+
+fn rollback(facts: &Facts<'_>, one: &ServiceId, if_late: Ground) -> Option<Candidate> {
+    let (release, name) = (facts.release(one)?, one.workload_name());
+    let (ground, why) = if release.came_with_harm {
+        (
+            Ground::Measured,
+            format!("The trouble began with a release of {name}"),
+        )
+    } else {
+        let minutes = (facts.harm.since.since_ms(release.at) / 60_000).max(1);
+        let why =
+            format!("The last change of {name} is a release, {minutes} min before the trouble");
+        (if_late, why)
+    };
+    let remediation = rollback_remediation(facts.scene.readings(one)?)?;
+    Some(Candidate::new(one, remediation, ground, why))
+}
+
+fn reverts(facts: &Facts<'_>) -> Vec<Candidate> {
+    let readings = facts.scene.context.readings.values();
+    let failures = readings.filter_map(|known| known.failure.as_ref());
+    let all = failures.flat_map(|f| &f.suspects).filter_map(|suspect| {
+        let (WayBack::Revert(revert), None) = (&suspect.way_back, &suspect.repeated_by) else {
+            return None;
+        };
+        let object = &suspect.change.object;
+        let why = format!("{} {} changed before the trouble", object.kind, object.name);
+        let revert = Remediation::RevertChange {
+            revert: revert.clone(),
+        };
+        Some(Candidate::new(
+            &suspect.workload,
+            revert,
+            Ground::Measured,
+            why,
+        ))
+    });
+    all.collect()
+}
+
+fn broken_pods(facts: &Facts<'_>, one: &ServiceId) -> Option<Candidate> {
+    let name = one.workload_name();
+    let why = match facts.odd_pods(one).map(|odd| odd.bad_pods.len()) {
+        Some(1) => format!("One pod of {name} does badly while its siblings are well"),
+        Some(count) => format!("{count} pods of {name} do badly while their siblings are well"),
+        None => {
+            facts.scene.pods(one)?.current.hangs_since?;
+            format!(
+                "Pods of {name} hang: they were ready, still run, and fail their readiness probe. \
+                 Add a liveness probe, so that the kubelet restarts such a pod"
+            )
+        }
+    };
+    Some(Candidate::restart(one, Ground::Measured, why))
+}
+
+fn old_secret(facts: &Facts<'_>) -> Option<Candidate> {
+    let origin = &facts.place.origin;
+    let clues = facts.scene.clues(origin)?;
+    let (secret, changed) = clues.changed_secret.as_ref()?;
+    let is_refused = clues.has_error(ErrorKind::Authentication, facts.scene.context.now);
+    // An error that a restart does not end has another cause.
+    let error_fits = facts.place.error.is_none()
+        || (facts.kind().is_some() && facts.advice_against(Step::Restart, origin).is_none());
+    let is_in_time = AFTER_SECRET_MS.contains(&facts.harm.since.since_ms(*changed));
+    let why = format!(
+        "Secret {secret:.80} changed after the pods of {} started, so they may use old credentials",
+        origin.workload_name()
+    );
+    ((is_refused || (is_in_time && error_fits)) && !facts.harm.is_only_delay)
+        .then(|| Candidate::restart(origin, Ground::Measured, why))
+}
+
+fn old_address(facts: &Facts<'_>) -> Option<Candidate> {
+    let (scene, place) = (facts.scene, &facts.place);
+    let mut clients = [&place.origin].into_iter().chain(&place.dependency);
+    clients.find_map(|client| {
+        let started = scene.wiring(client)?.running_since?;
+        let moved = scene.callees(client).into_iter().find(|callee| {
+            let at = scene.wiring(callee).and_then(|wiring| wiring.address_since);
+            let age_ms = at
+                .filter(|at| *at > started)
+                .map(|at| facts.harm.since.since_ms(at));
+            age_ms.is_some_and(|ms| (-facts.blur_ms..=STALE_ADDRESS_MS).contains(&ms))
+        })?;
+        let why = format!(
+            "The Service of {} got a new address, and {} may still use the old one",
+            moved.workload_name(),
+            client.workload_name()
+        );
+        Some(Candidate::restart(client, Ground::Measured, why))
+    })
+}
+
+/// A client that holds what the others wait for does not suffer itself.
+fn other_client<'a>(facts: &Facts<'a>) -> Option<&'a ServiceId> {
+    let mut clients = facts.other_clients();
+    clients.retain(|one| {
+        let fails = facts.scene.requests(one).is_some() && !facts.scene.serves_well(one);
+        !(fails || facts.harm.sufferers.contains(one) || facts.scene.is_stateful(one))
+    });
+    the_one(clients, |one| {
+        let logs = facts.scene.clues(one).and_then(|clues| clues.logs.as_ref());
+        let mut news = logs.into_iter().flat_map(|logs| &logs.patterns);
+        news.any(|new| !new.is_error && new.first_at <= facts.harm.since.plus_ms(facts.blur_ms))
+    })
+}
+
+fn for_store(facts: &Facts<'_>) -> Option<Candidate> {
+    let found = facts.troubled_by(&[Locked, OutOfConnections, FailedOver, ReadOnly])?;
+    let origin = &facts.place.origin;
+    let (one, effect) = match found.1 {
+        ReadOnly => (found.0, "gives it its configured role again"),
+        FailedOver => (origin, "connects it to that pod"),
+        _ if facts.other_clients().is_empty() => {
+            (origin, "ends the sessions of its only known client")
+        }
+        _ => (
+            other_client(facts)?,
+            "ends the sessions of the client that does not suffer",
+        ),
+    };
+    let (trouble, name) = (describe_trouble(found), one.workload_name());
+    let why = format!("{trouble}, and a restart of {name} {effect}");
+    Some(Candidate::restart(one, Ground::Measured, why))
+}
+
+fn capacity(facts: &Facts<'_>, one: &ServiceId) -> Option<Candidate> {
+    let (ratio, name) = (facts.demand(one)?, one.workload_name());
+    let is_recommended =
+        facts.kind().is_some() && facts.advice_against(Step::AddCapacity, one).is_none();
+    let is_strained = facts
+        .scene
+        .shows(one, &[Symptom::LatencyHigh, Symptom::CpuHigh]);
+    let remediation = more_capacity(RemedyTarget::new(one, None, facts.scene.context))?;
+    let why =
+        format!("{name} gets {ratio:.1} times its usual load, which more replicas would share");
+    (is_recommended || is_strained).then(|| Candidate::new(one, remediation, Ground::Measured, why))
+}
+
+fn silent_dependency(facts: &Facts<'_>) -> Option<Candidate> {
+    let (scene, origin) = (facts.scene, &facts.place.origin);
+    let dependency = facts.place.dependency.as_ref()?;
+    let times_out = scene
+        .clues(origin)?
+        .has_error(ErrorKind::Timeout, scene.context.now);
+    let name = dependency.workload_name();
+    let (ground, why) = match scene.calls(origin, dependency) {
+        Some(calls) if calls.failing_share() >= 0.5 && (calls.show_waiting() || times_out) => (
+            Ground::Guess,
+            format!("{name} does not answer, although its pods are ready"),
+        ),
+        None if scene.is_stalled(dependency) && scene.requests(origin)?.show_waiting() => {
+            let why =
+                format!("{name} probably hangs: its pods were always busy, and now use no CPU");
+            (Ground::Measured, why)
+        }
+        _ => return None,
+    };
+    (!facts.answers(dependency)).then(|| Candidate::restart(dependency, ground, why))
+}
+
+fn from_runbook(facts: &Facts<'_>) -> Vec<Candidate> {
+    let (scene, place) = (facts.scene, &facts.place);
+    let ground = facts.kind().map_or(Ground::Guess, |_| Ground::Runbook);
+    let steps = facts.runbook().into_iter().flat_map(|known| &known.helps);
+    let mut all = Vec::from_iter(steps.filter_map(|(step, end)| {
+        let one = match end {
+            End::Own => &place.origin,
+            End::Dependency => place.dependency.as_ref()?,
+            End::OtherClient => other_client(facts)?,
+            End::Caller => the_one(scene.callers(&place.origin), |one| {
+                facts.harm.sufferers.contains(one)
+            })?,
+        };
+        match step {
+            Step::RollBack => rollback(facts, one, ground),
+            Step::AddCapacity => capacity(facts, one),
+            Step::Restart => restart(facts, one, ground),
+        }
+    }));
+    // A stateful end that still answers has more to lose, and is less likely at fault.
+    all.sort_by_key(|c| scene.is_stateful(&c.action.service) && facts.answers(&c.action.service));
+    all
+}
+
+fn restart(facts: &Facts<'_>, one: &ServiceId, ground: Ground) -> Option<Candidate> {
+    let (name, origin) = (one.workload_name(), facts.place.origin.workload_name());
+    let why = match facts.end_of(one) {
+        End::OtherClient => format!(
+            "{name} also uses {} and does not suffer, so its sessions may be the cause",
+            facts.place.dependency.as_ref()?.workload_name()
+        ),
+        End::Dependency if ground == Ground::Guess && !facts.answers(one) => {
+            format!("{name} does not answer {origin} as it did before, and may be stuck")
+        }
+        End::Own if facts.harm.is_work_undone => {
+            format!(
+                "{name} has stopped taking work from its queue, and a restart connects it again"
+            )
+        }
+        _ => {
+            format!("{name} served well before, and a restart clears whatever state it is stuck in")
+        }
+    };
+    Some(Candidate::restart(one, ground, why))
+}

@@ -1,0 +1,18 @@
+//! Decides what to do about harm, whether or not its cause is in the catalogue:
+//! harm → place → facts → candidates → objections → offer.
+
+mod candidates;
+mod errors;
+mod facts;
+mod harm;
+mod objections;
+mod offer;
+mod place;
+mod scene;
+
+pub(crate) use candidates::Candidate;
+pub(crate) use facts::Facts;
+pub(crate) use objections::{Objection, objections_to, patience_for_guess_ms};
+pub use offer::add_costs;
+pub(crate) use offer::{Offer, assess, choose_offer};
+pub use scene::direct_callees;

@@ -1,0 +1,50 @@
+//! What speaks against more replicas.
+
+use super::Objection::{Veto, Wait};
+use super::{Candidate, Facts, Rule, awaits_result, is_catalogued};
+use crate::self_healing::{WaitInputs, reason_to_wait_for_load_to_fall};
+use picket_core::error_runbook::{End, Step};
+
+pub(super) const RULES: &[Rule] = &[
+    (Veto, would_load_a_dependency),
+    (Veto, would_not_share_the_load),
+    (Wait, load_may_fall),
+];
+
+fn would_load_a_dependency(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    let dependency = facts.place.dependency.as_ref()?;
+    // A pod that is short of CPU sees all its calls slow.
+    let struggles = !scene.troubles(dependency).is_empty()
+        || !is_catalogued(candidate)
+        || (scene.is_stateful(dependency) && scene.is_short_of_cpu(dependency));
+    (facts.end_of(one) == End::Own && struggles && !scene.is_down(one)).then(|| {
+        format!(
+            "they would add to the load on {}, which struggles",
+            dependency.workload_name()
+        )
+    })
+}
+
+fn would_not_share_the_load(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let one = &candidate.action.service;
+    if is_catalogued(candidate) {
+        None
+    } else if facts.scene.is_stateful(one) {
+        Some("a new replica would not have its data".to_owned())
+    } else {
+        facts.advice_against(Step::AddCapacity, one)
+    }
+}
+
+/// A known surge needs replicas along its whole path, so its steps do not wait for each other.
+fn load_may_fall(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let inputs = WaitInputs {
+        incident: facts.scene.incident,
+        context: facts.scene.context,
+        settings: facts.settings,
+        has_cause: true,
+    };
+    let why = reason_to_wait_for_load_to_fall(inputs).or_else(|| awaits_result(facts, candidate));
+    why.filter(|_| !is_catalogued(candidate))
+}

@@ -1,0 +1,252 @@
+//! What speaks against a restart.
+
+use super::Objection::{Doubt, Veto, Wait};
+use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
+use crate::mitigation::facts::describe_trouble;
+use crate::mitigation::offer::erases_data;
+use crate::signs::DiagnosticSign::{OneNodeOnly, SpreadUnrelated};
+use crate::signs::{DiagnosticSignEvaluator, is_seen_waiting};
+use picket_core::anomaly::Symptom;
+use picket_core::clues::{Difference, ErrorKind};
+use picket_core::error_runbook::{End, Step};
+use picket_core::incident::ChangeKind;
+use picket_core::store_state::StoreTrouble::{Full, Locked, OutOfConnections, ReadOnly};
+
+/// A release that is this near to the start of the harm may be that of an unknown caller.
+const NEARBY_RELEASE_MS: i64 = 120_000;
+/// A caller that fails this share of its requests does not reach the healthy pods.
+const NEARLY_ALL: f64 = 0.9;
+
+pub(super) const RULES: &[Rule] = &[
+    (Veto, |f, c| unless_leaking(f, c, runbook_advises_against)),
+    (Veto, |f, c| unless_leaking(f, c, fresh_pods_fail_too)),
+    (Veto, |f, c| unless_leaking(f, c, lies_outside)),
+    (Veto, |f, c| unless_leaking(f, c, lies_at_other_end)),
+    (Veto, |f, c| unless_leaking(f, c, lies_around_it)),
+    (Veto, |f, c| unless_leaking(f, c, change_explains_it)),
+    (Veto, would_erase_data),
+    (Veto, nothing_points_to_it),
+    (Wait, |f, c| unless_leaking(f, c, awaits_result)),
+    (Doubt, |f, c| unless_leaking(f, c, caller_may_be_at_fault)),
+    (Doubt, |f, c| unless_leaking(f, c, callee_may_be_at_fault)),
+    (Doubt, |f, c| {
+        let erases = is_catalogued(c) && erases_data(&c.action, f.scene.context);
+        erases.then(|| "it keeps data".to_owned())
+    }),
+    (Doubt, lacks_evidence),
+];
+
+/// A process that is seen to use up its memory is at fault, whatever happens around it.
+fn unless_leaking(
+    facts: &Facts<'_>,
+    candidate: &Candidate,
+    rule: fn(&Facts<'_>, &Candidate) -> Option<String>,
+) -> Option<String> {
+    let memory = [Symptom::MemoryHigh, Symptom::OomKilled];
+    let leaks = is_catalogued(candidate) && facts.scene.shows(&candidate.action.service, &memory);
+    rule(facts, candidate).filter(|_| !leaks)
+}
+
+fn runbook_advises_against(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let one = &candidate.action.service;
+    let is_shown = candidate.ground == Ground::Measured || facts.odd_pods(one).is_some();
+    facts
+        .advice_against(Step::Restart, one)
+        .filter(|_| !is_shown)
+}
+
+fn fresh_pods_fail_too(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    let started = scene.wiring(one).and_then(|wiring| wiring.running_since);
+    let why = match scene.pods(one) {
+        _ if scene.crashes(one) => "the kubelet has already restarted it",
+        Some(pods) if pods.current.total == 0 => "it has no pods",
+        Some(pods) if pods.is_rolling_out => "its pods are being replaced already",
+        Some(pods) if pods.ready() == 0 && pods.current.hangs_since.is_none() => {
+            "its pods are still starting"
+        }
+        _ if started >= Some(facts.harm.since) => "its pods have started since the trouble began",
+        _ => return None,
+    };
+    Some(why.to_owned())
+}
+
+fn lies_at_other_end(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, origin, one) = (facts.scene, &facts.place.origin, &candidate.action.service);
+    let is_unproven = !matches!(candidate.ground, Ground::Measured | Ground::Runbook)
+        && facts.odd_pods(one).is_none();
+    if facts.end_of(one) == End::Caller && candidate.ground != Ground::Runbook {
+        return Some(format!(
+            "it only passes on the failures of {}",
+            origin.workload_name()
+        ));
+    }
+    let dependency = facts.place.dependency.as_ref()?;
+    let name = dependency.workload_name();
+    if one == dependency {
+        let has = |kind| {
+            scene
+                .clues(origin)
+                .is_some_and(|c| c.has_error(kind, scene.context.now))
+        };
+        let is_callers_fault = has(ErrorKind::Lookup) || has(ErrorKind::Authentication);
+        let serves_others = scene.serves_well(one)
+            || facts.other_clients().iter().any(|other| {
+                let calls = scene.calls(other, one).filter(|calls| calls.all >= 1.0);
+                calls.is_some_and(|calls| calls.has_few_failures() && !calls.show_waiting())
+            });
+        return match facts.troubled_by(&[Locked, OutOfConnections, Full]) {
+            Some(found) => Some(format!(
+                "{}, which its clients cause",
+                describe_trouble(found)
+            )),
+            None if !is_unproven => None,
+            None if is_callers_fault => Some("its caller cannot find it or log in".to_owned()),
+            None if serves_others => Some("it serves the requests that reach it".to_owned()),
+            None if scene.is_short_of_cpu(one) => Some("it is busy, not stuck".to_owned()),
+            None => facts
+                .harm
+                .is_only_delay
+                .then(|| "it is slow, but answers".to_owned()),
+        };
+    }
+    if scene.is_down(dependency) || scene.crashes(dependency) {
+        return Some(format!("{name}, which it calls, is down"));
+    }
+    if let Some(found) = facts.troubled_by(&[ReadOnly, Full]) {
+        return Some(describe_trouble(found));
+    }
+    // If the other end answers and the calls fail anyway, the connections may be broken.
+    let is_well = facts.answers(dependency) && scene.troubles(dependency).is_empty();
+    let may_reconnect = facts.harm.is_work_undone
+        || (is_well && !facts.harm.is_only_delay && !is_catalogued(candidate));
+    (is_unproven && !may_reconnect)
+        .then(|| format!("the fault seems to be in {name}, which it calls"))
+}
+
+/// On a starved node, processes wait and probes time out as they do in a deadlock.
+fn lies_around_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    let signs = DiagnosticSignEvaluator::new(one, scene.incident, scene.context);
+    let is_guess = candidate.ground == Ground::Guess;
+    let has = |sign| is_guess && signs.observe(sign).present == Some(true);
+    let contrast = signs.clues().and_then(|clues| clues.contrast());
+    if has(OneNodeOnly) || contrast.is_some_and(|c| matches!(c.by, Difference::Node(_))) {
+        return Some("only its pods on one node suffer".to_owned());
+    }
+    let has_own_fault = facts.odd_pods(one).is_some() || candidate.ground == Ground::Runbook;
+    let is_victim = scene.clues(&facts.place.origin).is_some_and(|clues| {
+        clues.is_amid_shared_outage
+            || (clues.is_amid_shared_fault
+                && facts.harm.is_only_delay
+                && !clues.recent().show_waiting())
+    });
+    ((is_victim && !has_own_fault) || has(SpreadUnrelated))
+        .then(|| "unrelated workloads suffer at the same time".to_owned())
+}
+
+fn change_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (one, is_guess) = (&candidate.action.service, candidate.ground == Ground::Guess);
+    if let Some(released) = facts.released_party(None) {
+        return Some(format!(
+            "the trouble began with a release of {}",
+            released.workload_name()
+        ));
+    }
+    let has_sessions = facts.troubled_by(&[Locked, OutOfConnections]).is_some()
+        || facts.end_of(one) == End::OtherClient;
+    if let Some(job) = facts.job()
+        && (is_guess || (has_sessions && job.ended_at.is_none()))
+    {
+        return Some(format!("the trouble began with Job {:.80}", job.name));
+    }
+    let is_loaded = facts.demand(one).is_some() && facts.scene.shows(one, &[Symptom::TrafficHigh]);
+    (is_loaded && candidate.ground != Ground::Measured)
+        .then(|| "it gets more load than usual, which fewer pods would have to carry".to_owned())
+}
+
+/// Data that nobody can reach any more is the approver's to give up.
+fn would_erase_data(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let is_alive = facts.answers(&candidate.action.service) || candidate.ground == Ground::Runbook;
+    let is_guessed = matches!(candidate.ground, Ground::Guess | Ground::Runbook);
+    (erases_data(&candidate.action, facts.scene.context) && is_alive && is_guessed)
+        .then(|| "it has no persistent volume, so a restart would erase its data".to_owned())
+}
+
+fn nothing_points_to_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    if candidate.ground != Ground::Guess || *one != facts.place.origin {
+        return None;
+    }
+    if facts.harm.is_work_undone {
+        let is_consumer = facts.harm.has_backlog && !scene.is_stateful(one);
+        return (!is_consumer).then(|| "nothing shows that work waits for it".to_owned());
+    }
+    let served_well = scene.wiring(one).is_some_and(|w| w.running_since.is_some());
+    let fails = scene.shows(one, &[Symptom::ErrorRateHigh]) || facts.place.error.is_some();
+    let waits =
+        is_seen_waiting(one, scene.incident, scene.readings(one)) && !scene.is_short_of_cpu(one);
+    let leaks = scene.shows(one, &[Symptom::MemoryHigh]);
+    (!(waits || leaks || (served_well && fails)))
+        .then(|| "nothing shows that its processes are at fault".to_owned())
+}
+
+/// A caller that keeps its connection open sends all its bad requests to one pod.
+fn caller_may_be_at_fault(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    facts.odd_pods(one)?;
+    let callers = scene.callers(one);
+    let is_pinned = callers.iter().any(|caller| {
+        let calls = scene.calls(caller, one).or_else(|| scene.requests(caller));
+        calls.is_some_and(|calls| calls.failing_share() >= NEARLY_ALL)
+    });
+    let may_be_released = scene.context.changes.iter().any(|change| {
+        let may_call = callers.contains(&&change.service)
+            || (!scene.context.graph.has_source() && change.service.namespace == one.namespace);
+        (change.kind == ChangeKind::Deployment && may_call && change.service != *one)
+            && facts.harm.since.since_ms(change.at).abs() <= NEARBY_RELEASE_MS
+    });
+    let is_bad_input = facts.kind().is_some_and(|kind| kind.end == End::Caller);
+    (is_pinned || may_be_released || is_bad_input)
+        .then(|| "a caller may be sending bad requests to that pod alone".to_owned())
+}
+
+fn callee_may_be_at_fault(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    let is_explained = candidate.ground == Ground::Runbook || facts.odd_pods(one).is_some();
+    if facts.end_of(one) != End::Own || is_explained {
+        return None;
+    }
+    let seen = scene.context.graph.callees(one);
+    let mut hinted = scene.callees(one).into_iter();
+    match hinted.find(|callee| !seen.contains(callee) && !scene.serves_well(callee)) {
+        Some(callee) => Some(format!(
+            "Picket cannot see how its calls to {} go",
+            callee.workload_name()
+        )),
+        None => (scene.clues(one)?.callees_unknown && !is_catalogued(candidate))
+            .then(|| "Picket cannot see its calls, so a dependency may be at fault".to_owned()),
+    }
+}
+
+fn lacks_evidence(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    let clues = scene.clues(one).filter(|_| !is_catalogued(candidate))?;
+    let why = match facts.end_of(one) {
+        End::OtherClient => "Picket cannot see which client the sessions belong to",
+        End::Dependency if candidate.ground == Ground::Guess => {
+            "only its callers show the fault, so it may be in the network instead"
+        }
+        _ if clues.changed_secret.is_some() => {
+            "Picket does not read Secrets, so it cannot tell whether the new value works"
+        }
+        _ if facts.odd_pods(one).is_some() => {
+            "the pod's node or connections may be at fault instead"
+        }
+        _ if clues.logs.is_none() && facts.place.error.is_none() => {
+            "Picket has not read its logs, which may name a fault that outlasts a restart"
+        }
+        _ => "no pod has started since, so Picket cannot tell whether a fresh one would work",
+    };
+    Some(why.to_owned())
+}

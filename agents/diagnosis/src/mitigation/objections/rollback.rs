@@ -1,0 +1,150 @@
+//! What speaks against a rollback.
+
+use super::Objection::{Doubt, Veto, Wait};
+use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
+use crate::mitigation::facts::describe_trouble;
+use crate::self_healing::{
+    WaitInputs, has_lasting_severe_harm, reason_to_wait_for_recent_rollout,
+    reason_to_wait_for_recovery,
+};
+use picket_core::anomaly::Symptom;
+use picket_core::error_runbook::{End, Step};
+use picket_core::incident::Incident;
+
+pub(super) const RULES: &[Rule] = &[
+    (Veto, something_else_happened),
+    (Veto, would_undo_a_repair),
+    (Wait, |f, c| {
+        awaits_result(f, c).filter(|_| !pods_fail(f, c))
+    }),
+    (Wait, may_settle),
+    (Doubt, other_end_may_be_at_fault),
+    (Doubt, |f, c| {
+        served_well(f, c).then(|| "the release served well at first".to_owned())
+    }),
+];
+
+/// Pods that crash or never get ready have not served well, however late that shows.
+fn pods_fail(facts: &Facts<'_>, candidate: &Candidate) -> bool {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    let is_stuck = scene.pods(one).is_some_and(|pods| {
+        pods.current.ready < pods.desired && pods.current.hangs_since.is_none()
+    });
+    scene.crashes(one) || is_stuck
+}
+
+fn served_well(facts: &Facts<'_>, candidate: &Candidate) -> bool {
+    let release = facts.release(&candidate.action.service);
+    release.is_some_and(|release| !release.came_with_harm) && !pods_fail(facts, candidate)
+}
+
+/// A release that began well is blamed only if nothing else explains the harm.
+fn something_else_happened(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, place, one) = (facts.scene, &facts.place, &candidate.action.service);
+    let is_guess = candidate.ground == Ground::Guess;
+    if !(is_guess || served_well(facts, candidate)) {
+        return None;
+    }
+    let elsewhere = match facts.end_of(one) {
+        End::Own => place.dependency.as_ref(),
+        End::Dependency => None,
+        End::Caller | End::OtherClient => Some(&place.origin),
+    };
+    let is_recommended = facts.kind().is_some();
+    let is_shared = scene.clues(one).is_some_and(|c| c.is_amid_shared_fault);
+    let why = match elsewhere {
+        _ if let Some(advice) = facts.advice_against(Step::RollBack, one) => return Some(advice),
+        Some(other) if !is_recommended || scene.is_down(other) => {
+            format!("the failure begins at {}", other.workload_name())
+        }
+        _ if is_guess && scene.shows(one, &[Symptom::TrafficHigh]) => {
+            "its load has risen since".into()
+        }
+        _ if is_guess && is_shared && facts.harm.is_only_delay => {
+            "unrelated workloads are slow too".into()
+        }
+        _ if is_guess && !is_severe(facts) => {
+            "the harm is too slight or too short to blame it".into()
+        }
+        _ => lies_outside(facts, candidate)?,
+    };
+    Some(format!("the release served well at first, and {why}"))
+}
+
+fn is_severe(facts: &Facts<'_>) -> bool {
+    let (incident, context) = (facts.scene.incident, facts.scene.context);
+    let mut sufferers = facts.harm.sufferers.iter();
+    facts.harm.is_work_undone
+        || sufferers.any(|one| has_lasting_severe_harm(one, incident, context))
+}
+
+fn would_undo_a_repair(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let one = &candidate.action.service;
+    let writer = facts
+        .scene
+        .readings(one)?
+        .last_writes
+        .template_by
+        .as_deref();
+    // A restart writes to the template too, but leaves the release in place.
+    let was_restarted = facts.was_tried(super::Kind::RolloutRestart, one);
+    (writer == Some("picket") && !was_restarted && !is_catalogued(candidate))
+        .then(|| "its last change is Picket's own".to_owned())
+}
+
+fn may_settle(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    if is_catalogued(candidate) {
+        return None;
+    }
+    let incident = &Incident {
+        services: vec![candidate.action.service.clone()],
+        ..facts.scene.incident.clone()
+    };
+    let (context, settings) = (facts.scene.context, facts.settings);
+    let inputs = WaitInputs {
+        incident,
+        context,
+        settings,
+        has_cause: false,
+    };
+    let is_young = reason_to_wait_for_recent_rollout(inputs).filter(|_| !is_severe(facts));
+    is_young.or_else(|| reason_to_wait_for_recovery(inputs))
+}
+
+fn other_end_may_be_at_fault(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    if facts.end_of(one) == End::Caller {
+        return Some(format!(
+            "{}, which it calls, fails too",
+            facts.place.origin.workload_name()
+        ));
+    }
+    if let Some(other) = facts
+        .released_party(Some(one))
+        .filter(|_| !pods_fail(facts, candidate))
+    {
+        return Some(format!(
+            "{} was released at the same time",
+            other.workload_name()
+        ));
+    }
+    if let Some(host) = &facts.place.outside {
+        return Some(format!(
+            "the fault may be outside the cluster, at {host:.80}"
+        ));
+    }
+    let dependency = facts
+        .place
+        .dependency
+        .as_ref()
+        .filter(|other| *other != one)?;
+    match scene.troubles(dependency).first() {
+        Some(trouble) => Some(describe_trouble((dependency, *trouble))),
+        None if scene.is_down(dependency) || scene.is_stalled(dependency) => Some(format!(
+            "{}, which it calls, is down",
+            dependency.workload_name()
+        )),
+        None => (facts.advice_against(Step::RollBack, one))
+            .map(|_| format!("the error points to {}", dependency.workload_name())),
+    }
+}

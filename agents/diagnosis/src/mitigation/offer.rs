@@ -1,0 +1,186 @@
+//! The last step: the first candidate without a veto, with what it costs, or why there is none.
+
+use super::candidates::candidates;
+use super::facts::{Facts, describe_trouble};
+use super::objections::{Objection, objections_to};
+use picket_core::action::{Action, Remediation, RemediationKind};
+use picket_core::diagnosis::Diagnosis;
+use picket_core::error_runbook::End;
+use picket_core::mitigation::Assessment;
+use picket_core::ports::DiagnosisContext;
+
+/// After this many actions without effect, a person takes over.
+const ATTEMPTS_MAX: usize = 2;
+/// An incident keeps this many log patterns of each workload, and this many in all.
+const SAVED_PATTERNS_MAX: (usize, usize) = (5, 15);
+const NAMES_MAX: usize = 3;
+
+pub(crate) enum Offer {
+    Now(Action),
+    /// There is a candidate, but it is too early for it.
+    Later(String),
+    None,
+}
+
+pub(crate) fn choose_offer(facts: &Facts<'_>) -> (Offer, Assessment) {
+    let (context, mut found) = (facts.scene.context, assess(facts));
+    if context.mitigations.tried.len() >= ATTEMPTS_MAX {
+        found.rejected = vec!["Two actions did not help, so Picket offers no third".to_owned()];
+        return (Offer::None, found);
+    }
+    'candidates: for candidate in candidates(facts) {
+        let action = &candidate.action;
+        for objection in objections_to(&candidate, facts) {
+            match objection {
+                Objection::Veto(why) => {
+                    let is_advice = facts.kind().is_some_and(|kind| kind.does_not_help == why);
+                    let why = if is_advice {
+                        why
+                    } else {
+                        describe_veto(action, &why)
+                    };
+                    if !found.rejected.contains(&why) {
+                        found.rejected.push(why);
+                    }
+                    continue 'candidates;
+                }
+                Objection::Wait(why) => {
+                    found.rejected.clear();
+                    return (Offer::Later(why), found);
+                }
+                Objection::Doubt(why) => found.unchecked.push(format!("It may not help: {why}")),
+            }
+        }
+        found
+            .observations
+            .retain(|one| !candidate.why.contains(one));
+        found.place = action.service.clone();
+        found.why = Some(candidate.why);
+        return (Offer::Now(candidate.action), found);
+    }
+    (Offer::None, found)
+}
+
+fn describe_veto(action: &Action, why: &str) -> String {
+    let what = match action.kind() {
+        RemediationKind::RolloutRestart => "restart of",
+        RemediationKind::Rollback => "rollback of",
+        RemediationKind::RevertChange => "revert for",
+        _ => "more replicas of",
+    };
+    format!(
+        "Picket offers no {what} {}: {why}",
+        action.service.workload_name()
+    )
+}
+
+/// Returns what is known about the fault, without any action.
+pub(crate) fn assess(facts: &Facts<'_>) -> Assessment {
+    let (scene, place, runbook) = (facts.scene, &facts.place, facts.runbook());
+    let is_own = facts
+        .kind()
+        .is_some_and(|kind| matches!(kind.end, End::Own | End::Caller));
+    let log_patterns = facts.parties().into_iter().flat_map(|one| {
+        let logs = scene.clues(&one).and_then(|clues| clues.logs.as_ref());
+        let patterns = logs.into_iter().flat_map(|logs| &logs.patterns);
+        (patterns.take(SAVED_PATTERNS_MAX.0)).map(move |pattern| (one.clone(), pattern.clone()))
+    });
+    Assessment {
+        place: (place.dependency.as_ref().filter(|_| !is_own))
+            .unwrap_or(&place.origin)
+            .clone(),
+        error: (place.error.as_ref()).map(|e| (e.witness.clone(), e.pattern.text.clone())),
+        meaning: runbook.map(|known| known.meaning.clone()),
+        runbook: runbook.map(|known| known.id.clone()),
+        check: runbook.map(|known| known.check.clone()),
+        observations: observations(facts),
+        log_patterns: log_patterns.take(SAVED_PATTERNS_MAX.1).collect(),
+        ..Assessment::default()
+    }
+}
+
+fn observations(facts: &Facts<'_>) -> Vec<String> {
+    let (scene, place, mut all) = (facts.scene, &facts.place, Vec::new());
+    let origin = place.origin.workload_name();
+    if let Some(host) = &place.outside {
+        all.push(format!(
+            "{origin} calls {host:.80}, which is outside the cluster"
+        ));
+    }
+    if let Some(dependency) = &place.dependency {
+        let name = dependency.workload_name();
+        let troubles = scene.troubles(dependency).into_iter();
+        all.extend(troubles.map(|trouble| describe_trouble((dependency, trouble))));
+        all.extend(
+            scene
+                .is_down(dependency)
+                .then(|| format!("{name} has no ready pod")),
+        );
+        let job = facts.job();
+        all.extend(job.map(|job| format!("Job {:.80} ran as the trouble began", job.name)));
+        let calls = scene
+            .calls(&place.origin, dependency)
+            .filter(|calls| calls.all >= 1.0);
+        all.extend(calls.map(|calls| format!("Calls from {origin} to {name}: {calls}")));
+        let others = facts.other_clients();
+        let names = Vec::from_iter(others.iter().take(NAMES_MAX).map(|one| one.workload_name()));
+        if !names.is_empty() {
+            all.push(format!(
+                "The other clients of {name} include {}",
+                names.join(", ")
+            ));
+        }
+    }
+    let clues = scene.clues(&place.origin);
+    all.extend(clues.and_then(|clues| Some(format!("In {origin}, {}", clues.contrast()?))));
+    if clues
+        .and_then(|clues| clues.logs.as_ref())
+        .is_some_and(|logs| logs.is_partial)
+    {
+        all.push(format!("Picket read only a part of the logs of {origin}"));
+    }
+    all
+}
+
+/// Returns true if the action replaces the pods of a data store that has no persistent volume.
+pub(crate) fn erases_data(action: &Action, context: &DiagnosisContext) -> bool {
+    let readings = context.readings.get(&action.service);
+    let has_exporter =
+        readings.is_some_and(|r| r.clues.as_ref().is_some_and(|c| c.store.is_some()));
+    let wiring = readings.and_then(|known| known.wiring.as_deref());
+    action.replaces_pods()
+        && wiring.is_some_and(|w| (w.is_stateful || has_exporter) && !w.has_lasting_volume)
+}
+
+/// Says what the proposed action costs, whoever chose it. An agent without mitigations words its
+/// proposals itself, and gets only the warning about a data store.
+pub fn add_costs(diagnosis: &mut Diagnosis, context: &DiagnosisContext) {
+    if let Some((_, action)) = diagnosis.verdict.remedy()
+        && (!context.mitigations.permitted.is_empty() || erases_data(action, context))
+    {
+        let assessment = diagnosis.details.assessment.get_or_insert_default();
+        (assessment.place, assessment.costs) = (action.service.clone(), costs_of(action, context));
+    }
+}
+
+fn costs_of(action: &Action, context: &DiagnosisContext) -> Vec<String> {
+    let name = action.service.workload_name();
+    let wiring = (context.readings.get(&action.service)).and_then(|known| known.wiring.as_deref());
+    let cost = match (&action.remediation, wiring) {
+        (Remediation::Scale { replicas, from }, _) if replicas > from && *from > 0 => {
+            "The added replicas use resources until someone removes them".to_owned()
+        }
+        _ if !action.replaces_pods() => return Vec::new(),
+        _ if erases_data(action, context) => {
+            format!("This erases the data of {name}, which has no persistent volume")
+        }
+        (_, Some(wiring)) if !wiring.scratch_volumes.is_empty() => format!(
+            "This erases what the pods of {name} hold in memory and in local files, including {:.120}",
+            wiring.scratch_volumes.join(", ")
+        ),
+        _ => format!(
+            "This erases what the pods of {name} hold in memory and outside persistent volumes"
+        ),
+    };
+    vec![cost]
+}
