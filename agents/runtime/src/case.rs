@@ -386,7 +386,12 @@ impl IncidentCase {
                 format!("{cause} is handled by another agent").into()
             });
         }
-        if self.tried.contains(&action.kind()) && own(cause).is_some() {
+        let was_useless = !is_step(action)
+            && self
+                .useless
+                .iter()
+                .any(|one| (one.kind(), &one.service) == (action.kind(), &action.service));
+        if was_useless || (self.tried.contains(&action.kind()) && own(cause).is_some()) {
             return did_not_help(action.kind());
         }
         match self.not_possible.get(&action.kind()) {

@@ -5,7 +5,7 @@ use picket_core::anomaly::{Anomaly, DetectorKind, Direction, Symptom};
 use picket_core::cause::Cause;
 use picket_core::change::{PathStep, Suspect, WayBack};
 use picket_core::cluster_problem::{Impact, SuspectedFailure, UNREACHED_PODS_SERIES};
-use picket_core::ids::ServiceId;
+use picket_core::ids::{AgentKind, ServiceId};
 use picket_core::incident::{ChangeKind, Incident};
 use picket_core::ports::{DiagnosisContext, Readings};
 use picket_core::revert::BAD_CHANGE;
@@ -156,8 +156,10 @@ pub(crate) fn approval_reason(
     action: &Action,
 ) -> Option<&'static str> {
     let mut suspects = failure.suspects.iter();
+    let is_of_sre =
+        cause == BAD_CHANGE || (Cause::ALL.contains(&cause) && cause.agent() == AgentKind::Sre);
     match action.remediation {
-        _ if failure.suspects.iter().any(|suspect| suspect.is_hinted) => {
+        _ if is_of_sre && failure.suspects.iter().any(|suspect| suspect.is_hinted) => {
             Some("a dependency has changed, and Picket knows it only from the workload's settings")
         }
         Remediation::RevertChange { .. } if !suspects.next()?.is_certain => {

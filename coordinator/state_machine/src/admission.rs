@@ -78,10 +78,10 @@ pub(crate) fn needs_approval(state: &State, entry: &Entry) -> bool {
 
 /// Returns how many different operators must approve at the current severity.
 pub(crate) fn approvers_needed(state: &State, entry: &Entry) -> usize {
-    if state
-        .settings
-        .two_person_severities
-        .contains(&entry.view.severity.number())
+    let listed = &state.settings.two_person_severities;
+    // A mitigation is a guess, so it needs as many approvers as an offer, which has severity 2.
+    if listed.contains(&entry.view.severity.number())
+        || (listed.contains(&2) && mitigation::is_mitigation(state, &entry.view.proposal))
     {
         2
     } else {

@@ -55,7 +55,7 @@ pub(crate) fn record_manual_change_evidence(
     };
     if !confinement::is_confined(state, entry.cluster()) {
         if matches!(
-            phase::count_judged_incident(state, judged),
+            phase::count_verdict(state, &incident, judged),
             IncidentCountResult::Full
         ) {
             let (have, max) = (state.phases.episodes.len(), state.settings.episodes_max);

@@ -9,11 +9,11 @@ use crate::reply::Reply;
 use crate::state::State;
 use crate::track_record::TrackRecord;
 use crate::{authority, bounds, cluster_cap, confinement, ledger, sample, taken};
-use picket_core::ids::{AgentKind, EntryId, Principal};
+use picket_core::ids::{AgentKind, EntryId, IncidentId, Principal};
 use picket_core::invariants::Invariant;
 use picket_core::ledger::LedgerEvent;
 use picket_core::limits::{LimitRule, Violation, Wording};
-use picket_core::outcome::Adjudication;
+use picket_core::outcome::{Adjudication, Outcome};
 use picket_core::phase::{
     GateRule, Phase, PhaseState, evaluate_promotion_gate, evaluate_promotion_gate_with_wording,
 };
@@ -280,6 +280,44 @@ pub(crate) fn count_judged_incident(
     IncidentCountResult::Yes
 }
 
+/// Like [`count_judged_incident`]. A verdict on a mitigation is the incident's only one, so it also
+/// counts the diagnosis whose remedy failed before. Otherwise that mistake would leave no trace.
+pub(crate) fn count_verdict(
+    state: &mut State,
+    incident: &IncidentId,
+    verdict: DiagnosisVerdict<'_>,
+) -> IncidentCountResult {
+    let has_failed = |e: &&Entry| {
+        state.is_for_incident(e, verdict.agent, incident)
+            && e.was_claimed()
+            && !e.is_undo()
+            && TrackRecord::of_proposal(state, &e.view.proposal) == TrackRecord::Diagnoses
+            && (!verdict.correct || matches!(e.view.outcome, Some(Outcome::NoEffect { .. })))
+    };
+    if verdict.record == TrackRecord::Mitigations
+        && let Some(entry) = state.entries.values().rfind(has_failed)
+    {
+        let cause = entry.view.proposal.cause.to_string();
+        let episode = format!("{}|{cause}", entry.view.work.action().service);
+        let earlier = DiagnosisVerdict {
+            agent: verdict.agent,
+            episode: &episode,
+            cause: &cause,
+            diagnosed: true,
+            stated: None,
+            correct: false,
+            record: TrackRecord::Diagnoses,
+        };
+        if matches!(
+            count_judged_incident(state, earlier),
+            IncidentCountResult::Full
+        ) {
+            return IncidentCountResult::Full;
+        }
+    }
+    count_judged_incident(state, verdict)
+}
+
 /// Records an operator's verdict on whether an incident was diagnosed correctly.
 pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -> Reply {
     // Ignore the verdict if an operator's manual change to the cluster already counted as the
@@ -301,7 +339,7 @@ pub(crate) fn record_adjudication(state: &mut State, judgement: &Adjudication) -
         correct: judgement.correct,
         record: TrackRecord::of_verdict(state, judgement),
     };
-    match count_judged_incident(state, judged) {
+    match count_verdict(state, &judgement.incident, judged) {
         IncidentCountResult::Yes | IncidentCountResult::Already => {
             sample::remove_judged_diagnosis(state, &judgement.incident);
             let watched = &mut state.phases.watched;

@@ -12,6 +12,7 @@ use picket_core::ids::{ClusterName, EntryId, ServiceId};
 use picket_core::incident::IncidentStatus;
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
+use picket_core::mitigation::MITIGATION;
 use picket_core::outcome::Adjudication;
 use picket_core::parts::{Part, merged_blind_spots};
 use picket_core::time::Timestamp;
@@ -235,11 +236,16 @@ impl View {
     fn who_else(&self, entry: &LedgerEntry) -> String {
         let severity = entry.severity.number();
         let policy = self.polled.policy.as_deref();
-        let needs_two = policy.is_some_and(|all| all.two_person_severities.contains(&severity));
+        let needs_two = |n: u8| policy.is_some_and(|all| all.two_person_severities.contains(&n));
         match &entry.first_approved_by {
             _ if entry.state != EntryState::AwaitingApproval => String::new(),
             Some(first) => format!("{first} has approved. A second person must agree."),
-            None if needs_two => format!("Severity {severity} needs two people's approval."),
+            None if needs_two(severity) => {
+                format!("Severity {severity} needs two people's approval.")
+            }
+            None if entry.proposal.cause == MITIGATION && needs_two(2) => {
+                "A mitigation needs two people's approval.".to_owned()
+            }
             None => String::new(),
         }
     }

@@ -148,8 +148,17 @@ impl Inventory {
     /// [`Self::watched_kinds`] are ignored.
     pub fn put(&mut self, kind: Kind, object: &Value) {
         self.history.put(kind, object);
-        if let (Some(table), Some(key)) = (self.table_for_kind(kind), key_of(object)) {
+        let Some(key) = key_of(object) else {
+            return;
+        };
+        // Most updates change only a status, and linking reads every workload.
+        let is_kept = self.links.get().is_some() && self.keeps_links(kind, &key, object);
+        let kept = is_kept.then(|| std::mem::take(&mut self.links));
+        if let Some(table) = self.table_for_kind(kind) {
             table.put(key, object);
+        }
+        if let Some(links) = kept {
+            self.links = links;
         }
     }
 

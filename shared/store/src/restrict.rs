@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 
 /// Stands for a name that the caller may not see.
 pub const HIDDEN_NAME: &str = "[another team's workload]";
+const HIDDEN_OUTPUT: &str =
+    "The failure involves another team's workload. Ask that team for its errors.";
 const HIDDEN_CHANGE: &str = "A change of another team's object may be the cause.";
 
 /// Returns true if the caller may know the service. Hosts and nodes have no namespace, and belong
@@ -133,8 +135,10 @@ pub fn services_named_in(record: &IncidentRecord) -> Vec<&ServiceId> {
         if let Verdict::Cause { service, .. } = &diagnosis.verdict {
             services.push(service);
         }
+        services.extend(diagnosis.details.new_error.iter().map(|(one, _)| one));
         if let Some(assessment) = &diagnosis.details.assessment {
             services.push(&assessment.place);
+            services.extend(&assessment.parties);
             services.extend(assessment.error.iter().map(|(service, _)| service));
             services.extend(assessment.log_patterns.iter().map(|(service, _)| service));
         }
@@ -223,6 +227,13 @@ fn restrict_suspects(record: &mut IncidentRecord, mask: &NameMask<'_>) {
         .into_iter()
         .chain(target)
         .all(|one| mask.shows(one));
+    // A sentence that ends with a command also quotes the place's last output and the new error.
+    let details = &diagnosis.details;
+    if (!is_own && details.next_command.is_some())
+        || details.new_error.iter().any(|(one, _)| !mask.shows(one))
+    {
+        HIDDEN_OUTPUT.clone_into(&mut diagnosis.sentence);
+    }
     restrict_details(&mut diagnosis.details, is_own, mask, &quotes);
     // The diagnosis can be older than the suspects.
     let blames_other_team = matches!(&diagnosis.verdict,
@@ -300,6 +311,7 @@ fn restrict_details(
         if !mask.shows(&found.place) {
             found.place = ServiceId::new(found.place.cluster.clone(), "", HIDDEN_NAME);
         }
+        found.parties.retain(|service| mask.shows(service));
         found.error.take_if(|(service, _)| !mask.shows(service));
         found
             .log_patterns
@@ -389,6 +401,17 @@ mod tests {
         );
         let everything = viewer_of(&[], &[]);
         assert_eq!(NameMask::new(&everything, &related).apply(text), text);
+    }
+
+    #[test]
+    fn hides_a_sentence_that_quotes_another_teams_error() {
+        let mut record = crate::tests::records::sample_incident(1);
+        let diagnosis = record.diagnosis.as_mut().unwrap();
+        diagnosis.sentence = "New error in db: private".into();
+        diagnosis.details.new_error =
+            Some((ServiceId::new("east", "bank", "db"), "private".into()));
+        let shown = restrict_incident(&record, &viewer_of(&[], &["shop"])).unwrap();
+        assert!(!serde_json::to_string(&shown).unwrap().contains("private"));
     }
 
     #[test]

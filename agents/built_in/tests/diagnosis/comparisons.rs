@@ -17,11 +17,16 @@ const fn requests(failed: f64, ms: f64) -> RequestCounts {
     }
 }
 
-const WELL: RequestCounts = requests(0.0, 20.0);
-const FAILING: RequestCounts = requests(30.0, 20.0);
+pub(super) const WELL: RequestCounts = requests(0.0, 20.0);
+pub(super) const FAILING: RequestCounts = requests(30.0, 20.0);
 const TIMING_OUT: RequestCounts = requests(30.0, 2_000.0);
 
-fn pod(name: &str, started_s: i64, first: RequestCounts, recent: RequestCounts) -> PodRequests {
+pub(super) fn pod(
+    name: &str,
+    started_s: i64,
+    first: RequestCounts,
+    recent: RequestCounts,
+) -> PodRequests {
     PodRequests {
         name: name.into(),
         first_at: timestamp_at_second(started_s),
@@ -32,7 +37,7 @@ fn pod(name: &str, started_s: i64, first: RequestCounts, recent: RequestCounts) 
 }
 
 impl IncidentScene {
-    fn edit_clues(self, service: &str, edit: impl FnOnce(&mut Clues)) -> Self {
+    pub(super) fn edit_clues(self, service: &str, edit: impl FnOnce(&mut Clues)) -> Self {
         self.edit_readings(service, |r| edit(r.clues.get_or_insert_default()))
     }
 
@@ -47,7 +52,7 @@ impl IncidentScene {
     }
 
     /// Returns the target and the kind of the remedy, and whether it needs approval.
-    fn remedy(&self) -> Option<(String, RemediationKind, bool)> {
+    pub(super) fn remedy(&self) -> Option<(String, RemediationKind, bool)> {
         let verdict = self.diagnose().verdict;
         let (_, action) = verdict.remedy()?;
         let is_offer = matches!(verdict, Verdict::Abstained { .. });
@@ -55,12 +60,15 @@ impl IncidentScene {
     }
 }
 
-fn offer(service: &str, kind: RemediationKind) -> Option<(String, RemediationKind, bool)> {
+pub(super) fn offer(
+    service: &str,
+    kind: RemediationKind,
+) -> Option<(String, RemediationKind, bool)> {
     Some((service.into(), kind, true))
 }
 
 /// `pricing` has failed requests since second 600.
-fn failing(now: i64, pods: &[PodRequests]) -> IncidentScene {
+pub(super) fn failing(now: i64, pods: &[PodRequests]) -> IncidentScene {
     IncidentScene::new(now)
         .with_symptom("pricing", Symptom::ErrorRateHigh, 600)
         .edit_readings("pricing", |r| {
@@ -251,7 +259,16 @@ fn pods_that_hang_get_a_restart_and_advice() {
         || IncidentScene::new(660).with_symptom("index", Symptom::ReplicasUnavailable, 620);
     let scene = with_pods(unready(), "index", 0, Some(600));
     assert_eq!(scene.remedy(), offer("index", RolloutRestart));
-    assert!(scene.diagnose().sentence.contains("Add a liveness probe"));
+    assert!(
+        scene
+            .diagnose()
+            .details
+            .assessment
+            .unwrap()
+            .why
+            .unwrap()
+            .contains("Add a liveness probe")
+    );
     assert_eq!(with_pods(unready(), "index", 0, None).remedy(), None);
 }
 

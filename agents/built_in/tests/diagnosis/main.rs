@@ -9,6 +9,7 @@ mod comparisons;
 mod injection;
 mod investigation;
 mod knowledge;
+mod mitigations;
 mod models;
 mod other_agent;
 mod outside_offers;

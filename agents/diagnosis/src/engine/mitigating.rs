@@ -3,10 +3,13 @@
 
 use super::{EvidenceEngine, for_approval};
 use crate::calibration::Calibrator;
-use crate::mitigation::{Candidate, Facts, Objection, Offer, assess, choose_offer, objections_to};
+use crate::mitigation::{
+    Candidate, Facts, Objection, Offer, assess, choose_offer, erases_data, objections_to,
+};
 use crate::reason::ScoredCause;
 use crate::size::default_remedy_for;
 use picket_core::action::{Action, RemediationKind};
+use picket_core::anomaly::Symptom;
 use picket_core::cause::Cause;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::incident::Incident;
@@ -31,6 +34,15 @@ impl EvidenceEngine {
                 all.extend(objections_to(&Candidate::for_cause(cause, action), &facts));
                 assessment.get_or_insert_with(|| assess(&facts));
             }
+        }
+        // This holds without harm too, as for a forecast. Pods that crash have lost their data already.
+        let has_crashed = scene
+            .0
+            .symptoms_of(&action.service)
+            .iter()
+            .any(|one| matches!(one, Symptom::OomKilled | Symptom::CrashLoop));
+        if applies && erases_data(action, scene.1) && !has_crashed {
+            all.push(Objection::Doubt("it erases data".to_owned()));
         }
         Ok((all.into_iter().min_by_key(Objection::rank), assessment))
     }
@@ -129,8 +141,12 @@ impl EvidenceEngine {
             Verdict::Abstained { .. } => return Ok(false),
         }
         for one in weighed {
-            if calibrator.apply(one.probability) >= self.required_confidence(one.profile)
-                && let Some(action) = default_remedy_for(one.profile, &one.service, scene.1)
+            let is_sure =
+                calibrator.apply(one.probability) >= self.required_confidence(one.profile);
+            if is_sure && one.profile.excludes_others {
+                return Ok(true);
+            }
+            if is_sure && let Some(action) = default_remedy_for(one.profile, &one.service, scene.1)
                 // Only a remedy that may run by itself is worth a longer wait than an offer.
                 && self.review((one.cause, &action), scene)?.0.is_none()
                 && scene.0.services.contains(&one.service)

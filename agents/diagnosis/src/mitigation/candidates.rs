@@ -23,6 +23,8 @@ pub(super) enum Ground {
     Measured,
     /// The runbook of the error recommends it.
     Runbook,
+    /// Its pods fail their readiness probe, which they also do for a dependency or under load.
+    Probe,
     /// It often helps.
     Guess,
 }
@@ -137,7 +139,10 @@ fn broken_pods(facts: &Facts<'_>, one: &ServiceId) -> Option<Candidate> {
             )
         }
     };
-    Some(Candidate::restart(one, Ground::Measured, why))
+    let ground = facts
+        .odd_pods(one)
+        .map_or(Ground::Probe, |_| Ground::Measured);
+    Some(Candidate::restart(one, ground, why))
 }
 
 fn old_secret(facts: &Facts<'_>) -> Option<Candidate> {
@@ -183,7 +188,19 @@ fn other_client<'a>(facts: &Facts<'a>) -> Option<&'a ServiceId> {
     let mut clients = facts.other_clients();
     clients.retain(|one| {
         let fails = facts.scene.requests(one).is_some() && !facts.scene.serves_well(one);
-        !(fails || facts.harm.sufferers.contains(one) || facts.scene.is_stateful(one))
+        let logs = facts.scene.clues(one).and_then(|clues| clues.logs.as_ref());
+        let mut news = logs.into_iter().flat_map(|logs| &logs.patterns);
+        let has_same_error = news.any(|new| {
+            facts
+                .place
+                .error
+                .as_ref()
+                .is_some_and(|e| e.pattern.text == new.text)
+        });
+        !(fails
+            || has_same_error
+            || facts.harm.sufferers.contains(one)
+            || facts.scene.is_stateful(one))
     });
     the_one(clients, |one| {
         let logs = facts.scene.clues(one).and_then(|clues| clues.logs.as_ref());
@@ -266,7 +283,10 @@ fn from_runbook(facts: &Facts<'_>) -> Vec<Candidate> {
         }
     }));
     // A stateful end that still answers has more to lose, and is less likely at fault.
-    all.sort_by_key(|c| scene.is_stateful(&c.action.service) && facts.answers(&c.action.service));
+    all.sort_by_key(|c| {
+        scene.is_stateful(&c.action.service)
+            && (ground == Ground::Runbook || facts.answers(&c.action.service))
+    });
     all
 }
 

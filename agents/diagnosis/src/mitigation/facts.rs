@@ -18,7 +18,7 @@ use picket_core::time::Timestamp;
 use picket_core::wiring::ClientJob;
 
 /// Different clocks date a change and the harm.
-const SKEW_MS: i64 = 10_000;
+pub(super) const SKEW_MS: i64 = 10_000;
 /// Harm comes with a release if it begins within this time after the new pods are ready.
 const FIRST_REQUESTS_MS: i64 = 30_000;
 const ROLLOUT_MS_MAX: i64 = 5 * 60_000;
@@ -26,6 +26,8 @@ const ROLLOUT_MS_MAX: i64 = 5 * 60_000;
 const LATE_FAILURE_MS: i64 = 30 * 60_000;
 /// An error dates the harm if it began within this time of it.
 const SAME_START_MS: i64 = 120_000;
+/// A scrape and a query may each take half a minute to pass an answer on.
+const ANSWER_AGE_MAX_MS: i64 = 75_000;
 
 #[derive(Copy, Clone)]
 pub(super) struct Release {
@@ -164,10 +166,24 @@ impl<'a> Facts<'a> {
         let ready = ready.filter(|ready| ready.since_ms(at) <= ROLLOUT_MS_MAX);
         let clues = self.scene.clues(one);
         let contrast = clues.and_then(|clues| clues.contrast());
+        // Work left undone is dated from the last good report, so never too late.
+        let lag_ms = if self.harm.is_work_undone {
+            SKEW_MS
+        } else {
+            self.blur_ms
+        };
         let came_with_harm = contrast.is_some_and(|c| c.by == Difference::NewRevision)
-            || (since.since_ms(ready.unwrap_or(at)) <= FIRST_REQUESTS_MS + self.blur_ms
+            || (since.since_ms(ready.unwrap_or(at)) <= FIRST_REQUESTS_MS + lag_ms
                 && clues.is_none_or(|clues| clues.good_start_since(at).is_none()));
-        Some(Release { at, came_with_harm })
+        // In a busy team, some neighbour has always just been released.
+        let is_at_an_end = *one == self.place.origin || self.place.dependency.as_ref() == Some(one);
+        let is_own_state = self
+            .kind()
+            .is_some_and(|kind| kind.helps.first() == Some(&(Step::Restart, End::Own)));
+        Some(Release {
+            at,
+            came_with_harm: came_with_harm && (is_at_an_end || !is_own_state),
+        })
     }
 
     /// Returns a party other than `except` whose release came with the harm and is still in place.
@@ -209,7 +225,13 @@ impl<'a> Facts<'a> {
         let store = self.scene.clues(one).and_then(|c| c.store.as_ref());
         let answered_at = store.and_then(|store| store.answered_at);
         self.scene.requests(one).is_some()
-            || answered_at > Some(self.harm.since.plus_ms(self.blur_ms))
+            || answered_at
+                > Some(
+                    self.harm
+                        .since
+                        .plus_ms(self.blur_ms)
+                        .max(self.scene.context.now.plus_ms(-ANSWER_AGE_MAX_MS)),
+                )
     }
 
     /// Returns the dependency, if its exporter reports one of these.

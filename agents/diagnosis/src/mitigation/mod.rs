@@ -14,5 +14,5 @@ pub(crate) use candidates::Candidate;
 pub(crate) use facts::Facts;
 pub(crate) use objections::{Objection, objections_to, patience_for_guess_ms};
 pub use offer::add_costs;
-pub(crate) use offer::{Offer, assess, choose_offer};
+pub(crate) use offer::{Offer, assess, choose_offer, erases_data};
 pub use scene::direct_callees;

@@ -29,7 +29,7 @@ pub(crate) fn choose_offer(facts: &Facts<'_>) -> (Offer, Assessment) {
         return (Offer::None, found);
     }
     'candidates: for candidate in candidates(facts) {
-        let action = &candidate.action;
+        let (action, mut doubts) = (&candidate.action, Vec::new());
         for objection in objections_to(&candidate, facts) {
             match objection {
                 Objection::Veto(why) => {
@@ -48,12 +48,15 @@ pub(crate) fn choose_offer(facts: &Facts<'_>) -> (Offer, Assessment) {
                     found.rejected.clear();
                     return (Offer::Later(why), found);
                 }
-                Objection::Doubt(why) => found.unchecked.push(format!("It may not help: {why}")),
+                Objection::Doubt(why) => doubts.push(why),
             }
         }
         found
             .observations
             .retain(|one| !candidate.why.contains(one));
+        if !doubts.is_empty() {
+            found.unchecked = vec![format!("It may not help: {}", doubts.join("; "))];
+        }
         found.place = action.service.clone();
         found.why = Some(candidate.why);
         return (Offer::Now(candidate.action), found);
@@ -94,6 +97,7 @@ pub(crate) fn assess(facts: &Facts<'_>) -> Assessment {
         runbook: runbook.map(|known| known.id.clone()),
         check: runbook.map(|known| known.check.clone()),
         observations: observations(facts),
+        parties: facts.parties(),
         log_patterns: log_patterns.take(SAVED_PATTERNS_MAX.1).collect(),
         ..Assessment::default()
     }

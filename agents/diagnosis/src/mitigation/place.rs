@@ -9,6 +9,7 @@ use picket_core::ids::ServiceId;
 use picket_core::ports::PortResult;
 use picket_core::time::Timestamp;
 use picket_core::wiring::ClientJob;
+use std::collections::BTreeSet;
 
 /// A Job is a suspect if it ran in this time before the harm.
 const JOB_LEAD_MS: i64 = 120_000;
@@ -37,10 +38,12 @@ impl Place {
         {
             relays.push(std::mem::replace(&mut origin, next));
         }
+        let is_first = relays.is_empty();
+        add_suffering_callers(&mut relays, &origin, harm, scene);
         let own = errors.most_telling(&origin)?;
         let named_outside = errors.outside_host(&origin);
         let dependency = match client {
-            Some(_) if relays.is_empty() => Some(start.clone()),
+            Some(_) if is_first => Some(start.clone()),
             _ => troubled_callee(&origin, harm, errors).or_else(|| {
                 only_callee(&origin, own.as_ref()?, scene).filter(|_| named_outside.is_none())
             }),
@@ -59,6 +62,26 @@ impl Place {
             relays,
             dependency,
         })
+    }
+}
+
+fn add_suffering_callers(
+    relays: &mut Vec<ServiceId>,
+    origin: &ServiceId,
+    harm: &Harm,
+    scene: Scene<'_>,
+) {
+    let (mut todo, mut seen) = (vec![origin], BTreeSet::from([origin]));
+    while let Some(one) = todo.pop() {
+        todo.extend(
+            scene
+                .callers(one)
+                .into_iter()
+                .filter(|one| seen.insert(one)),
+        );
+        if one != origin && harm.sufferers.contains(one) && !relays.contains(one) {
+            relays.push(one.clone());
+        }
     }
 }
 
@@ -110,7 +133,10 @@ fn passes_on(caller: &ServiceId, callee: &ServiceId, errors: Errors<'_>) -> bool
         || (requests.is_some() && !scene.serves_well(callee));
     // A proxy has often no metrics, and a database logs the errors of its clients.
     let complains = requests.is_none() && !scene.is_stateful(callee) && errors.repeat_in(callee);
-    fails || (is_slow && !fails_at_once) || complains
+    let hangs = scene
+        .pods(callee)
+        .is_some_and(|pods| pods.current.hangs_since.is_some());
+    fails || hangs || (is_slow && !fails_at_once) || complains
 }
 
 fn troubled_callee(origin: &ServiceId, harm: &Harm, errors: Errors<'_>) -> Option<ServiceId> {

@@ -11,6 +11,7 @@ use picket_core::incident::{ChangeEvent, ChangeKind};
 use picket_core::incident_record::IncidentRecord;
 use picket_core::ledger::EntryState;
 use picket_core::limits::LimitRule;
+use picket_core::mitigation::MITIGATION;
 use picket_core::ports::{
     Bus, Coordinator, DiagnosticEngine, Notifier, PortError, PortResult, SafetyPolicyEngine,
 };
@@ -68,6 +69,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
             entries = self.ports.coordinator.entries(ended).await?;
         }
         entries.retain(|entry| entry.proposal.incident == id && entry.parent.is_none());
+        let useless = entries.iter().filter(|entry| {
+            entry.proposal.cause == MITIGATION
+                && entry.helped() == Some(false)
+                && earlier.entry.as_ref() != Some(&entry.id)
+        });
+        let useless = useless.map(|entry| entry.work.action().clone()).collect();
         let is_current = |entry: &LedgerEntry| {
             let is_known = earlier.entry.as_ref() == Some(&entry.id);
             !entry.is_over() || (is_known && entry.state != EntryState::Denied)
@@ -88,10 +95,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         }
         let mut case = IncidentCase::new(earlier.incident, now, now);
         (case.diagnosis, case.models.investigation) = (earlier.diagnosis, earlier.investigation);
+        case.useless = useless;
         case.needs_person_since = earlier.needs_person_since;
         (case.paged, case.is_posted) = (was_paged, was_paged);
         if let Some(entry) = &entry {
             (case.entry, case.attempts) = (Some(entry.id.clone()), 1);
+            case.is_offer = entry.proposal.cause == MITIGATION;
             case.apply_ledger_entry(entry, now, self.settings.attempts_max);
         }
         self.cases.insert(id, case);
@@ -150,6 +159,12 @@ impl<B: Bus, C: Coordinator, D: DiagnosticEngine, P: SafetyPolicyEngine, N: Noti
         // An incident may have begun while the action waited for its approval.
         let view = round.clusters.get(&action.service.cluster);
         let against = view.and_then(|view| view.reason_not_to_lower(action, round.now));
+        let against = against.or_else(|| {
+            let case = self.cases.get(&entry.proposal.incident)?;
+            (entry.proposal.cause == MITIGATION
+                && case.has_harm_ended(round.now, view?.report_interval_ms()))
+            .then(|| "the newest report shows no harm".to_owned())
+        });
         let command = match (is_incident_open(&self.cases, &entry.proposal), against) {
             (None, _) => return Ok(()),
             (Some(true), Some(why)) => Command::Withdraw {

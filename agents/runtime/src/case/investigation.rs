@@ -4,6 +4,7 @@ use super::{IncidentCase, NextStep};
 use picket_core::case_decision::CaseDecision;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::investigation::Investigation;
+use picket_core::mitigation::MITIGATION;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ModelWork {
@@ -14,11 +15,10 @@ pub(crate) struct ModelWork {
 }
 
 impl ModelWork {
-    /// Returns the step for an offer of the models after their proposal was denied.
+    /// Returns the step for a mitigation or a model's offer after one was denied.
     pub(super) fn step_after_denial(&self, diagnosis: &Diagnosis) -> Option<NextStep> {
         let why = self.denial.clone();
-        why.filter(|_| is_by_model(diagnosis))
-            .map(NextStep::Abstain)
+        why.filter(|_| is_stopgap(diagnosis)).map(NextStep::Abstain)
     }
 }
 
@@ -29,15 +29,23 @@ impl IncidentCase {
         diagnosis.map(|one| one.reasoner.clone())
     }
 
-    /// The denial of a model's proposal does not end the case, because the reasoner may still find
-    /// the cause.
+    /// The denial of a mitigation or of a model's proposal does not end the case, because the
+    /// reasoner may still find the cause.
     pub(crate) fn give_up_denied_proposal(&mut self) {
-        if self.proposing_model().is_some() {
+        if self.diagnosis.as_ref().is_some_and(is_stopgap) {
             self.models.denial.clone_from(&self.decision);
         } else {
             self.give_up();
         }
     }
+}
+
+fn is_stopgap(diagnosis: &Diagnosis) -> bool {
+    is_by_model(diagnosis)
+        || diagnosis
+            .verdict
+            .remedy()
+            .is_some_and(|(cause, _)| cause == MITIGATION)
 }
 
 const fn is_by_model(diagnosis: &Diagnosis) -> bool {

@@ -55,7 +55,7 @@ impl ClusterView {
             .into_iter()
             .filter(|c| c.kind == ChangeKind::Deployment);
         // Every recent release is a suspect, so only its pods can tell whether it is guilty.
-        let explains = |best: &Suspect| best.is_certain || !is_release(best);
+        let explains = |best: &Suspect| best.is_certain || !(is_release(best) || best.is_hinted);
         let is_broken = |service: &&ServiceId| {
             let failure = self
                 .readings(service)

@@ -209,3 +209,32 @@ fn a_users_cause_of_the_same_name_stays_a_cause() {
     w.set_phase(CACHE_AGENT, Phase::Autonomous);
     w.propose_and_apply(restart_by_cache_agent());
 }
+
+#[test]
+fn a_verdict_also_counts_the_diagnosis_that_failed_before() {
+    for correct in [false, true] {
+        let mut w = World::with_settings_and_phase(demo_settings(), Phase::Assist);
+        let first = approve_and_apply(&mut w, restart_proposal(service("shop", 1)));
+        let why = "still failing".into();
+        w.grade(&first, Outcome::NoEffect { why });
+        w.advance_and_post_facts();
+        let (second, _) = w.propose(scale(4, 5));
+        judge(&mut w, &second, "mitigation", correct);
+        let known = sre_phase_state(&w);
+        assert_eq!((known.episodes, known.correct), (1, 0));
+    }
+}
+
+#[test]
+fn needs_two_approvers_if_severity_two_does() {
+    let settings = Settings {
+        two_person_severities: vec![2],
+        ..demo_settings()
+    };
+    let mut w = World::with_settings_and_phase(settings, Phase::Assist);
+    for (proposal, needed) in [(restart(1), 2), (restart_proposal(service("shop", 2)), 1)] {
+        let (id, _) = w.propose(proposal);
+        let entry = w.state.entries.get(&id).unwrap();
+        assert_eq!(crate::admission::approvers_needed(&w.state, entry), needed);
+    }
+}

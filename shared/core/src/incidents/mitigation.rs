@@ -33,6 +33,8 @@ impl MitigationScope {
 pub struct Assessment {
     /// Where the fault probably lies.
     pub place: ServiceId,
+    /// The workloads that the texts may name.
+    pub parties: Vec<ServiceId>,
     /// The most telling new error, redacted, with the workload that reported it.
     pub error: Option<(ServiceId, String)>,
     /// What that error means, according to `runbook`.

@@ -52,7 +52,7 @@ pub struct Readings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api: Option<Box<ApiFacts>>,
     /// Set while the workload fails and the observer suspects a change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(flatten, with = "crate::cluster_problem::failure_keys")]
     pub failure: Option<Box<crate::cluster_problem::SuspectedFailure>>,
     /// Since when its requests have been slow or failing without a break. `None` if they are not
     /// now.

@@ -7,7 +7,7 @@ mod tests;
 
 pub(crate) use template::{ConfigHosts, TemplateWiring, has_store_port};
 
-use crate::record::ContainerState;
+use crate::record::{ConfigMap, ContainerState, Controller, Job, Record, Service};
 use crate::{Inventory, Kind, NamespacedName, ProblemSubject, Selectors};
 use hosts::ServiceKey;
 use picket_core::blind_spot::BlindSpot;
@@ -15,7 +15,7 @@ use picket_core::change::ChangeType;
 use picket_core::ids::ServiceId;
 use picket_core::ports::Readings;
 use picket_core::wiring::{ClientJob, Wiring};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,6 +114,31 @@ impl Inventory {
         named
             .map(|(namespace, name)| format!("{name}.{namespace}"))
             .collect()
+    }
+
+    /// Returns true if `object` is stored already, and the same in all that the [`Linker`] reads.
+    pub(crate) fn keeps_links(&self, kind: Kind, key: &NamespacedName, object: &Value) -> bool {
+        match kind {
+            Kind::Service => self.services.get(key) == Some(&Service::read(object)),
+            Kind::ConfigMap => (self.config_maps.get(key))
+                .is_some_and(|old| old.hosts == ConfigMap::read(object).hosts),
+            Kind::Job => self.jobs.get(key).is_some_and(|old| {
+                let new = Job {
+                    active: old.active,
+                    succeeded: old.succeeded,
+                    failed: old.failed,
+                    ..Job::read(object)
+                };
+                *old == new
+            }),
+            _ => {
+                let table = self.controllers().into_iter().find(|one| one.0 == kind);
+                table.and_then(|one| one.1.get(key)).is_some_and(|old| {
+                    let new = Controller::read(object);
+                    old.wiring == new.wiring && old.template_labels == new.template_labels
+                })
+            }
+        }
     }
 
     fn links(&self) -> &BTreeMap<ProblemSubject, Links> {
@@ -248,7 +273,12 @@ impl<'a> Linker<'a> {
                     && links.wiring.jobs.len() < JOBS_MAX
                 {
                     links.wiring.jobs.push(ClientJob {
-                        name: name.clone(),
+                        // Whoever sees the workload may not see the Job's namespace.
+                        name: if *namespace == workload.namespace {
+                            name.clone()
+                        } else {
+                            "of another namespace".to_owned()
+                        },
                         started_at,
                         ended_at: (!job.is_unfinished()).then_some(ended_at),
                     });

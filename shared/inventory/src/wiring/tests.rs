@@ -202,3 +202,23 @@ fn a_hint_finds_the_change_that_cut_a_dependency_off_but_proves_nothing() {
         assert!(find_suspects_with_hints(&shop, &failing).is_empty());
     }
 }
+
+#[test]
+fn links_outlast_a_new_status_but_not_a_new_template() {
+    let (mut shop, mut api) = (shop(), client("api"));
+    shop.links();
+    api["status"] = json!({"updatedReplicas": 2});
+    shop.put(Kind::Deployment, &api);
+    assert!(shop.links.get().is_some());
+    shop.put(Kind::Deployment, &workload("api", json!({})));
+    assert!(wiring(&shop, "api").hinted_callees.is_empty());
+}
+
+#[test]
+fn a_job_of_another_namespace_is_not_named() {
+    let mut shop = shop();
+    let mut job = workload("payroll", json!({"args": ["db.shop.svc"]}));
+    job["metadata"]["namespace"] = json!("bank");
+    shop.put(Kind::Job, &job);
+    assert_eq!(wiring(&shop, "store").jobs[0].name, "of another namespace");
+}

@@ -31,6 +31,7 @@ regexes! {
         r"|deadlock|has expired|does not exist|is down))(?:$|[\s:,;!)\]]|\.(?:\s|$))";
     NO_FAILURE = r"(?i)\b(?:0|no|without) (?:error|fail)\w*|\b(?:error|fail)\w*: (?:0|none|null|<nil>|false)(?:$|[ ,])";
     WARNING = r"(?i)warning\b|\bdeprecated\b";
+    HOST = r"^(?:[\w+]+://\S+|(?:[\w.-]+|\[[\da-fA-F:]+\]):\d{2,5}|[a-z\d-]+(?:\.[a-z\d-]+)+)$";
     LOGFMT = r"^[\w.@]+=(?:.* )?(?:level|lvl|msg|method)=|^(?:level|lvl|msg|method)=";
     PAIR = r#"[\w.@]+=(?:"(?:[^"\\]|\\.)*"|\S*)"#;
 }
@@ -124,7 +125,14 @@ pub fn read_fields(line: &str) -> Option<(Level, Vec<String>)> {
         return None;
     };
     for key in NESTING_KEYS.split(' ') {
-        if let Some(Value::Object(inner)) = fields.remove(key) {
+        if let Some(Value::Object(mut inner)) = fields.remove(key) {
+            // What a request or a response carries is the users' data.
+            let content = if matches!(key, "req" | "res" | "request") {
+                MESSAGE_KEYS
+            } else {
+                "body"
+            };
+            inner.retain(|name, _| !content.split(' ').any(|one| name.eq_ignore_ascii_case(one)));
             fields = inner.into_iter().chain(fields).collect();
         }
     }
@@ -143,7 +151,13 @@ pub fn read_fields(line: &str) -> Option<(Level, Vec<String>)> {
         None => level_of_words(&message),
     };
     for (key, value) in values(&fields, PLACE_KEYS).chain(values(&fields, "host")) {
-        message.extend(text_of(value).map(|text| format!(" {key}={text}")));
+        // These may also be a street or a person.
+        let is_vague = matches!(
+            key.to_ascii_lowercase().as_str(),
+            "addr" | "address" | "target"
+        );
+        let text = text_of(value).filter(|text| !is_vague || HOST.is_match(text));
+        message.extend(text.map(|text| format!(" {key}={text}")));
     }
     Some((level, [message].into_iter().chain(errors).collect()))
 }

@@ -15,7 +15,8 @@ regexes! {
     VERDICT = r"(?i)(token|password|secret|credentials?|api key|authorization)(?: is| was|:) "
         r"((?:expired|invalid|incorrect|missing|required|revoked|not|connection|dial|context|token)(?:$|[\s,;]))";
     SECRET_FLAG = r"(?i)(--[\w-]*(?:pass|password|token|secret|key) )\S+";
-    ROW = r"(?i)(\bvalues ?|\)=|row contains |\bin )\(.*\)|(\b(?:parameters|params|args|bindings): ).*|\$\w*\$ ?\w.*\$\w*\$";
+    ROW = r"(?i)(\bvalues ?|\)=|row contains |\bin )(\(.*)";
+    PARAMETERS = r"(?i)(\b(?:parameters|params|args|bindings): ).*|\$\w*\$ ?\w.*\$\w*\$";
     STATEMENT = r"(?i)\b(?:select .* from|insert into|update \S+ set|delete from|(?:alter|create) (?:user|role))\b";
     QUOTED = r#"(^|[^\w]|\b[bENux])('(?:[^'\\]|\\.|''|'\b)*(?:'|$)|"(?:[^"\\]|\\.)*(?:"|$))"#;
     /// What follows in quotes is a name from the program or its setup.
@@ -27,7 +28,7 @@ regexes! {
     ADDRESS = r"^(?:[\w+]+://[\w.:<>-]*|[a-z<][\w.>-]*:\d{2,5})$";
     /// What follows in quotes is a message.
     TELLING = r#"(?:^|\(-?\d+, |(?:Error|Exception)\(|\b(?:err|error|msg|message|desc|details|reason)"? ?[=:] ?)$"#;
-    PAIR = r#"\b([A-Za-z_][\w.-]*)=[^\s,;)"'<\[]+"#;
+    PAIR = r#"\b([A-Za-z_][\w.-]*)=([^\s,;)"'<\[]+|\[(?:[^\[\]]|\[[^\]]*\]?)*\]?)"#;
     TELLING_KEY = r"(?i)^(?:host|hostname|port|addr|address|upstream|peer|target|endpoint|url|server|service"
         r"|(?:status|error)?_?code|status|errno|sqlstate|err|error|reason)$";
     PATH = r#"(^|[\s(\[=])\.{0,2}/[^\s"')\]]*[^\s"')\]:,.]"#;
@@ -68,17 +69,31 @@ pub fn pattern_of(message: &str) -> String {
 
 fn mask_part(text: &str) -> String {
     let text = URL.replace_all(text, "$1$2");
-    let text = CREDENTIALS.replace_all(&text, "");
+    let text = CREDENTIALS.replace_all(&text, |found: &Captures<'_>| {
+        // In `Password:P@ss`, the secret goes on after the `@`. The redaction needs a key to find it.
+        if redact(&found[0]) == found[0] {
+            ""
+        } else {
+            "secret=x"
+        }
+    });
     let text = SECRET_FLAG.replace_all(&text, "$1<value>");
     let text = ID.replace_all(&text, "<id>");
     let text = IP.replace_all(&text, "<ip>");
     let text = TIME.replace_all(&text, "<time>");
     let text = redact(&VERDICT.replace_all(&text, "$1 $2"));
-    let text = mask_quoted(&ROW.replace_all(&text, "$1$2<value>"));
+    let text = PARAMETERS.replace_all(&text, "$1<value>");
+    let text = mask_quoted(&ROW.replace_all(&text, |row: &Captures<'_>| {
+        let is_whole = row[2].matches('(').count() <= row[2].matches(')').count();
+        let end = row[2].rsplit_once(')').filter(|_| is_whole);
+        format!("{}<value>{}", &row[1], end.map_or("", |(_, rest)| rest))
+    }));
     let text = PATH.replace_all(&text, "$1<path>");
     let text = QUERY.replace_all(&text, "");
     let text = PAIR.replace_all(&text, |pair: &Captures<'_>| match &pair[1] {
-        key if TELLING_KEY.is_match(key) => pair[0].to_owned(),
+        key if TELLING_KEY.is_match(key) || pair[2].starts_with("[redacted: ") => {
+            pair[0].to_owned()
+        }
         key => format!("{key}=<value>"),
     });
     let text = Vec::from_iter(mask_numbers(&text).split_whitespace()).join(" ");

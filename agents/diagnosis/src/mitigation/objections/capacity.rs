@@ -3,7 +3,8 @@
 use super::Objection::{Veto, Wait};
 use super::{Candidate, Facts, Rule, awaits_result, is_catalogued};
 use crate::self_healing::{WaitInputs, reason_to_wait_for_load_to_fall};
-use picket_core::error_runbook::{End, Step};
+use picket_core::error_runbook::Step;
+use picket_core::ids::ServiceId;
 
 pub(super) const RULES: &[Rule] = &[
     (Veto, would_load_a_dependency),
@@ -13,17 +14,15 @@ pub(super) const RULES: &[Rule] = &[
 
 fn would_load_a_dependency(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let (scene, one) = (facts.scene, &candidate.action.service);
-    let dependency = facts.place.dependency.as_ref()?;
-    // A pod that is short of CPU sees all its calls slow.
-    let struggles = !scene.troubles(dependency).is_empty()
-        || !is_catalogued(candidate)
-        || (scene.is_stateful(dependency) && scene.is_short_of_cpu(dependency));
-    (facts.end_of(one) == End::Own && struggles && !scene.is_down(one)).then(|| {
-        format!(
-            "they would add to the load on {}, which struggles",
-            dependency.workload_name()
-        )
-    })
+    // A pod that is short of CPU sees all its calls slow, so those do not overrule a known surge.
+    let struggles = |callee: &ServiceId| {
+        !scene.troubles(callee).is_empty()
+            || (scene.is_stateful(callee) && scene.is_short_of_cpu(callee))
+            || (!is_catalogued(candidate) && facts.place.dependency.as_ref() == Some(callee))
+    };
+    let callee = scene.callees(one).into_iter().find(struggles)?;
+    let name = callee.workload_name();
+    (!scene.is_down(one)).then(|| format!("they would add to the load on {name}, which struggles"))
 }
 
 fn would_not_share_the_load(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {

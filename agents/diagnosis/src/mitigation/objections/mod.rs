@@ -28,6 +28,8 @@ const GUESS_PATIENCE_REPORTS: i64 = 3;
 const DEPENDENCY_PATIENCE_MS: i64 = 75_000;
 /// If the callees are unknown, one that hangs shows only in its CPU, which takes this long.
 const BLIND_PATIENCE_MS: i64 = 135_000;
+/// Failures of some requests often come and go, and a restart on a guess seldom ends them.
+const PARTIAL_PATIENCE_MS: i64 = 150_000;
 /// The result of an action is in after this time and two reports.
 const RESULT_MS: i64 = 60_000;
 /// For this time after a frequent error has stopped, the metrics may be about to recover.
@@ -66,6 +68,8 @@ const OF_MITIGATIONS: &[Rule] = &[
     (Objection::Wait, is_too_early),
     (Objection::Wait, may_have_ended),
 ];
+/// The observer has already ruled out the changes that do not fit.
+const OF_REVERTS: &[Rule] = &[(Objection::Wait, awaits_result)];
 
 /// Returns the strongest first, and otherwise in the order of the rules.
 pub(crate) fn objections_to(candidate: &Candidate, facts: &Facts<'_>) -> Vec<Objection> {
@@ -73,6 +77,7 @@ pub(crate) fn objections_to(candidate: &Candidate, facts: &Facts<'_>) -> Vec<Obj
         Kind::RolloutRestart => restart::RULES,
         Kind::Rollback => rollback::RULES,
         Kind::Scale | Kind::SetReplicaBounds => capacity::RULES,
+        Kind::RevertChange if !is_catalogued(candidate) => OF_REVERTS,
         _ => &[],
     };
     let more = OF_MITIGATIONS.iter().filter(|_| !is_catalogued(candidate));
@@ -115,7 +120,17 @@ pub(crate) fn patience_for_guess_ms(one: &ServiceId, context: &DiagnosisContext)
 fn is_too_early(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let (scene, origin, one) = (facts.scene, &facts.place.origin, &candidate.action.service);
 
+    let is_partial = scene
+        .requests(origin)
+        .is_some_and(|r| !r.show_outage() && !r.show_waiting());
     let least_ms = match candidate.ground {
+        Ground::Guess
+            if is_partial
+                && !facts.harm.is_only_delay
+                && candidate.action.kind() == Kind::RolloutRestart =>
+        {
+            PARTIAL_PATIENCE_MS
+        }
         Ground::Guess if one == origin && facts.place.error.is_none() => {
             patience_for_guess_ms(one, scene.context)
         }
@@ -185,11 +200,21 @@ fn awaits_result(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     };
     // A further step or a second bad release concerns the same workload, and its cause judges it.
     let is_judged = is_catalogued(candidate) && candidate.action.kind() != Kind::RolloutRestart;
+    // Deleting a pod leaves no revision.
+    let came_back = |one: &ServiceId| {
+        let known = facts
+            .scene
+            .readings(one)
+            .filter(|_| candidate.action.kind() == Kind::RolloutRestart)?;
+        known.circumstances.history.revisions.first()?.ready_since
+    };
     let tried = &facts.scene.context.mitigations.tried;
     let acted = facts.parties().into_iter().find(|one| {
         !(is_judged && *one == candidate.action.service)
             && tried.iter().all(|action| action.service != *one)
-            && last_action(facts, one).is_some_and(is_pending)
+            && last_action(facts, one)
+                .max(came_back(one))
+                .is_some_and(is_pending)
     })?;
     Some(format!(
         "{} has just been changed, and the result is not in yet",

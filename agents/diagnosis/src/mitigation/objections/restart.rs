@@ -2,19 +2,21 @@
 
 use super::Objection::{Doubt, Veto, Wait};
 use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
+use crate::circumstances::may_stop_all_pods;
 use crate::mitigation::facts::describe_trouble;
 use crate::mitigation::offer::erases_data;
 use crate::signs::DiagnosticSign::{OneNodeOnly, SpreadUnrelated};
 use crate::signs::{DiagnosticSignEvaluator, is_seen_waiting};
 use picket_core::anomaly::Symptom;
-use picket_core::clues::{Difference, ErrorKind};
+use picket_core::clues::{Difference, ErrorKind, WAITING_MS};
 use picket_core::error_runbook::{End, Step};
 use picket_core::incident::ChangeKind;
 use picket_core::store_state::StoreTrouble::{Full, Locked, OutOfConnections, ReadOnly};
 
 /// A release that is this near to the start of the harm may be that of an unknown caller.
 const NEARBY_RELEASE_MS: i64 = 120_000;
-/// A caller that fails this share of its requests does not reach the healthy pods.
+/// Two reports of an exporter.
+const STILL_ANSWERING_MS: i64 = 60_000;
 const NEARLY_ALL: f64 = 0.9;
 
 pub(super) const RULES: &[Rule] = &[
@@ -26,13 +28,11 @@ pub(super) const RULES: &[Rule] = &[
     (Veto, |f, c| unless_leaking(f, c, change_explains_it)),
     (Veto, would_erase_data),
     (Veto, nothing_points_to_it),
+    (Veto, would_do_more_harm),
+    (Wait, store_may_have_stopped),
     (Wait, |f, c| unless_leaking(f, c, awaits_result)),
     (Doubt, |f, c| unless_leaking(f, c, caller_may_be_at_fault)),
     (Doubt, |f, c| unless_leaking(f, c, callee_may_be_at_fault)),
-    (Doubt, |f, c| {
-        let erases = is_catalogued(c) && erases_data(&c.action, f.scene.context);
-        erases.then(|| "it keeps data".to_owned())
-    }),
     (Doubt, lacks_evidence),
 ];
 
@@ -118,8 +118,16 @@ fn lies_at_other_end(facts: &Facts<'_>, candidate: &Candidate) -> Option<String>
     }
     // If the other end answers and the calls fail anyway, the connections may be broken.
     let is_well = facts.answers(dependency) && scene.troubles(dependency).is_empty();
+    let calls = scene
+        .calls(origin, dependency)
+        .or_else(|| scene.requests(origin));
+    let pauses = calls.is_some_and(|c| {
+        c.failing_share() < NEARLY_ALL
+            && (c.total_ms >= c.failed * WAITING_MS
+                || scene.shows(origin, &[Symptom::DependencyLatencyHigh]))
+    });
     let may_reconnect = facts.harm.is_work_undone
-        || (is_well && !facts.harm.is_only_delay && !is_catalogued(candidate));
+        || (is_well && !facts.harm.is_only_delay && !pauses && !is_catalogued(candidate));
     (is_unproven && !may_reconnect)
         .then(|| format!("the fault seems to be in {name}, which it calls"))
 }
@@ -161,6 +169,9 @@ fn change_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String
         return Some(format!("the trouble began with Job {:.80}", job.name));
     }
     let is_loaded = facts.demand(one).is_some() && facts.scene.shows(one, &[Symptom::TrafficHigh]);
+    if candidate.ground == Ground::Probe && facts.scene.is_short_of_cpu(one) {
+        return Some("it is busy, not stuck".to_owned());
+    }
     (is_loaded && candidate.ground != Ground::Measured)
         .then(|| "it gets more load than usual, which fewer pods would have to carry".to_owned())
 }
@@ -171,6 +182,32 @@ fn would_erase_data(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> 
     let is_guessed = matches!(candidate.ground, Ground::Guess | Ground::Runbook);
     (erases_data(&candidate.action, facts.scene.context) && is_alive && is_guessed)
         .then(|| "it has no persistent volume, so a restart would erase its data".to_owned())
+}
+
+fn would_do_more_harm(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (scene, one) = (facts.scene, &candidate.action.service);
+    let still_serves = match scene.requests(one) {
+        Some(recent) => !recent.show_outage(),
+        None => facts.answers(one),
+    };
+    let is_costly = scene.is_stateful(one) || may_stop_all_pods(&candidate.action, scene.context);
+    (candidate.ground == Ground::Guess && still_serves && is_costly)
+        .then(|| "it still answers, and would be down during the restart".to_owned())
+}
+
+/// The exporter's last answer may be from just before its store began to hang.
+fn store_may_have_stopped(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let dependency = facts.place.dependency.as_ref()?;
+    let answered_at = facts.scene.clues(dependency)?.store.as_ref()?.answered_at?;
+    (candidate.ground == Ground::Guess
+        && candidate.action.service != *dependency
+        && answered_at.since_ms(facts.harm.since) < STILL_ANSWERING_MS)
+        .then(|| {
+            format!(
+                "it is not yet clear whether {} still answers",
+                dependency.workload_name()
+            )
+        })
 }
 
 fn nothing_points_to_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
@@ -201,7 +238,7 @@ fn caller_may_be_at_fault(facts: &Facts<'_>, candidate: &Candidate) -> Option<St
         calls.is_some_and(|calls| calls.failing_share() >= NEARLY_ALL)
     });
     let may_be_released = scene.context.changes.iter().any(|change| {
-        let may_call = callers.contains(&&change.service)
+        let may_call = facts.end_of(&change.service) == End::Caller
             || (!scene.context.graph.has_source() && change.service.namespace == one.namespace);
         (change.kind == ChangeKind::Deployment && may_call && change.service != *one)
             && facts.harm.since.since_ms(change.at).abs() <= NEARBY_RELEASE_MS
@@ -236,6 +273,9 @@ fn lacks_evidence(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
         End::OtherClient => "Picket cannot see which client the sessions belong to",
         End::Dependency if candidate.ground == Ground::Guess => {
             "only its callers show the fault, so it may be in the network instead"
+        }
+        _ if candidate.ground == Ground::Probe => {
+            "a readiness probe can also fail for a dependency that Picket does not see"
         }
         _ if clues.changed_secret.is_some() => {
             "Picket does not read Secrets, so it cannot tell whether the new value works"

@@ -2,7 +2,7 @@
 
 use super::Objection::{Doubt, Veto, Wait};
 use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
-use crate::mitigation::facts::describe_trouble;
+use crate::mitigation::facts::{SKEW_MS, describe_trouble};
 use crate::self_healing::{
     WaitInputs, has_lasting_severe_harm, reason_to_wait_for_recent_rollout,
     reason_to_wait_for_recovery,
@@ -20,7 +20,8 @@ pub(super) const RULES: &[Rule] = &[
     (Wait, may_settle),
     (Doubt, other_end_may_be_at_fault),
     (Doubt, |f, c| {
-        served_well(f, c).then(|| "the release served well at first".to_owned())
+        let is_dated_well = f.blur_ms <= SKEW_MS || !is_catalogued(c);
+        (served_well(f, c) && is_dated_well).then(|| "the release served well at first".to_owned())
     }),
 ];
 

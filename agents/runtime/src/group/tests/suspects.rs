@@ -358,7 +358,7 @@ async fn symptoms_that_fade_after_the_change_was_taken_back_page_nobody_for_a_wh
 }
 
 #[test]
-fn hinted_suspect_makes_any_remedy_need_approval_and_clears_no_rollout() {
+fn hinted_suspect_makes_sre_remedies_need_approval_and_clears_no_rollout() {
     use crate::suspects::{approval_reason, clears_rollout};
     let action = picket_core::action::Action {
         service: api(),
@@ -369,7 +369,15 @@ fn hinted_suspect_makes_any_remedy_need_approval_and_clears_no_rollout() {
             is_hinted,
             ..edit_of("Service", &["spec"], false)
         };
-        let failure = failing(vec![suspect], None).failure.unwrap();
+        let readings = failing(vec![suspect], None);
+        let sent = serde_json::to_value(&readings).unwrap();
+        assert_eq!(sent.get("failure").is_none(), is_hinted, "for older agents");
+        let received: Readings = serde_json::from_value(sent).unwrap();
+        assert_eq!(received.failure, readings.failure);
+        let failure = readings.failure.unwrap();
+        for cause in [Cause::SuspiciousWorkload, Cause::named("cold_cache")] {
+            assert_eq!(approval_reason(&failure, cause, &action), None);
+        }
         let reason = approval_reason(&failure, Cause::StuckProcess, &action);
         assert_eq!(reason.is_some(), is_hinted);
         assert_eq!(clears_rollout(&failure, &api()), !is_hinted);

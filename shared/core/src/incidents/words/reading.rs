@@ -72,8 +72,10 @@ impl<'a> Reading<'a> {
             .map(|(_, action)| &action.service);
         let mut known = (self.incident.services.iter().chain([self.place]))
             .chain(neighbours)
+            .chain(self.assessed.iter().flat_map(|one| &one.parties))
             .chain(target);
-        if known.any(|one| one.name == first) || !first.chars().all(char::is_alphabetic) {
+        if known.any(|one| one.workload_name() == first) || !first.chars().all(char::is_alphabetic)
+        {
             text.to_owned()
         } else {
             upper_first(text)

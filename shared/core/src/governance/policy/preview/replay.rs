@@ -250,6 +250,9 @@ impl<'a> Replay<'a> {
         } else if policy.two_person_severities.contains(&severity) {
             why.push(format!("severity {severity} needs two approvers"));
             (Verdict::NeedsTwoApprovals, why)
+        } else if past.proposal.cause == MITIGATION && policy.two_person_severities.contains(&2) {
+            why.push("a mitigation needs two approvers, like severity 2".to_owned());
+            (Verdict::NeedsTwoApprovals, why)
         } else {
             (Verdict::NeedsApproval, why)
         }

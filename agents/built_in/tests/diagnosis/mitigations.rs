@@ -1,0 +1,167 @@
+//! Harm without a catalogued cause: what is offered, and what speaks against it.
+
+use super::comparisons::{FAILING, WELL, failing, offer, pod};
+use super::*;
+use picket_core::action::RemediationKind::{Rollback, RolloutRestart, Scale};
+use picket_core::log_patterns::{LogPattern, NewLogPatterns};
+use picket_core::store_state::{StoreState, StoreTrouble};
+use picket_core::wiring::Wiring;
+use picket_diagnosis::mitigation::add_costs;
+
+const NO_DESCRIPTORS: &str = "OSError: [Errno 24] Too many open files";
+const READ_ONLY: &str = "cannot execute INSERT in a read-only transaction";
+
+impl IncidentScene {
+    fn wired(self, service: &str, edit: impl FnOnce(&mut Wiring)) -> Self {
+        self.edit_readings(service, |r| edit(r.wiring.get_or_insert_default()))
+    }
+
+    fn logging(self, text: &str) -> Self {
+        let (first_at, now) = (timestamp_at_second(600), self.context.now);
+        let pattern = LogPattern {
+            text: text.into(),
+            is_error: true,
+            count: 50,
+            first_at,
+            last_at: now,
+        };
+        let logs = NewLogPatterns {
+            read_at: now,
+            patterns: vec![pattern],
+            is_partial: false,
+        };
+        self.edit_clues("pricing", |clues| clues.logs = Some(logs))
+    }
+
+    fn with_store(self, trouble: StoreTrouble) -> Self {
+        let now = self.context.now;
+        let state = StoreState {
+            answered_at: Some(now),
+            troubles: vec![(trouble, now)],
+        };
+        self.edit_clues("db", |clues| clues.store = Some(state))
+    }
+
+    fn after_useless_offer(mut self) -> Self {
+        let action = self.diagnose().verdict.remedy().unwrap().1.clone();
+        self.context.mitigations.tried.push(action);
+        self
+    }
+}
+
+fn broken() -> IncidentScene {
+    failing(800, &[pod("a", 0, WELL, FAILING)])
+        .wired("pricing", |w| {
+            w.running_since = Some(timestamp_at_second(0))
+        })
+        .wired("db", |w| {
+            (w.is_stateful, w.has_lasting_volume) = (true, true)
+        })
+}
+
+#[test]
+fn runbook_of_the_error_decides_between_an_offer_and_an_explanation() {
+    assert_eq!(
+        broken().logging(NO_DESCRIPTORS).remedy(),
+        offer("pricing", RolloutRestart)
+    );
+    let denied = broken()
+        .logging("permission denied for table items")
+        .diagnose();
+    assert_eq!(denied.verdict.remedy(), None);
+    let found = denied.details.assessment.unwrap();
+    assert_eq!(
+        (found.place, found.log_patterns.len()),
+        (service_id("db"), 1)
+    );
+    assert!(found.meaning.unwrap().contains("privilege"));
+    assert!(found.check.is_some() && !found.rejected.is_empty());
+}
+
+#[test]
+fn offer_says_what_could_not_be_checked() {
+    let found = broken().diagnose().details.assessment.unwrap();
+    assert!(
+        found.unchecked[0].contains("has not read its logs"),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn no_restart_follows_fresh_pods_or_an_action_without_a_result() {
+    let scene = || broken().logging(NO_DESCRIPTORS);
+    let fresh = scene().wired("pricing", |w| {
+        w.running_since = Some(timestamp_at_second(650))
+    });
+    assert_eq!(fresh.remedy(), None);
+    for (at, expected) in [(790, None), (650, offer("pricing", RolloutRestart))] {
+        let mut acted = scene().with_rollout("cart", at);
+        acted.context.changes[0].kind = ChangeKind::PicketRollback;
+        assert_eq!(acted.remedy(), expected);
+    }
+}
+
+#[test]
+fn stateless_end_comes_first_and_one_more_candidate_follows() {
+    let first = broken().logging(READ_ONLY);
+    assert_eq!(first.remedy(), offer("pricing", RolloutRestart));
+    assert_eq!(
+        first.after_useless_offer().remedy(),
+        offer("db", RolloutRestart)
+    );
+    let released = broken().logging(READ_ONLY).with_rollout("db", 590);
+    assert_eq!(released.remedy(), offer("db", Rollback));
+    assert_eq!(
+        released
+            .after_useless_offer()
+            .after_useless_offer()
+            .remedy(),
+        None
+    );
+}
+
+#[test]
+fn data_is_not_erased_on_a_guess_or_in_silence() {
+    let scene = || {
+        broken()
+            .logging(READ_ONLY)
+            .wired("db", |w| w.has_lasting_volume = false)
+    };
+    assert_eq!(scene().after_useless_offer().remedy(), None);
+    let scene = scene().with_store(StoreTrouble::ReadOnly);
+    let mut found = scene.diagnose();
+    add_costs(&mut found, &scene.context);
+    assert!(found.details.assessment.unwrap().costs[0].contains("erases the data of db"));
+}
+
+#[test]
+fn lock_is_blamed_on_another_client_only_if_one_stands_out() {
+    let uses_db = |w: &mut Wiring| w.hinted_callees = [service_id("db")].into();
+    let scene = broken()
+        .with_store(StoreTrouble::Locked)
+        .wired("mail", uses_db);
+    assert_eq!(scene.remedy(), offer("mail", RolloutRestart));
+    assert_eq!(scene.wired("billing", uses_db).remedy(), None);
+}
+
+#[test]
+fn demand_gets_replicas_unless_the_database_struggles() {
+    let scene = broken()
+        .with_symptom("pricing", Symptom::LatencyHigh, 600)
+        .with_symptom("pricing", Symptom::TrafficHigh, 600)
+        .edit_readings("pricing", |r| r.request_rate = Some(400.0));
+    assert_eq!(scene.remedy(), offer("pricing", Scale));
+    assert_eq!(scene.with_store(StoreTrouble::Full).remedy(), None);
+}
+
+#[test]
+fn no_log_lets_the_callee_of_a_release_be_restarted_without_approval() {
+    for caller in ["cart", "web"] {
+        let scene = failing(800, &[pod("a", 0, WELL, WELL), pod("b", 0, WELL, FAILING)])
+            .with_symptom(caller, Symptom::ErrorRateHigh, 601)
+            .with_rollout(caller, 590);
+        assert_eq!(scene.remedy(), offer(caller, Rollback));
+        let misled = scene.logging(NO_DESCRIPTORS).remedy();
+        assert!(misled.is_none_or(|(.., needs_approval)| needs_approval));
+    }
+}
