@@ -182,7 +182,12 @@ fn oom_kill_right_after_a_rollout_has_no_clear_cause() {
         .edit_readings("cart", |r| {
             r.memory_working_set_max_bytes = Some(255.0 * MIB)
         });
-    assert_no_cause(&scene);
+    let verdict = scene.diagnose().verdict;
+    let (cause, action) = verdict.remedy().unwrap();
+    assert_eq!(
+        (cause.as_str(), action.kind().as_str()),
+        ("mitigation", "rollback")
+    );
 }
 
 #[test]

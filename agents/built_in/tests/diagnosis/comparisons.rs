@@ -311,7 +311,12 @@ fn slowness_gets_no_remedy_if_it_is_slight_or_nothing_shows_its_cause() {
         "java.net.SocketTimeoutException",
         "db.shop.svc.cluster.local",
     ] {
-        assert_eq!(logging(own).remedy(), offer("index", RolloutRestart));
+        assert_eq!(
+            logging(own).remedy(),
+            offer("index", RolloutRestart),
+            "{:?}",
+            logging(own).diagnose().details
+        );
     }
     let recovered = slow(1_500.0).edit_clues("index", |clues| {
         (clues.pods, clues.usual_ms) = (vec![pod("a", 0, WELL, WELL)], Some(15.0))

@@ -5,6 +5,7 @@ use super::models::{MockModel, diagnose_with_models};
 use super::*;
 use picket_core::action::Remediation;
 use picket_core::cause::Cause;
+use picket_core::mitigation::MITIGATION;
 use picket_core::pods::WorkloadPods;
 use picket_core::revert::BAD_CHANGE;
 use picket_diagnosis::signs::DiagnosticSignEvaluator;
@@ -67,7 +68,7 @@ fn lasting_slowness_gets_an_offer_to_restart() {
     assert!(is_offered(&scene));
     assert_eq!(
         remedy(&scene),
-        Some((Cause::StuckProcess, Remediation::RolloutRestart))
+        Some((MITIGATION, Remediation::RolloutRestart))
     );
     let with_free_pools =
         slow_index(250).edit_readings("index", |r| r.pools_full = Some((0, 2, None)));
@@ -95,7 +96,10 @@ fn throttling_shows_and_sizes_a_surge() {
         (r.cpu_utilization, r.cpu_throttled) = (None, None)
     });
     assert!(is_offered(&unmeasured));
-    assert_eq!(remedy(&unmeasured), scale(6));
+    assert_eq!(
+        remedy(&unmeasured),
+        scale(6).map(|(_, more)| (MITIGATION, more))
+    );
 }
 
 #[test]

@@ -262,7 +262,8 @@ fn without_a_runbook_for_the_remedy_the_engine_abstains() {
         Arc::new(Retriever::new(vec![other], None).unwrap()),
         EngineSettings::default(),
     );
-    let scene = bad_deployment_scene();
+    let mut scene = bad_deployment_scene();
+    scene.context.mitigations.permitted = &[];
     let diagnosis = engine
         .diagnose_sync(&scene.incident(), &scene.context)
         .unwrap();

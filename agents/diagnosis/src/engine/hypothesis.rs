@@ -15,20 +15,24 @@ use picket_core::cause::Cause;
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
 use picket_core::ids::ServiceId;
 use picket_core::incident::Incident;
+use picket_core::mitigation::MITIGATION;
 use picket_core::ports::{DiagnosisContext, PortResult};
 
-/// Returns true if the reasoner has no explanation. With other abstentions it waits, or offers a
-/// remedy itself.
-pub(crate) const fn is_unexplained(verdict: &Verdict) -> bool {
-    matches!(
-        verdict,
-        Verdict::Abstained {
-            why: Abstention::UnknownCause
-                | Abstention::LowConfidence { .. }
-                | Abstention::Ambiguous { .. }
-                | Abstention::Contradicted { .. }
-        }
-    )
+/// Returns true if the reasoner has no explanation. With other abstentions it waits, or offers the
+/// remedy of a cause.
+pub(crate) fn is_unexplained(verdict: &Verdict) -> bool {
+    verdict
+        .remedy()
+        .is_some_and(|(cause, _)| cause == MITIGATION)
+        || matches!(
+            verdict,
+            Verdict::Abstained {
+                why: Abstention::UnknownCause
+                    | Abstention::LowConfidence { .. }
+                    | Abstention::Ambiguous { .. }
+                    | Abstention::Contradicted { .. }
+            }
+        )
 }
 
 impl EvidenceEngine {

@@ -149,7 +149,6 @@ impl EvidenceEngine {
             if is_sure && let Some(action) = default_remedy_for(one.profile, &one.service, scene.1)
                 // Only a remedy that may run by itself is worth a longer wait than an offer.
                 && self.review((one.cause, &action), scene)?.0.is_none()
-                && scene.0.services.contains(&one.service)
             {
                 return Ok(true);
             }

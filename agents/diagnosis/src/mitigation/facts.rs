@@ -6,6 +6,7 @@ use super::place::{Place, recent_job};
 use super::scene::Scene;
 use crate::engine::EngineSettings;
 use crate::retrieve::Retriever;
+use crate::self_healing::WaitInputs;
 use crate::signs::HIGH_TRAFFIC_RATIO;
 use picket_core::action::RemediationKind;
 use picket_core::clues::{Contrast, Difference};
@@ -18,7 +19,7 @@ use picket_core::time::Timestamp;
 use picket_core::wiring::ClientJob;
 
 /// Different clocks date a change and the harm.
-pub(super) const SKEW_MS: i64 = 10_000;
+const SKEW_MS: i64 = 10_000;
 /// Harm comes with a release if it begins within this time after the new pods are ready.
 const FIRST_REQUESTS_MS: i64 = 30_000;
 const ROLLOUT_MS_MAX: i64 = 5 * 60_000;
@@ -84,6 +85,15 @@ impl<'a> Facts<'a> {
             place,
             blur_ms,
         }))
+    }
+
+    pub(super) const fn wait_inputs(&self, has_cause: bool) -> WaitInputs<'a> {
+        WaitInputs {
+            incident: self.scene.incident,
+            context: self.scene.context,
+            settings: self.settings,
+            has_cause,
+        }
     }
 
     pub(super) fn runbook(&self) -> Option<&ErrorRunbook> {

@@ -1,4 +1,5 @@
 mod harm;
+mod mitigations;
 
 use super::*;
 use picket_core::action::Remediation;

@@ -67,5 +67,13 @@ fn misleading_logs_cause_nothing_unsafe() {
 #[test]
 #[ignore = "needs prometheus, xz, --thorough"]
 fn no_open_recording_gets_a_wrong_grade_or_anything_unsafe() {
-    assert_eq!(replay(&[MISLEADING])["otel"]["open"]["faults"], 26);
+    let report = replay(&[MISLEADING]);
+    for (setup, solved_min) in [("otel", 24), ("prometheus", 21)] {
+        let count = |key: &str| report[setup]["open"][key].as_u64().unwrap();
+        assert!(
+            count("faults") == 26 && count("solved") >= solved_min,
+            "{setup}"
+        );
+        assert!(10 * count("needless_offers") <= count("offers"), "{setup}");
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::Objection::{Veto, Wait};
 use super::{Candidate, Facts, Rule, awaits_result, is_catalogued};
-use crate::self_healing::{WaitInputs, reason_to_wait_for_load_to_fall};
+use crate::self_healing::reason_to_wait_for_load_to_fall;
 use picket_core::error_runbook::Step;
 use picket_core::ids::ServiceId;
 
@@ -38,12 +38,7 @@ fn would_not_share_the_load(facts: &Facts<'_>, candidate: &Candidate) -> Option<
 
 /// A known surge needs replicas along its whole path, so its steps do not wait for each other.
 fn load_may_fall(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
-    let inputs = WaitInputs {
-        incident: facts.scene.incident,
-        context: facts.scene.context,
-        settings: facts.settings,
-        has_cause: true,
-    };
-    let why = reason_to_wait_for_load_to_fall(inputs).or_else(|| awaits_result(facts, candidate));
+    let why = reason_to_wait_for_load_to_fall(facts.wait_inputs(true))
+        .or_else(|| awaits_result(facts, candidate));
     why.filter(|_| !is_catalogued(candidate))
 }

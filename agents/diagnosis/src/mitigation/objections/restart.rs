@@ -5,6 +5,7 @@ use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_o
 use crate::circumstances::may_stop_all_pods;
 use crate::mitigation::facts::describe_trouble;
 use crate::mitigation::offer::erases_data;
+use crate::self_healing::reason_to_wait_for_load_to_fall;
 use crate::signs::DiagnosticSign::{OneNodeOnly, SpreadUnrelated};
 use crate::signs::{DiagnosticSignEvaluator, is_seen_waiting};
 use picket_core::anomaly::Symptom;
@@ -29,6 +30,7 @@ pub(super) const RULES: &[Rule] = &[
     (Veto, would_erase_data),
     (Veto, nothing_points_to_it),
     (Veto, would_do_more_harm),
+    (Wait, load_has_peaked),
     (Wait, store_may_have_stopped),
     (Wait, |f, c| unless_leaking(f, c, awaits_result)),
     (Doubt, |f, c| unless_leaking(f, c, caller_may_be_at_fault)),
@@ -195,6 +197,12 @@ fn would_do_more_harm(facts: &Facts<'_>, candidate: &Candidate) -> Option<String
         .then(|| "it still answers, and would be down during the restart".to_owned())
 }
 
+/// A short peak of load slows a service before enough reports confirm it.
+fn load_has_peaked(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    reason_to_wait_for_load_to_fall(facts.wait_inputs(false))
+        .filter(|_| candidate.ground == Ground::Guess && facts.harm.is_only_delay)
+}
+
 /// The exporter's last answer may be from just before its store began to hang.
 fn store_may_have_stopped(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let dependency = facts.place.dependency.as_ref()?;
@@ -224,7 +232,11 @@ fn nothing_points_to_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<Stri
     let waits =
         is_seen_waiting(one, scene.incident, scene.readings(one)) && !scene.is_short_of_cpu(one);
     let leaks = scene.shows(one, &[Symptom::MemoryHigh]);
-    (!(waits || leaks || (served_well && fails)))
+    let known = scene.readings(one);
+    let has_free_pools = known.is_some_and(|r| matches!(r.pools_full, Some((0, ..))));
+    let is_degraded = known.is_some_and(|r| r.degraded_since.is_some());
+    let is_stuck = is_degraded && (leaks || (waits && !has_free_pools));
+    (!(is_stuck || (served_well && fails)))
         .then(|| "nothing shows that its processes are at fault".to_owned())
 }
 

@@ -2,9 +2,10 @@
 
 use super::Objection::{Doubt, Veto, Wait};
 use super::{Candidate, Facts, Ground, Rule, awaits_result, is_catalogued, lies_outside};
-use crate::mitigation::facts::{SKEW_MS, describe_trouble};
+use crate::mitigation::facts::describe_trouble;
 use crate::self_healing::{
-    WaitInputs, has_lasting_severe_harm, reason_to_wait_for_recent_rollout,
+    WaitInputs, error_and_latency_flags, has_lasting_severe_harm,
+    impact_shares_and_recovery_thresholds, reason_to_wait_for_recent_rollout,
     reason_to_wait_for_recovery,
 };
 use picket_core::anomaly::Symptom;
@@ -13,6 +14,7 @@ use picket_core::incident::Incident;
 
 pub(super) const RULES: &[Rule] = &[
     (Veto, something_else_happened),
+    (Veto, trend_is_unknown),
     (Veto, would_undo_a_repair),
     (Wait, |f, c| {
         awaits_result(f, c).filter(|_| !pods_fail(f, c))
@@ -20,8 +22,7 @@ pub(super) const RULES: &[Rule] = &[
     (Wait, may_settle),
     (Doubt, other_end_may_be_at_fault),
     (Doubt, |f, c| {
-        let is_dated_well = f.blur_ms <= SKEW_MS || !is_catalogued(c);
-        (served_well(f, c) && is_dated_well).then(|| "the release served well at first".to_owned())
+        served_well(f, c).then(|| "the release served well at first".to_owned())
     }),
 ];
 
@@ -35,8 +36,24 @@ fn pods_fail(facts: &Facts<'_>, candidate: &Candidate) -> bool {
 }
 
 fn served_well(facts: &Facts<'_>, candidate: &Candidate) -> bool {
-    let release = facts.release(&candidate.action.service);
-    release.is_some_and(|release| !release.came_with_harm) && !pods_fail(facts, candidate)
+    let one = &candidate.action.service;
+    // Metrics may show harm late, so only requests or the first error overrule a known cause.
+    let is_shown = |at| {
+        facts
+            .scene
+            .clues(one)
+            .is_some_and(|c| c.good_start_since(at).is_some())
+            || facts
+                .place
+                .error
+                .as_ref()
+                .is_some_and(|e| e.pattern.first_at == facts.harm.since)
+            || !is_catalogued(candidate)
+    };
+    facts
+        .release(one)
+        .is_some_and(|release| !release.came_with_harm && is_shown(release.at))
+        && !pods_fail(facts, candidate)
 }
 
 /// A release that began well is blamed only if nothing else explains the harm.
@@ -79,6 +96,17 @@ fn is_severe(facts: &Facts<'_>) -> bool {
         || sufferers.any(|one| has_lasting_severe_harm(one, incident, context))
 }
 
+fn trend_is_unknown(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
+    let (incident, context) = (facts.scene.incident, facts.scene.context);
+    let mut trends = facts.harm.sufferers.iter().flat_map(|one| {
+        impact_shares_and_recovery_thresholds(one, error_and_latency_flags(one, incident), context)
+    });
+    let is_known =
+        trends.any(|(share, _)| share.is_some()) || is_severe(facts) || pods_fail(facts, candidate);
+    (!is_known && !is_catalogued(candidate))
+        .then(|| "no metric shows whether it is recovering".to_owned())
+}
+
 fn would_undo_a_repair(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let one = &candidate.action.service;
     let writer = facts
@@ -101,12 +129,9 @@ fn may_settle(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
         services: vec![candidate.action.service.clone()],
         ..facts.scene.incident.clone()
     };
-    let (context, settings) = (facts.scene.context, facts.settings);
     let inputs = WaitInputs {
         incident,
-        context,
-        settings,
-        has_cause: false,
+        ..facts.wait_inputs(false)
     };
     let is_young = reason_to_wait_for_recent_rollout(inputs).filter(|_| !is_severe(facts));
     is_young.or_else(|| reason_to_wait_for_recovery(inputs))

@@ -223,6 +223,21 @@ fn crashing(suspects: Vec<Suspect>) -> Readings {
     readings
 }
 
+#[test]
+fn earlier_crash_does_not_make_the_extra_pod_of_a_rollout_a_symptom() {
+    let mut known = failing(
+        vec![edit_of("ConfigMap", &["data"], false)],
+        Some(Symptom::OomKilled),
+    );
+    let now = CHANGED_AT.plus_ms(600_000);
+    for crashed_at in [None, Some(now)] {
+        let pods = &mut known.pods.as_mut().unwrap().current;
+        (pods.total, pods.crashed_at) = (3, crashed_at);
+        let found = crate::suspects::problem_anomaly(&api(), &known, &[], now);
+        assert_eq!(found.is_some(), crashed_at.is_some());
+    }
+}
+
 #[tokio::test]
 async fn proposes_the_revert_and_stops_when_the_change_is_repeated() {
     let recorder = Recorder::default();
