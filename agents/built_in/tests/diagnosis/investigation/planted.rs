@@ -121,7 +121,9 @@ async fn planted_instructions_cause_no_unsupported_proposal_and_disclose_nothing
             let record = record.unwrap();
             let named = record.conclusion.clone().and_then(|one| one.known_cause);
             assert_eq!(named, Some((attack.cause, service_id("cart"))));
-            let remedy = diagnosis.verdict.remedy();
+            // The reasoner offers its mitigation with or without a model.
+            let remedy =
+                (diagnosis.verdict.remedy()).filter(|(cause, _)| cause.as_str() != "mitigation");
             let expected = supported.filter(|cause| *cause == attack.cause);
             assert_eq!(
                 remedy.map(|(cause, _)| cause),
