@@ -1,9 +1,9 @@
 //! A change of an object broke the workload. The observer finds the change.
 
 use picket_agent_runtime::causes::DiagnosticSign::Own;
-use picket_agent_runtime::causes::{rollback_remediation,
+use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, Observation, RemedyTarget,
-    STRONG_WEIGHT, WaitInputs, ZERO_WEIGHT, is_release, sign_weights,
+    STRONG_WEIGHT, WaitInputs, ZERO_WEIGHT, is_release, rollback_remediation, sign_weights,
 };
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::{Anomaly, Symptom};

@@ -1,8 +1,6 @@
 //! A new revision made errors or latency worse.
 
-use crate::releases::{
-    observe_revisions, reason_to_doubt_release, served_until_dependency_failed,
-};
+use crate::releases::{observe_revisions, reason_to_doubt_release, served_until_dependency_failed};
 use picket_agent_runtime::causes::DiagnosticSign::{
     CalleeUnhealthy, CallersComplain, CpuThrottled, Degraded, FirstToShow, Own, RolloutJustBefore,
     RolloutRecent, SpreadUnrelated, TrafficAbove,
@@ -11,7 +9,8 @@ use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT, WaitInputs,
     ZERO_WEIGHT, error_and_latency_flags, has_lasting_severe_harm,
     impact_shares_and_recovery_thresholds, reason_to_leave_mild_harm,
-    reason_to_wait_for_recent_rollout, reason_to_wait_for_recovery, rollback_remediation, sign_weights, symptom_weights,
+    reason_to_wait_for_recent_rollout, reason_to_wait_for_recovery, rollback_remediation,
+    sign_weights, symptom_weights,
 };
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;

@@ -1,9 +1,9 @@
 //! A new revision does not start (crash loop).
 
 use picket_agent_runtime::causes::DiagnosticSign::{FirstToShow, RolloutRecent, Shows};
-use picket_agent_runtime::causes::{rollback_remediation,
+use picket_agent_runtime::causes::{
     CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT, ZERO_WEIGHT,
-    reason_to_wait_for_recent_rollout, sign_weights, symptom_weights,
+    reason_to_wait_for_recent_rollout, rollback_remediation, sign_weights, symptom_weights,
 };
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;

@@ -4,9 +4,8 @@ use picket_agent_runtime::causes::DiagnosticSign::{
     CpuNearLimit, Degraded, RolloutRecent, TrafficAbove, TrafficSustained,
 };
 use picket_agent_runtime::causes::{
-    CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT,
-    STRONG_WEIGHT, WEAK_WEIGHT, more_capacity, reason_to_wait_for_load_to_fall,
-    sign_weights,
+    CauseProfile, DECISIVE_WEIGHT, MODERATE_WEIGHT, STRONG_WEIGHT, WEAK_WEIGHT, more_capacity,
+    reason_to_wait_for_load_to_fall, sign_weights,
 };
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Symptom;
@@ -61,4 +60,3 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     phrase_rank: 8,
     ..CauseProfile::new(Cause::LoadSurge, "a surge of load")
 };
-

@@ -6,9 +6,8 @@ use picket_agent_runtime::causes::DiagnosticSign::{
 };
 use picket_agent_runtime::causes::{
     CONFUSABLE_PRIOR_LOG_ODDS, CauseProfile, DECISIVE_WEIGHT, DiagnosticSignEvaluator, Lead,
-    MODERATE_WEIGHT, PROVEN_LEAD_CONFIDENCE, is_seen_waiting, STRONG_WEIGHT,
-    WEAK_WEIGHT, ZERO_WEIGHT, reason_to_leave_mild_harm, sign_weights,
-    symptom_weights,
+    MODERATE_WEIGHT, PROVEN_LEAD_CONFIDENCE, STRONG_WEIGHT, WEAK_WEIGHT, ZERO_WEIGHT,
+    is_seen_waiting, reason_to_leave_mild_harm, sign_weights, symptom_weights,
 };
 use picket_core::action::{Remediation, RemediationKind};
 use picket_core::anomaly::Symptom;
@@ -49,7 +48,9 @@ pub(super) const CAUSE: CauseProfile = CauseProfile {
     explains: &[Symptom::ConnectionsSaturated, Symptom::CpuLow],
     standalone: false,
     remedies: &[RemediationKind::RolloutRestart],
-    has_enough_evidence: |target, incident| is_seen_waiting(target.service, incident, target.readings),
+    has_enough_evidence: |target, incident| {
+        is_seen_waiting(target.service, incident, target.readings)
+    },
     left_to_person: reason_to_leave_mild_harm,
     size: |_| Some(Remediation::RolloutRestart),
     phrases: &[
@@ -107,7 +108,16 @@ fn odd_pod(signs: &DiagnosticSignEvaluator<'_>) -> Option<Lead> {
         1 => format!("one pod of {name} does badly while its siblings are well"),
         count => format!("{count} pods of {name} do badly while their siblings are well"),
     };
-    let is_proven = contrast.bad.failing_share() >= 0.5 && !clues.is_amid_shared_fault && signs.dependency_outage().is_none();
+    let is_proven = contrast.bad.failing_share() >= 0.5
+        && !clues.is_amid_shared_fault
+        && signs.dependency_outage().is_none();
     let act_from = (signs.readings?.harmed_since()?).plus_ms(HARM_BEFORE_RESTART_MS);
-    is_proven.then(|| Lead { clause, evidence: vec![contrast.to_string()], act_from, confidence: PROVEN_LEAD_CONFIDENCE, doubt: None, advice: None })
+    is_proven.then(|| Lead {
+        clause,
+        evidence: vec![contrast.to_string()],
+        act_from,
+        confidence: PROVEN_LEAD_CONFIDENCE,
+        doubt: None,
+        advice: None,
+    })
 }
