@@ -9,7 +9,6 @@ use crate::reason::ScoredCause;
 use crate::remedy::why_no_remedy;
 use crate::sentence;
 use picket_core::action::Action;
-use picket_core::cause::Cause;
 use picket_core::change::WayBack;
 use picket_core::details::{Details, Obstacle};
 use picket_core::diagnosis::{Abstention, Diagnosis, Verdict};
@@ -63,7 +62,7 @@ pub(super) fn build_diagnosis(
         _ if protected => Obstacle::Protected,
         _ if needs_only_command(chosen, context) => Obstacle::NeedsCommand,
         // Its reason says only where the fault is.
-        _ if chosen.cause == Cause::SlowDependency => Obstacle::NoRemedy,
+        _ if chosen.cause.is_built_in() && chosen.profile.remedies.is_empty() => Obstacle::NoRemedy,
         Some(why) => Obstacle::Other(why.clone()),
         None if chosen.profile.remedies.is_empty() => Obstacle::NoRemedy,
         None => Obstacle::MissingReadings,

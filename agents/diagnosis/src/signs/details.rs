@@ -5,7 +5,6 @@ use super::{
 };
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Anomaly;
-use picket_core::cause::Cause;
 use picket_core::details::{Hang, Measurement, Release};
 use picket_core::diagnosis::{Diagnosis, Verdict};
 use picket_core::evidence::Evidence;
@@ -31,14 +30,14 @@ pub fn add_figures(diagnosis: &mut Diagnosis, incident: &Incident, context: &Dia
     };
     let signs = DiagnosticSignEvaluator::new(service, incident, context);
     let shows = |sign| signs.observe(sign).present == Some(true);
-    match cause {
-        Cause::MemoryLimitTooLow if shows(DiagnosticSign::WorkingSetAtLimit) => {
+    match cause.remedies() {
+        [RemediationKind::SetMemoryLimit] if shows(DiagnosticSign::WorkingSetAtLimit) => {
             details.reached_limit_bytes = signs.readings.and_then(|known| known.memory_limit_bytes);
         }
-        Cause::LoadSurge if shows(DiagnosticSign::TrafficAbove) => {
+        [RemediationKind::Scale, ..] if shows(DiagnosticSign::TrafficAbove) => {
             details.load_factor = signs.traffic_ratio()
         }
-        Cause::StuckProcess => {
+        [RemediationKind::RolloutRestart] => {
             let contrast = signs.clues().and_then(|clues| clues.contrast());
             details.hang = contrast.map(|found| Hang::OddPods(found.bad_pods.len()));
         }
@@ -47,7 +46,7 @@ pub fn add_figures(diagnosis: &mut Diagnosis, incident: &Incident, context: &Dia
     let is_rollback = verdict
         .remedy()
         .is_some_and(|(_, action)| action.kind() == RemediationKind::Rollback);
-    if is_rollback || matches!(cause, Cause::BadDeployment | Cause::CrashLoop) {
+    if is_rollback || cause.remedies() == [RemediationKind::Rollback] {
         (details.release, details.seconds_after_release) = signs.release_and_lag_s().unzip();
     }
 }
