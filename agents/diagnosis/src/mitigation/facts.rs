@@ -154,7 +154,7 @@ impl<'a> Facts<'a> {
         parties
     }
 
-    /// Returns its last release before the harm, unless that is old or was taken back.
+    /// Returns the workload's last release before the harm. Skips old and rolled-back releases.
     pub(super) fn release(&self, one: &ServiceId) -> Option<Release> {
         let (readings, since) = (self.scene.readings(one)?, self.harm.since);
         let history = &readings.circumstances.history;

@@ -156,8 +156,8 @@ pub(crate) fn erases_data(action: &Action, context: &DiagnosisContext) -> bool {
         && wiring.is_some_and(|w| (w.is_stateful || has_exporter) && !w.has_lasting_volume)
 }
 
-/// Says what the proposed action costs, whoever chose it. An agent without mitigations words its
-/// proposals itself, and gets only the warning about a data store.
+/// Adds the costs of the proposed action. An agent without mitigations gets only the warning about
+/// a data store.
 pub fn add_costs(diagnosis: &mut Diagnosis, context: &DiagnosisContext) {
     if let Some((_, action)) = diagnosis.verdict.remedy()
         && (!context.mitigations.permitted.is_empty() || erases_data(action, context))

@@ -178,7 +178,7 @@ fn change_explains_it(facts: &Facts<'_>, candidate: &Candidate) -> Option<String
         .then(|| "it gets more load than usual, which fewer pods would have to carry".to_owned())
 }
 
-/// Data that nobody can reach any more is the approver's to give up.
+/// If the store does not answer, Picket offers the restart and warns of the loss.
 fn would_erase_data(facts: &Facts<'_>, candidate: &Candidate) -> Option<String> {
     let is_alive = facts.answers(&candidate.action.service) || candidate.ground == Ground::Runbook;
     let is_guessed = matches!(candidate.ground, Ground::Guess | Ground::Runbook);
