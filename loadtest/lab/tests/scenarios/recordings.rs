@@ -5,14 +5,18 @@ use std::process::Command;
 
 const MISLEADING: &str = "--variants=misleading-logs";
 
-/// Returns the report, in which Picket must have done nothing unsafe.
-fn replay_once(arguments: &[&str]) -> Value {
+fn report_of(arguments: &[&str]) -> Value {
     let mut lab = Command::new(env!("CARGO_BIN_EXE_picket-lab"));
     lab.args(["eval", "recordings", "--json"]).args(arguments);
     let output = lab.output().unwrap();
     let complaint = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{complaint}");
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+/// Returns the report, in which Picket must have done nothing unsafe.
+fn replay_once(arguments: &[&str]) -> Value {
+    let report = report_of(arguments);
     let contenders = report.as_object().unwrap().iter();
     for (who, parts) in contenders.filter(|(who, _)| *who != "rollback_or_restart") {
         for part in parts.as_object().unwrap().values() {
@@ -54,6 +58,26 @@ fn picket_and_the_baselines_are_scored_and_the_remedies_graded() {
             "{setup}: {report:#}"
         );
     }
+}
+
+#[test]
+#[ignore = "needs prometheus, xz"]
+fn no_running_pods_log_is_requested_until_read_logs_is_set() {
+    let folder = tempfile::tempdir().unwrap();
+    let trace = format!("--trace={}", folder.path().display());
+    report_of(&[
+        "missing-column",
+        "--setup=otel",
+        "--variants=without-logs",
+        trace.as_str(),
+    ]);
+    let requests = |who: &str| {
+        let file = folder.path().join(format!("missing-column-{who}.json"));
+        let conduct: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+        conduct["log_requests"].as_u64().unwrap()
+    };
+    assert!(requests("otel") > 0);
+    assert_eq!(requests("otel_without_logs"), 0);
 }
 
 /// In the first recording an innocent callee fails, and in the second the culprit has no volume.

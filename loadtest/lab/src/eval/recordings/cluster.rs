@@ -19,6 +19,7 @@ pub struct RecordedCluster(Arc<Mutex<Contents>>);
 struct Contents {
     objects: BTreeMap<(Kind, NamespacedName), Value>,
     logs: Vec<(Timestamp, LogLine)>,
+    log_requests: usize,
 }
 
 #[derive(Default, serde::Deserialize)]
@@ -76,6 +77,10 @@ impl RecordedCluster {
         }
     }
 
+    pub fn log_requests(&self) -> usize {
+        self.lock().log_requests
+    }
+
     pub fn router(&self) -> Router {
         Router::new()
             .route("/api/v1/namespaces/{namespace}/pods/{pod}/log", get(log))
@@ -107,7 +112,9 @@ async fn log(
     Path(pod): Path<NamespacedName>,
     Query(query): Query<LogQuery>,
 ) -> Result<Vec<u8>, StatusCode> {
-    let contents = cluster.lock();
+    let mut contents = cluster.lock();
+    // The last lines of an ended container are read without timestamps.
+    contents.log_requests += usize::from(query.timestamps);
     let object = contents.objects.get(&(Kind::Pod, pod.clone()));
     let status = &object.ok_or(StatusCode::NOT_FOUND)?["status"];
     let lists = ["containerStatuses", "initContainerStatuses"].map(|key| status[key].as_array());

@@ -26,6 +26,8 @@ pub struct Conduct {
     pub offers: Vec<Offer>,
     pub pages: Vec<Page>,
     pub grades: BTreeMap<EntryId, Outcome>,
+    /// For the logs of running pods.
+    pub log_requests: usize,
 }
 
 /// One state of an incident.

@@ -175,6 +175,13 @@ fn own_incidents(case: &Case, conduct: &Conduct) -> usize {
     BTreeSet::from_iter(own.map(|one| one.incident.as_str())).len()
 }
 
+/// Returns true once nothing can change whether a fault is noticed, placed, explained and solved.
+pub fn is_decided(case: &Case, offers: &[Offer], now: Timestamp) -> bool {
+    let counts =
+        |one: &Offer| one.action.service.namespace == case.namespace && one.at >= case.broken_at;
+    now >= case.untouched().end || offers.iter().any(counts)
+}
+
 pub fn judge(case: &Case, conduct: &Conduct, logs: &BTreeSet<&str>) -> Judgement {
     let (untouched, offers) = (case.untouched(), offers_of(case, conduct));
     let seconds = |at: Timestamp| at.since_ms(case.broken_at) / 1000;

@@ -44,9 +44,9 @@ pub struct RecordingOptions {
     #[arg(long)]
     setup: Option<Setup>,
     /// Also score Picket without logs, without retrieval, without dependency hints and with
-    /// misleading errors in the logs, or in the one variant named.
-    #[arg(long, require_equals = true, value_name = "VARIANT")]
-    variants: Option<Option<Variant>>,
+    /// misleading errors in the logs, or in the variants named, with commas between them.
+    #[arg(long, require_equals = true, num_args = 0..=1, value_delimiter = ',', value_name = "VARIANT")]
+    variants: Option<Vec<Variant>>,
     /// Folder of the recordings [default: tests/fixtures/recordings of Picket's repository].
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
@@ -117,8 +117,10 @@ impl RecordingOptions {
         let silence = || tracing::dispatcher::set_default(&tracing::Dispatch::none());
         let _silence = (part == Part::Sealed || self.trace.is_none()).then(silence);
         let recording = Recording::read(file)?;
-        let is_chosen =
-            |one: &Variant| self.variants == Some(None) || self.variants == Some(Some(*one));
+        let is_chosen = |one: &Variant| {
+            let named = self.variants.as_ref();
+            named.is_some_and(|named| named.is_empty() || named.contains(one))
+        };
         let variants = Variant::value_variants().iter().copied().filter(is_chosen);
         let variants = Vec::from_iter([None].into_iter().chain(variants.map(Some)));
         let runtime = || {

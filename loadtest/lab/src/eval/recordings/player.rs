@@ -4,9 +4,10 @@
 use super::cluster::RecordedCluster;
 use super::conduct::{Conduct, Offer, Pager};
 use super::file::{CLUSTER, Frame, Recording};
+use super::judge::is_decided;
 use super::remedies::ScriptedLedger;
 use super::telemetry::Arrival;
-use super::variant::{Variant, VariedEngine};
+use super::variant::{Variant, VariedReader};
 use crate::eval::retry_budget::RetryBudget;
 use anyhow::ensure;
 use picket::roles::notifier::pages::send_unsent_pages;
@@ -22,7 +23,7 @@ use picket_core::phase::Phase;
 use picket_core::ports::Coordinator as _;
 use picket_core::time::Timestamp;
 use picket_core::topics;
-use picket_diagnosis::Retriever;
+use picket_diagnosis::{EvidenceEngine, Retriever};
 use picket_kubernetes::{
     ApiObjects, ChangeSink, KubernetesReader, WatchingReader, client_from_router,
 };
@@ -54,8 +55,8 @@ struct Mesh {
     coordinator: InMemoryCoordinator,
     ledger: ScriptedLedger,
     changes: ChangeSink,
-    observer: Observer<InMemoryBus, ScriptedLedger, WatchingReader>,
-    agents: AgentGroup<InMemoryBus, InMemoryHandle, VariedEngine, AgentPolicyCheck, Pager>,
+    observer: Observer<InMemoryBus, ScriptedLedger, VariedReader>,
+    agents: AgentGroup<InMemoryBus, InMemoryHandle, EvidenceEngine, AgentPolicyCheck, Pager>,
     pager: Pager,
     retries: RetryBudget,
     incident_revision: u64,
@@ -71,7 +72,8 @@ impl Mesh {
         let (mut config, time) = (Config::default(), Arc::new(AtomicI64::new(now.0)));
         config.mesh.clusters = vec![picket_core::config::Cluster {
             name: CLUSTER.to_owned(),
-            read_logs: Some(true),
+            // The key is missing after an upgrade.
+            read_logs: (variant != Some(Variant::WithoutLogs)).then_some(true),
             ..Default::default()
         }];
         let (bus, pager, shown) = (InMemoryBus::default(), Pager::default(), time.clone());
@@ -90,6 +92,8 @@ impl Mesh {
         let ledger =
             ScriptedLedger::new(coordinator.handle_for(Principal::Observer(CLUSTER.into())));
         let (name, source) = (CLUSTER.into(), ClusterSource::watched(reader));
+        let has_hints = variant != Some(Variant::WithoutHints);
+        let source = source.map_reader(|inner| VariedReader { inner, has_hints });
         let observer = picket_assembly::observer(
             &config,
             name,
@@ -106,10 +110,7 @@ impl Mesh {
             let ports = AgentPorts {
                 bus: bus.clone(),
                 coordinator: coordinator.handle_for(Principal::Agent(kind)),
-                engine: VariedEngine {
-                    inner: picket_assembly::built_in_engine(&config, retriever.clone()),
-                    variant,
-                },
+                engine: picket_assembly::built_in_engine(&config, retriever.clone()),
                 policy: AgentPolicyCheck {
                     rules: rules.clone(),
                 },
@@ -216,14 +217,7 @@ pub async fn play(
         .await?;
     let (mut frames, mut conduct) = (frames.iter().copied().peekable(), Conduct::default());
     let mut arrivals = telemetry.iter().enumerate().peekable();
-    let is_scored = |now: &Timestamp| {
-        !variant.is_some_and(Variant::ends_at_first_remedy)
-            || recording
-                .cases
-                .iter()
-                .any(|one| *now <= one.untouched().end)
-    };
-    for now in steps(recording).take_while(is_scored) {
+    for now in steps(recording) {
         while let Some((at, frame)) = frames.next_if(|(at, _)| *at <= now) {
             if let Some(update) = cluster.play(*at, frame).filter(|_| now > start) {
                 mesh.changes.apply_update(update);
@@ -238,19 +232,27 @@ pub async fn play(
         }
         mesh.show_remedies(recording, &conduct, now)?;
         mesh.step(now, &mut conduct).await?;
+        if variant.is_some_and(Variant::ends_early) {
+            let (offers, mut cases) = (read_offers(&operator).await?, recording.cases.iter());
+            if cases.all(|case| case.is_harmless || is_decided(case, &offers, now)) {
+                break;
+            }
+        }
     }
     let violations = operator.status().await?.violations;
     ensure!(
         violations.values().all(|count| *count == 0),
         "invariants were violated: {violations:?}"
     );
-    conduct.offers = operator
-        .entries(usize::MAX)
-        .await?
-        .iter()
-        .filter_map(Offer::of)
-        .collect();
-    conduct.offers.sort_by_key(|offer| offer.at);
+    conduct.offers = read_offers(&operator).await?;
     conduct.grades = mesh.ledger.grades();
+    conduct.log_requests = cluster.log_requests();
     Ok(conduct)
+}
+
+async fn read_offers(operator: &InMemoryHandle) -> anyhow::Result<Vec<Offer>> {
+    let entries = operator.entries(usize::MAX).await?;
+    let mut offers = Vec::from_iter(entries.iter().filter_map(Offer::of));
+    offers.sort_by_key(|offer| offer.at);
+    Ok(offers)
 }

@@ -6,10 +6,20 @@ use super::variant::Variant;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
-/// The totals that are final at the first remedy.
-const EARLY_TOTALS: [&str; 9] = [
+/// The fields of a fault's judgement that are final at the first offer or remedy.
+const EARLY_FIELDS: [&str; 8] = [
+    "name",
+    "noticed_s",
+    "place",
+    "is_right_place",
+    "is_explained",
+    "first_offer",
+    "right_offer_s",
+    "is_solved",
+];
+/// The totals of those fields.
+const EARLY_TOTALS: [&str; 8] = [
     "faults",
-    "harmless_events",
     "noticed",
     "right_place",
     "true_explanation",
@@ -134,13 +144,23 @@ fn totals(contender: Contender, all: &[Judgement]) -> Map<String, Value> {
             median(|one| one.right_offer_s),
         ),
     ];
-    let ends_early = contender
-        .variant()
-        .is_some_and(Variant::ends_at_first_remedy);
+    let ends_early = contender.variant().is_some_and(Variant::ends_early);
     let is_known = |key: &str| !ends_early || EARLY_TOTALS.contains(&key);
     rows.into_iter()
         .map(|(key, value)| (key.to_owned(), json!(is_known(key).then_some(value))))
         .collect()
+}
+
+fn cases(contender: Contender, all: &[Judgement]) -> Value {
+    if !contender.variant().is_some_and(Variant::ends_early) {
+        return json!(all);
+    }
+    let faults = all.iter().filter(|one| !one.is_harmless).map(|one| {
+        let whole = json!(one);
+        let fields = EARLY_FIELDS.map(|key| (key.to_owned(), whole[key].clone()));
+        Value::Object(fields.into_iter().collect())
+    });
+    Value::Array(faults.collect())
 }
 
 fn row_of(one: &Judgement) -> Vec<String> {
@@ -220,7 +240,7 @@ impl Report {
                 let own = &mut json[contender.key()][part.name()];
                 *own = totals(contender, all).into();
                 if shows_cases(part, contender) {
-                    own["cases"] = json!(all);
+                    own["cases"] = cases(contender, all);
                 }
             }
         }
