@@ -236,6 +236,9 @@ fn restrict_suspects(record: &mut IncidentRecord, mask: &NameMask<'_>) {
     }
     restrict_details(&mut diagnosis.details, is_own, mask, &quotes);
     // The diagnosis can be older than the suspects.
+    let suspects = &record.suspects;
+    let blamed = &mut diagnosis.details.blamed_change;
+    blamed.take_if(|change| !suspects.iter().any(|one| change.is_of(one)));
     let blames_other_team = matches!(&diagnosis.verdict,
         Verdict::Cause { cause, service, .. } if *cause == BAD_CHANGE && !mask.shows(service));
     if blames_other_team || quotes(&diagnosis.sentence) {
@@ -280,6 +283,9 @@ fn restrict_details(
     details
         .new_error
         .take_if(|(service, _)| !mask.shows(service));
+    details
+        .blamed_change
+        .take_if(|one| hides(&one.what) || hides(&one.why));
     let mut texts = Vec::from_iter(&mut details.warnings);
     texts.extend(&mut details.approval_reasons);
     texts.extend(
@@ -429,12 +435,14 @@ mod tests {
                 "workload": "east/shop/cart", "why": "", "way_back": "own_remedy",
             });
             record.suspects = vec![serde_json::from_value(suspect).unwrap()];
+            let object = record.suspects[0].change.object.clone();
             let quote = record.suspects[0].sentence(record.incident.onset);
             let diagnosis = record.diagnosis.as_mut().unwrap();
             diagnosis.sentence.clone_from(&quote);
             diagnosis.evidence[0].text.clone_from(&quote);
             let details = serde_json::json!({
                 "api": {"remarks": [quote], "change": quote}, "obstacle": {"other": quote},
+                "blamed_change": {"object": object, "at": 0, "what": quote, "why": ""},
                 "assessment": {
                     "place": "east/shop/cart", "why": quote, "error": ["east/bank/db", "private"],
                     "log_patterns": [["east/bank/db", {"text": "private"}]],

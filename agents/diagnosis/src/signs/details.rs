@@ -5,11 +5,12 @@ use super::{
 };
 use picket_core::action::RemediationKind;
 use picket_core::anomaly::Anomaly;
-use picket_core::details::{Hang, Measurement, Release};
+use picket_core::details::{BlamedChange, Hang, Measurement, Release};
 use picket_core::diagnosis::{Diagnosis, Verdict};
-use picket_core::evidence::Evidence;
+use picket_core::evidence::{Evidence, EvidenceSource};
 use picket_core::incident::Incident;
 use picket_core::ports::DiagnosisContext;
+use picket_core::revert::BAD_CHANGE;
 
 /// Call it once the verdict and the ids of the evidence are final.
 pub fn add_figures(diagnosis: &mut Diagnosis, incident: &Incident, context: &DiagnosisContext) {
@@ -43,6 +44,9 @@ pub fn add_figures(diagnosis: &mut Diagnosis, incident: &Incident, context: &Dia
         }
         _ => {}
     }
+    if cause == BAD_CHANGE {
+        details.blamed_change = signs.blamed_change(evidence).map(Box::new);
+    }
     let is_rollback = verdict
         .remedy()
         .is_some_and(|(_, action)| action.kind() == RemediationKind::Rollback);
@@ -70,6 +74,15 @@ fn measurement(evidence: &Evidence, anomalies: &[(&Anomaly, String)]) -> Option<
 }
 
 impl DiagnosticSignEvaluator<'_> {
+    /// Returns the best suspect, if the evidence is about it.
+    fn blamed_change(&self, evidence: &[Evidence]) -> Option<BlamedChange> {
+        let failure = self.readings?.failure.as_deref()?;
+        let best = failure.suspects.first()?;
+        let mut all = evidence.iter();
+        all.any(|one| one.source == EvidenceSource::Change && one.at == best.change.at)
+            .then(|| BlamedChange::new(best, best.sentence(failure.since)))
+    }
+
     fn release_and_lag_s(&self) -> Option<(Release, i64)> {
         if let Some((change, onset)) = self.rollout_before_first_harm(RECENT_ROLLOUT_AGE_MAX_MS) {
             let release = change.release.clone().unwrap_or_default();

@@ -2,9 +2,11 @@
 
 use crate::anomaly::Anomaly;
 use crate::case_decision::CaseDecision;
+use crate::change::{ChangedObject, Suspect};
 use crate::cluster_problem::ApiFacts;
 use crate::ids::ServiceId;
 use crate::mitigation::Assessment;
+use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -30,6 +32,8 @@ pub struct Details {
     pub seconds_after_release: Option<i64>,
     /// The revision before the one that a rollback takes out.
     pub previous_revision: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blamed_change: Option<Box<BlamedChange>>,
     pub obstacle: Option<Obstacle>,
     /// True if the workload's update strategy lets the action stop all pods at once.
     pub stops_all_pods: bool,
@@ -78,6 +82,34 @@ impl Measurement {
         let [then, now] =
             [&self.anomaly, later].map(|a| (&a.service, a.symptom, &a.peer, &a.object));
         then == now
+    }
+}
+
+/// The suspect that a diagnosis of a bad change names, as it was at the diagnosis.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlamedChange {
+    pub object: ChangedObject,
+    pub at: Timestamp,
+    /// Who changed what, and how long before the failure.
+    pub what: String,
+    pub why: String,
+}
+
+impl BlamedChange {
+    #[must_use]
+    pub fn new(suspect: &Suspect, what: String) -> Self {
+        Self {
+            object: suspect.change.object.clone(),
+            at: suspect.change.at,
+            what,
+            why: suspect.why.clone(),
+        }
+    }
+
+    /// Returns true if `later` suspects the same change for the same reason.
+    #[must_use]
+    pub fn is_of(&self, later: &Suspect) -> bool {
+        (&self.object, self.at, &self.why) == (&later.change.object, later.change.at, &later.why)
     }
 }
 

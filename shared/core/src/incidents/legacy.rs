@@ -4,9 +4,9 @@
 use crate::anomaly::Anomaly;
 use crate::case_decision::CaseDecision;
 use crate::cluster_problem::{Advice, ApiFacts, PodFacts};
-use crate::details::{Details, Hang, Measurement, Obstacle, Release};
+use crate::details::{BlamedChange, Details, Hang, Measurement, Obstacle, Release};
 use crate::diagnosis::Diagnosis;
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, EvidenceSource};
 use crate::ids::ServiceId;
 use crate::incident_record::IncidentRecord;
 use crate::ledger::EntryState;
@@ -45,6 +45,7 @@ pub(crate) fn details(record: &IncidentRecord, diagnosis: &Diagnosis) -> Details
         seconds_after_release: rollout
             .and_then(|(_, start)| start.rsplit(' ').next()?.parse().ok()),
         previous_revision: evidence("the previous revision is ").and_then(|rest| rest.parse().ok()),
+        blamed_change: blamed_change(record, diagnosis).map(Box::new),
         obstacle: obstacle(sentence),
         first_failure: first_failure(sentence),
         new_error: hints.and_then(|hints| {
@@ -125,6 +126,16 @@ fn release(text: &str) -> Release {
         version: new.map(str::to_owned),
         previous_version: old.map(str::to_owned),
     }
+}
+
+fn blamed_change(record: &IncidentRecord, diagnosis: &Diagnosis) -> Option<BlamedChange> {
+    let mut evidence = diagnosis.evidence.iter();
+    let found = evidence.find(|one| one.source == EvidenceSource::Change)?;
+    record.suspects.iter().find_map(|one| {
+        let what = found.text.strip_suffix(&format!(" ({})", one.why))?;
+        what.ends_with(&one.change.to_string())
+            .then(|| BlamedChange::new(one, what.to_owned()))
+    })
 }
 
 fn hang(clause: &str) -> Option<Hang> {

@@ -276,18 +276,14 @@ impl Reading<'_> {
 
     fn tell_change(&self) -> Told {
         let (harm, since) = (self.first_harm().0, self.tense("since", "after"));
-        let mut evidence = self.evidence.iter();
-        let found = evidence.find(|one| one.source == EvidenceSource::Change);
-        let found = found.map(|one| one.text.as_str());
+        let blamed = self.details.blamed_change.as_deref();
         // The suspects can be newer than the diagnosis.
         let mut suspects = self.record.suspects.iter();
-        let blamed = suspects.find_map(|one| {
-            let what = found?.strip_suffix(&format!(" ({})", one.why))?;
-            what.ends_with(&one.change.to_string())
-                .then_some((one, what))
-        });
-        let Some((suspect, what)) = blamed else {
-            let what = found.unwrap_or("A recent change may be the cause");
+        let suspect = blamed.and_then(|blamed| suspects.find(|one| blamed.is_of(one)));
+        let Some((blamed, suspect)) = blamed.zip(suspect) else {
+            let mut evidence = self.evidence.iter();
+            let found = evidence.find(|one| one.source == EvidenceSource::Change);
+            let what = found.map_or("A recent change may be the cause", |one| one.text.as_str());
             return (
                 format!("{harm} {since} a change"),
                 vec![Some(what.to_owned())],
@@ -301,7 +297,7 @@ impl Reading<'_> {
         };
         (
             format!("{harm} {since} {kind} {name} was {verb}"),
-            vec![Some(what.to_owned()), Some(suspect.why.clone())],
+            vec![Some(blamed.what.clone()), Some(blamed.why.clone())],
         )
     }
 
